@@ -11,6 +11,7 @@ mod compat;
 mod debian;
 mod fuzz;
 mod go;
+mod imports;
 mod outcome;
 mod pages;
 mod real_etcd;

@@ -1,6 +1,6 @@
 //! The walls between crates, the sizes of files and what pages refer to, held by a tool.
 
-use crate::{Arguments, pages, rules, shell};
+use crate::{Arguments, imports, pages, rules, shell};
 use anyhow::{Context, Result, bail};
 use clap::CommandFactory;
 use serde_json::Value;
@@ -52,6 +52,7 @@ pub fn tidy() -> Result<()> {
     walls(&mut wrong)?;
     clippy_files(&mut wrong);
     sizes(&mut wrong)?;
+    imports::check(&shell::root().join("crates"), &mut wrong)?;
     rules::check(&mut wrong)?;
     pages::check(&Arguments::command(), &mut wrong)?;
     if !wrong.is_empty() {
