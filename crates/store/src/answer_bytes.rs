@@ -15,8 +15,8 @@ use crate::fault::Fault;
 use crate::keys::{Head, KeyRange};
 use crate::long_range::{LongRange, sorted_bytes};
 use crate::range::{self, Options};
+use crate::read_error::ReadError;
 use crate::reply::Header;
-use crate::store::ReadError;
 use crate::view::View;
 
 /// Bytes of a KeyValue without key and value.

@@ -20,10 +20,13 @@ use crate::admit::{admit, cost_bytes};
 use crate::alarm::{Alarm, AlarmKind};
 use crate::batch::Batch;
 use crate::command::{self, Command};
+use crate::entry::{Entry, EntryKind};
 use crate::event::{Applied, ClusterChange, LeaseChange, RosterChange};
 use crate::fault::Fault;
 use crate::ids::RequestId;
+use crate::moment::OwnedMoment;
 use crate::range::range;
+use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{
     AlarmReply, DeleteRangeReply, LeaseGrantReply, MemberAddReply, MembersReply, PlainReply, PutReply, Reply, TxnReply,
@@ -33,24 +36,30 @@ use crate::revlog::log::Log;
 use crate::revlog::{put_alarms, put_chain, put_lease, put_lease_revoked, put_roster};
 use crate::roster::legacy::LegacyChange;
 use crate::roster::{self, ChangeKind, Downgrade};
+use crate::settings::Settings;
 use crate::state::State;
-use crate::store::{Entry, EntryKind, ReadError, Settings, Stats, Store};
+use crate::stats::Stats;
+use crate::store::Store;
 use crate::txn::{Plan, check_put};
 use crate::write::Write;
 
-/// See [`Store::apply`].
-pub(crate) fn apply<D: Disk>(
-    store: &mut Store<D>,
-    entries: &[Entry],
-    wanted: &dyn Fn(RequestId) -> bool,
-) -> Result<Applied, Fault> {
-    let mut applied = Applied::default();
-    let mut left = entries;
-    while !left.is_empty() {
-        left = apply_some(store, left, wanted, &mut applied)?;
+impl<D: Disk> Store<D> {
+    /// Applies committed entries in order; they follow what is applied already. One frame of the revision log is made of all
+    /// of them (several, when they change much), and staged: it is written when much is staged, or by [`Store::flush`] or
+    /// [`Store::sync`]. Publish the [`View`] before the answers.
+    ///
+    /// Answers are built only for requests that `wanted` accepts; effects never depend on it.
+    ///
+    /// After a fault the store must not be used any more: its memory may be ahead of its disk.
+    pub fn apply(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> bool) -> Result<Applied, Fault> {
+        let mut applied = Applied::default();
+        let mut left = entries;
+        while !left.is_empty() {
+            left = apply_some(self, left, wanted, &mut applied)?;
+        }
+        (applied.index, applied.term) = (self.state.applied, self.state.term);
+        Ok(applied)
     }
-    (applied.index, applied.term) = (store.state.applied, store.state.term);
-    Ok(applied)
 }
 
 /// Applies as many entries as make a batch, and writes it. Returns the others.
@@ -102,8 +111,8 @@ fn apply_some<'a, D: Disk>(
     stats.changes += batch.changes() as u64;
     applied.events.append(&mut batch.events(&bodies));
     if !compactions.is_empty() {
-        let view = store.view();
-        store.writer.background.hashes.keep(&view, &compactions);
+        let moment = OwnedMoment::new(state, writer.log());
+        writer.background.hashes.keep(&moment, state.applied, &compactions);
     }
     Ok(entries)
 }

@@ -24,12 +24,10 @@ use twox_hash::XxHash3_64;
 
 use crate::alarm::Alarms;
 use crate::ids::{Index, LeaseId};
-use crate::lease::Lease;
 use crate::revision::Revision;
 use crate::revlog::item::{key_alone, stored};
 use crate::revlog::put_roster;
 use crate::roster::Roster;
-use crate::state::State;
 
 /// Which functions made the numbers. Chains of another version are not compared, and not read.
 pub(crate) const VERSION: u8 = 1;
@@ -105,10 +103,10 @@ impl Default for Chain {
 
 impl Chain {
     /// The chain of a state whose keys have this sum, offset included.
-    pub(crate) fn of(state: &State, base: u64, offset: u64, keys: u64) -> Chain {
+    pub(crate) fn of(roster: &Roster, alarms: &Alarms, base: u64, offset: u64, keys: u64) -> Chain {
         let mut chain = Chain { base, offset, keys, ..Chain::default() };
-        chain.roster_is(&state.roster);
-        chain.alarms_are(&state.alarms);
+        chain.roster_is(roster);
+        chain.alarms_are(alarms);
         chain
     }
 
@@ -179,9 +177,9 @@ pub(crate) fn change(tombstone: bool, revision: Revision, kv: &[u8]) -> u64 {
 }
 
 /// What a lease adds.
-pub(crate) fn lease(id: LeaseId, lease: &Lease) -> u64 {
-    let ttl_seconds = lease.ttl_seconds().max(TTL_SECONDS_TOLD);
-    mix(mix(id as u64, ttl_seconds as u64), lease.remaining_seconds() as u64)
+pub(crate) fn lease(id: LeaseId, ttl_seconds: i64, remaining_seconds: i64) -> u64 {
+    let ttl_seconds = ttl_seconds.max(TTL_SECONDS_TOLD);
+    mix(mix(id as u64, ttl_seconds as u64), remaining_seconds as u64)
 }
 
 fn alarms(active: &Alarms) -> u64 {

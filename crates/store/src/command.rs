@@ -10,10 +10,10 @@ use prost::encoding::{WireType, decode_key, decode_varint, skip_field};
 use proto::etcdserverpb as pb;
 use proto::membershippb as mb;
 
+use crate::entry::{Entry, EntryKind};
 use crate::ids::RequestId;
 use crate::nested;
 use crate::roster::legacy::{self, LegacyChange};
-use crate::store::{Entry, EntryKind};
 
 /// A request of the log.
 #[derive(Debug)]

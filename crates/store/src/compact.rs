@@ -18,9 +18,9 @@ use disk::Disk;
 use crate::fault::Fault;
 use crate::revision::Revision;
 use crate::revlog::walk::Walk;
-use crate::revlog::{self, Begun, Held, Sweep, Writer};
+use crate::revlog::{Begun, Sweep, Writer};
 use crate::state::State;
-use crate::store::{Stats, Store};
+use crate::stats::Stats;
 
 /// How much is read at once.
 const READ_BYTES: usize = 128 << 10;
@@ -46,77 +46,77 @@ impl<D: Disk> Housework<D> {
     pub(crate) fn new(accounted: i64) -> Housework<D> {
         Housework { accounted, accounting: None }
     }
-}
 
-/// See [`Store::sweep`].
-pub(crate) fn sweep<D: Disk>(store: &mut Store<D>, budget_bytes: u64) -> Result<u64, Fault> {
-    let Store { writer, state, stats, housework, .. } = store;
-    let hashes = &writer.background.hashes;
-    if !hashes.are_made() {
-        // An unreadable record only cancels the hash. The member keeps running; a request that reads the record gets the error.
-        let stepped = hashes.step(budget_bytes / HASHED_SHARE);
-        if stepped.is_err() || writer.is_short_of_room() {
-            hashes.give_up();
-        }
-    }
-    let mut left = budget_bytes;
-    let mut given_back = 0;
-    while left > 0 {
-        // A rewriting that has begun is finished first: the places it reads are those of its own moment.
-        if let Some(mut sweep) = writer.background.sweep.take() {
-            let step = if sweep.has_room(writer) { sweep.step(writer, state, left).map(Some) } else { Ok(None) };
-            let (seen, read) = match step {
-                Ok(Some(step)) => step,
-                Err(fault) if !fault.is_full() => return Err(fault),
-                Ok(None) | Err(_) => {
-                    let gave_up = sweep.give_up(writer);
-                    writer.background.no_room(gave_up);
-                    break;
-                }
-            };
-            left = left.saturating_sub(seen);
-            if !read {
-                writer.background.sweep = Some(sweep);
-                continue;
-            }
-            match sweep.finish(writer)? {
-                Ok(bytes) => given_back += bytes,
-                Err(gave_up) => {
-                    writer.background.no_room(gave_up);
-                    break;
-                }
-            }
-            stats.segments_swept += 1;
-            writer.background.gave_up = None;
-        } else if housework.accounted < state.compacted {
-            left = left.saturating_sub(account(housework, writer, state, stats, left)?);
-        } else {
-            match Sweep::begin(writer, state)? {
-                Begun::Sweep(sweep) => writer.background.sweep = Some(sweep),
-                Begun::Nothing => break,
-                Begun::NoRoom(gave_up) => {
-                    writer.background.no_room(gave_up);
-                    break;
-                }
+    /// See [`Store::sweep`](crate::Store::sweep).
+    pub(crate) fn sweep(
+        &mut self,
+        writer: &mut Writer<D>,
+        state: &mut State,
+        stats: &mut Stats,
+        budget_bytes: u64,
+    ) -> Result<u64, Fault> {
+        let hashes = &writer.background.hashes;
+        if !hashes.are_made() {
+            // An unreadable record only cancels the hash. The member keeps running; a request that reads the record gets the error.
+            let stepped = hashes.step(budget_bytes / HASHED_SHARE);
+            if stepped.is_err() || writer.is_short_of_room() {
+                hashes.give_up();
             }
         }
+        let mut left = budget_bytes;
+        let mut given_back = 0;
+        while left > 0 {
+            // A rewriting that has begun is finished first: the places it reads are those of its own moment.
+            if let Some(mut sweep) = writer.background.sweep.take() {
+                let step =
+                    if sweep.has_room(writer) { sweep.step(writer.log(), state, left).map(Some) } else { Ok(None) };
+                let (seen, read) = match step {
+                    Ok(Some(step)) => step,
+                    Err(fault) if !fault.is_full() => return Err(fault),
+                    Ok(None) | Err(_) => {
+                        let gave_up = sweep.give_up(&writer.layout, writer.size_bytes());
+                        writer.background.no_room(gave_up);
+                        break;
+                    }
+                };
+                left = left.saturating_sub(seen);
+                if !read {
+                    writer.background.sweep = Some(sweep);
+                    continue;
+                }
+                match sweep.finish(writer)? {
+                    Ok(bytes) => given_back += bytes,
+                    Err(gave_up) => {
+                        writer.background.no_room(gave_up);
+                        break;
+                    }
+                }
+                stats.segments_swept += 1;
+                writer.background.gave_up = None;
+            } else if self.accounted < state.compacted {
+                left = left.saturating_sub(account(self, writer, state, stats, left)?);
+            } else {
+                match Sweep::begin(writer, state)? {
+                    Begun::Sweep(sweep) => writer.background.sweep = Some(sweep),
+                    Begun::Nothing => break,
+                    Begun::NoRoom(gave_up) => {
+                        writer.background.no_room(gave_up);
+                        break;
+                    }
+                }
+            }
+        }
+        stats.swept_bytes += given_back;
+        Ok(given_back)
     }
-    stats.swept_bytes += given_back;
-    Ok(given_back)
-}
 
-/// See [`Store::wants_sweep`].
-pub(crate) fn wants_sweep<D: Disk>(store: &Store<D>) -> bool {
-    let Store { writer, state, housework, .. } = store;
-    !writer.background.hashes.are_made()
-        || writer.background.sweep.is_some()
-        || housework.accounted < state.compacted
-        || Sweep::is_due(writer)
-}
-
-/// See [`Store::held`].
-pub(crate) fn held<D: Disk>(store: &Store<D>) -> Option<Held> {
-    if wants_sweep(store) { None } else { revlog::held(&store.writer) }
+    /// See [`Store::wants_sweep`](crate::Store::wants_sweep).
+    pub(crate) fn wants_sweep(&self, writer: &Writer<D>, state: &State) -> bool {
+        !writer.background.hashes.are_made()
+            || writer.background.sweep.is_some()
+            || self.accounted < state.compacted
+            || Sweep::is_due(writer)
+    }
 }
 
 /// Goes on counting for about so many bytes. Returns how many it looked at.

@@ -42,6 +42,17 @@ pub fn row_key(revision: Revision, tombstone: bool) -> ([u8; ROW_KEY_LENGTH + 1]
     (row, ROW_KEY_LENGTH + usize::from(tombstone))
 }
 
+/// The answer of [`View::hash_kv`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HashKv {
+    /// The hash.
+    pub hash: u32,
+    /// What the store is compacted to; -1 if it never was. At the revision of a compaction: what it was compacted to before.
+    pub compact_revision: i64,
+    /// The main revision hashed.
+    pub hash_revision: i64,
+}
+
 /// The hash as rows come in, in the order of their revisions.
 #[derive(Clone, Debug)]
 pub struct KvHash {

@@ -22,13 +22,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use disk::Disk;
 
 use crate::fault::Fault;
-use crate::hash::KvHash;
+use crate::hash::{HashKv, KvHash};
 use crate::ids::Index;
+use crate::moment::OwnedMoment;
 use crate::records::{Survival, row_of};
 use crate::revision::Revision;
 use crate::revlog::log::Record as Found;
 use crate::revlog::walk::Walk;
-use crate::view::{HashKv, View};
 
 /// So many are kept, as in etcd.
 const KEPT: usize = 10;
@@ -42,7 +42,7 @@ const READ_BYTES: usize = 128 << 10;
 
 /// A hash that is being made. Holds its moment.
 pub(crate) struct Hashing<D: Disk> {
-    view: View<D>,
+    moment: OwnedMoment<D::File>,
     walk: Walk<D::File>,
     survival: Survival,
     newest: Survival,
@@ -57,18 +57,18 @@ pub(crate) struct Hashing<D: Disk> {
 
 impl<D: Disk> Hashing<D> {
     /// Begins on the rows that the view has.
-    pub(crate) fn new(view: View<D>, hash: KvHash) -> Hashing<D> {
-        let walk = view.log().walk_from(Revision::default(), READ_BYTES);
-        let survival = Survival::new(view.compacted());
+    pub(crate) fn new(moment: OwnedMoment<D::File>, hash: KvHash) -> Hashing<D> {
+        let walk = moment.log.walk_from(Revision::default(), READ_BYTES);
+        let survival = Survival::new(moment.compacted);
         let newest = Survival::new(hash.revision());
-        Hashing { view, walk, survival, newest, next: None, survived: false, empty: hash.clone(), hash }
+        Hashing { moment, walk, survival, newest, next: None, survived: false, empty: hash.clone(), hash }
     }
 
     /// Goes on for about so many bytes. The hash, when all rows are in it. After an error it begins again.
     fn step(&mut self, budget_bytes: u64) -> Result<Option<u32>, Fault> {
         let stepped = self.go_on(budget_bytes);
         if stepped.is_err() {
-            *self = Hashing::new(self.view.clone(), self.empty.clone());
+            *self = Hashing::new(self.moment.clone(), self.empty.clone());
         }
         stepped
     }
@@ -96,7 +96,7 @@ impl<D: Disk> Hashing<D> {
 
     /// Adds a row if it counts. False when `left` was used up before that is known.
     fn judge(&mut self, found: &Found, left: &mut u64) -> Result<bool, Fault> {
-        let moment = self.view.moment();
+        let moment = self.moment.borrowed();
         if !self.survived {
             match self.survival.survives(&moment, found, left)? {
                 None => return Ok(false),
@@ -139,7 +139,7 @@ struct Kept<D: Disk> {
     /// and what before.
     before: i64,
     /// The last entry applied in the moment that is held.
-    moment: Index,
+    applied: Index,
     /// Whether that moment is still held.
     holds_moment: AtomicBool,
     made: Mutex<Made<D>>,
@@ -217,8 +217,8 @@ impl<D: Disk> fmt::Debug for Hashes<D> {
 
 impl<D: Disk> Hashes<D> {
     /// Keeps the hashes of compactions that the view has, each to a revision from one before.
-    pub(crate) fn keep(&mut self, view: &View<D>, compactions: &[(i64, i64)]) {
-        let mut held: Vec<Index> = self.0.iter().filter(|kept| kept.holds_moment()).map(|kept| kept.moment).collect();
+    pub(crate) fn keep(&mut self, moment: &OwnedMoment<D::File>, applied: Index, compactions: &[(i64, i64)]) {
+        let mut held: Vec<Index> = self.0.iter().filter(|kept| kept.holds_moment()).map(|kept| kept.applied).collect();
         held.dedup();
         if held.len() >= MOMENTS {
             return;
@@ -227,10 +227,10 @@ impl<D: Disk> Hashes<D> {
         let mut kept: Vec<_> = self.0.iter().filter(|kept| !is_given_up(kept)).cloned().collect();
         // A request for revision 0 means the present. (etcd then answers with the hash of a compaction to 0.)
         for &(revision, before) in compactions.iter().filter(|(revision, _)| *revision > 0) {
-            let hashing = Hashing::new(view.compacted_to(before), KvHash::of_compaction(revision, before));
-            let (moment, holds_moment) = (view.applied(), AtomicBool::new(true));
+            let hashing = Hashing::new(moment.compacted_to(before), KvHash::of_compaction(revision, before));
+            let holds_moment = AtomicBool::new(true);
             let made = Mutex::new(Made::NotYet(Box::new(hashing)));
-            kept.push(Arc::new(Kept { revision, before, moment, holds_moment, made }));
+            kept.push(Arc::new(Kept { revision, before, applied, holds_moment, made }));
         }
         kept.drain(..kept.len().saturating_sub(KEPT));
         self.0 = Arc::new(kept);

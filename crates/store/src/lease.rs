@@ -38,6 +38,11 @@ impl Lease {
         Lease { ttl_seconds, remaining_seconds, keys: Ordered::default() }
     }
 
+    /// This lease's contribution to the hash chain.
+    fn chain_hash(&self, id: LeaseId) -> u64 {
+        chain::lease(id, self.ttl_seconds, self.remaining_seconds)
+    }
+
     /// Seconds granted, at least the minimum in force at the grant.
     pub fn ttl_seconds(&self) -> i64 {
         self.ttl_seconds
@@ -98,16 +103,16 @@ impl Leases {
     /// A lease of that id loses its keys.
     pub fn restore(&mut self, id: LeaseId, ttl_seconds: i64, remaining_seconds: i64) {
         let lease = Lease::new(ttl_seconds, remaining_seconds);
-        self.sum = self.sum.wrapping_add(chain::lease(id, &lease));
+        self.sum = self.sum.wrapping_add(lease.chain_hash(id));
         if let Some(before) = self.granted.insert(id, lease) {
-            self.sum = self.sum.wrapping_sub(chain::lease(id, &before));
+            self.sum = self.sum.wrapping_sub(before.chain_hash(id));
         }
     }
 
     /// Takes a lease back. Returns the keys to delete, sorted, for one revision.
     pub fn revoke(&mut self, id: LeaseId) -> Result<Vec<Bytes>, Refusal> {
         let lease = self.granted.remove(&id).ok_or(Refusal::LeaseNotFound)?;
-        self.sum = self.sum.wrapping_sub(chain::lease(id, &lease));
+        self.sum = self.sum.wrapping_sub(lease.chain_hash(id));
         Ok(lease.keys().cloned().collect())
     }
 
@@ -146,9 +151,9 @@ impl Leases {
     /// granted: it ran out meanwhile, and etcd ignores that too.
     pub fn checkpoint(&mut self, id: LeaseId, remaining_seconds: i64) -> Option<&Lease> {
         let lease = self.granted.get_mut(&id)?;
-        self.sum = self.sum.wrapping_sub(chain::lease(id, lease));
+        self.sum = self.sum.wrapping_sub(lease.chain_hash(id));
         lease.remaining_seconds = remaining_seconds;
-        self.sum = self.sum.wrapping_add(chain::lease(id, lease));
+        self.sum = self.sum.wrapping_add(lease.chain_hash(id));
         Some(lease)
     }
 
@@ -263,8 +268,7 @@ mod tests {
         leases.revoke(3).unwrap();
         leases.attach(2, b"k");
         leases.restore(2, 300, 4);
-        let sum =
-            |leases: &Leases| leases.iter().fold(0u64, |sum, (id, lease)| sum.wrapping_add(chain::lease(id, lease)));
+        let sum = |leases: &Leases| leases.iter().fold(0u64, |sum, (id, lease)| sum.wrapping_add(lease.chain_hash(id)));
         assert_eq!(leases.sum(), sum(&leases));
         assert_ne!(leases.sum(), 0);
         leases.revoke(1).unwrap();

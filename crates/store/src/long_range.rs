@@ -19,11 +19,11 @@ use crate::fault::Fault;
 use crate::keys::{KeyRange, Place};
 use crate::moment::{Moment, Version};
 use crate::range::{self, Options, Walked};
+use crate::read_error::ReadError;
 use crate::reply::wire::{delimited_len, put_bytes, put_scalar, scalar_len};
 use crate::reply::{Header, RangeReply};
 use crate::revision::Revision;
 use crate::revlog::log::Record;
-use crate::store::ReadError;
 use crate::view::View;
 
 /// Bytes held for each key of an answer that is not in the order of keys.
@@ -79,6 +79,14 @@ pub(crate) fn sorted_bytes<F>(moment: &Moment<'_, F>, request: &RangeRequest) ->
         Ok(options) if !options.by_key && !request.count_only => sorted_max(moment, request, &options) * SORTED_BYTES,
         // In their own order, only counted, or refused.
         _ => 0,
+    }
+}
+
+impl<D: Disk> View<D> {
+    /// Measures the answer of a range that is too long to be held. Its shape has been checked. Takes time in proportion
+    /// to the keys.
+    pub fn long_range(&self, request: &RangeRequest) -> Result<LongRange<D>, ReadError> {
+        LongRange::measure(self, request)
     }
 }
 

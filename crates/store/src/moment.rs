@@ -11,6 +11,7 @@ use crate::fault::Fault;
 use crate::keys::{Head, Keys, Place};
 use crate::revision::Revision;
 use crate::revlog::log::{Log, Record};
+use crate::state::State;
 
 /// See the module's essay.
 #[derive(Debug)]
@@ -22,6 +23,37 @@ pub(crate) struct Moment<'a, F> {
     /// The main revision of the newest change that is seen.
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
+}
+
+/// A [`Moment`] that owns its keys and log, for long-running reads. Creating one takes constant time.
+#[derive(Debug)]
+pub(crate) struct OwnedMoment<F> {
+    keys: Keys,
+    pub(crate) log: Log<F>,
+    revision: i64,
+    pub(crate) compacted: i64,
+}
+
+impl<F> Clone for OwnedMoment<F> {
+    fn clone(&self) -> OwnedMoment<F> {
+        OwnedMoment { keys: self.keys.clone(), log: self.log.clone(), ..*self }
+    }
+}
+
+impl<F> OwnedMoment<F> {
+    pub(crate) fn new(state: &State, log: &Log<F>) -> OwnedMoment<F> {
+        OwnedMoment { keys: state.keys.clone(), log: log.clone(), revision: state.revision, compacted: state.compacted }
+    }
+
+    /// A copy with an equal or lower compacted revision.
+    pub(crate) fn compacted_to(&self, compacted: i64) -> OwnedMoment<F> {
+        assert!(compacted <= self.compacted, "the compacted revision can only be lowered");
+        OwnedMoment { compacted, ..self.clone() }
+    }
+
+    pub(crate) fn borrowed(&self) -> Moment<'_, F> {
+        Moment { keys: &self.keys, log: &self.log, batch: None, revision: self.revision, compacted: self.compacted }
+    }
 }
 
 /// One put of a key: the numbers, and where the rest is.

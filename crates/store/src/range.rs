@@ -14,10 +14,10 @@ use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use crate::fault::Fault;
 use crate::keys::{Head, KeyRange, Keys};
 use crate::moment::{Moment, Version};
+use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::key_value::KeyValueRef;
 use crate::reply::{RangePart, RangeReply};
-use crate::store::ReadError;
 
 /// A key that belongs to the answer, as far as it is known.
 struct Hit {

@@ -11,12 +11,11 @@ use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
 use crate::fault::Fault;
-use crate::moment::Moment;
+use crate::moment::{Moment, OwnedMoment};
 use crate::revision::Revision;
 use crate::revlog::item::{key_alone, stored};
 use crate::revlog::log::Record as Found;
 use crate::revlog::walk::Walk;
-use crate::view::View;
 
 /// How much is read at once.
 const READ_BYTES: usize = 1 << 20;
@@ -127,23 +126,23 @@ impl Survival {
 /// Rows in the order of revisions, made by [`View::records`]. Holds its moment.
 #[derive(Debug)]
 pub struct Records<D: Disk> {
-    view: View<D>,
+    moment: OwnedMoment<D::File>,
     walk: Walk<D::File>,
     survival: Survival,
     done: bool,
 }
 
 impl<D: Disk> Records<D> {
-    pub(crate) fn new(view: View<D>) -> Records<D> {
-        let walk = view.log().walk_from(Revision::default(), READ_BYTES);
-        let survival = Survival::new(view.compacted());
-        Records { view, walk, survival, done: false }
+    pub(crate) fn new(moment: OwnedMoment<D::File>) -> Records<D> {
+        let walk = moment.log.walk_from(Revision::default(), READ_BYTES);
+        let survival = Survival::new(moment.compacted);
+        Records { moment, walk, survival, done: false }
     }
 
     fn next_record(&mut self) -> Result<Option<Record>, Fault> {
         let mut unbounded = u64::MAX;
         while let Some(found) = self.walk.next_change()? {
-            if self.survival.survives(&self.view.moment(), &found.record, &mut unbounded)? == Some(true) {
+            if self.survival.survives(&self.moment.borrowed(), &found.record, &mut unbounded)? == Some(true) {
                 return Ok(Some(row_of(&found.record)));
             }
         }

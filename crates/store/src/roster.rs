@@ -16,9 +16,11 @@
 //! made it. An update changes peer URLs only. This module never looks at who is
 //! connected; those checks come before the proposal.
 
+mod downgrade;
 pub mod identity;
 mod json;
 pub mod legacy;
+mod member;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,46 +31,12 @@ use proto::raftpb::{self, ConfState};
 use crate::ids::{MemberId, RequestId};
 use crate::refusal::Refusal;
 
+pub use downgrade::Downgrade;
 pub use json::{
     Malformed, conf_state_from_json, conf_state_to_json, downgrade_from_json, downgrade_to_json, member_from_json,
     member_to_json, promotion_to_json,
 };
-
-/// One member as the cluster knows it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Member {
-    /// See [`identity::member_id`]; never used twice in a cluster.
-    pub id: MemberId,
-    /// Where the others reach it.
-    pub peer_urls: Vec<String>,
-    /// Receives the log but does not vote.
-    pub is_learner: bool,
-    /// Empty until the member has started and published it.
-    pub name: String,
-    /// Where clients reach it; empty until published.
-    pub client_urls: Vec<String>,
-}
-
-impl From<&Member> for etcdserverpb::Member {
-    fn from(member: &Member) -> Self {
-        etcdserverpb::Member {
-            id: member.id,
-            name: member.name.clone(),
-            peer_urls: member.peer_urls.clone(),
-            client_urls: member.client_urls.clone(),
-            is_learner: member.is_learner,
-        }
-    }
-}
-
-/// A downgrade that an operator has begun, or ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Downgrade {
-    /// The version to go down to, as `X.Y.Z`; empty when cancelled.
-    pub target_version: String,
-    /// Whether it is under way.
-    pub enabled: bool,
-}
+pub use member::Member;
 
 /// What a change of the configuration does, in raft's eyes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

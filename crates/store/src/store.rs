@@ -6,150 +6,25 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use disk::Disk;
 use disk::segment::BODY_BYTES_MAX;
 use proto::raftpb::ConfState;
 
 use crate::chain::{self, Chain, Link};
 use crate::compact::Housework;
-use crate::event::Applied;
+use crate::entry::Entry;
 use crate::fault::{Fault, WaitForRoom};
-use crate::ids::{Index, MemberId, RequestId, Term};
-use crate::refusal::Refusal;
+use crate::ids::{Index, Term};
 use crate::revlog::log::is_leased;
 use crate::revlog::{self, Held, Installer, Layout, Writer};
+use crate::settings::Settings;
 use crate::snapshot;
 use crate::state::State;
+use crate::stats::Stats;
 use crate::view::View;
 
 /// What a brief entry adds to the revision log beside its own bytes, at most.
 const BRIEF_FRAME_BYTES: u64 = 256;
-
-/// What kind of entry it is (`raftpb.EntryType`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EntryKind {
-    /// `InternalRaftRequest`, or nothing: a leader's first entry.
-    Normal,
-    /// `ConfChange`.
-    ConfChange,
-    /// `ConfChangeV2`.
-    ConfChangeV2,
-}
-
-/// A committed entry of the replicated log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// Its position.
-    pub index: Index,
-    /// The term it was proposed in.
-    pub term: Term,
-    /// How to read `data`.
-    pub kind: EntryKind,
-    /// What it asks for.
-    pub data: Bytes,
-}
-
-/// What does not change while a store is open.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// This member.
-    pub member_id: MemberId,
-    /// Its cluster.
-    pub cluster_id: u64,
-    /// More bytes than this and growing commands are answered with NoSpace; `None` for no bound.
-    pub quota_bytes: Option<u64>,
-    /// A segment of the revision log that has become so long gets a successor.
-    pub segment_bytes: u64,
-    /// A frame of the revision log that has become so long is followed by another one (at most 256 MiB).
-    pub frame_bytes: usize,
-    /// How much of the newest of the revision log stays in memory.
-    pub resident_bytes: usize,
-    /// A sweep does not take the last of the disk's room, so much that clients can go on writing.
-    pub sweep_leaves_bytes: u64,
-    /// Leases are granted for no less than this (etcd: one and a half election timeouts, rounded up).
-    pub lease_seconds_min: i64,
-    /// `--max-learners`.
-    pub learners_max: usize,
-    /// Tell the hash chain after every entry ([`Applied::links`]); for checkers.
-    pub tells_links: bool,
-}
-
-impl Default for Settings {
-    /// etcd's defaults, without a quota.
-    fn default() -> Settings {
-        Settings {
-            member_id: 0,
-            cluster_id: 0,
-            quota_bytes: None,
-            segment_bytes: 64 << 20,
-            frame_bytes: 16 << 20,
-            resident_bytes: 64 << 20,
-            sweep_leaves_bytes: 32 << 20,
-            lease_seconds_min: 2,
-            learners_max: 1,
-            tells_links: false,
-        }
-    }
-}
-
-/// Plain counters since the store was opened, and sizes now.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stats {
-    /// Puts, alone and in txns.
-    pub puts: u64,
-    /// Bytes of their keys and values.
-    pub put_bytes: u64,
-    /// Delete ranges, alone and in txns, and keys that went with their lease.
-    pub deletes: u64,
-    /// Ranges that went through the log, alone and in txns, if they were executed; and compares.
-    pub ranges: u64,
-    /// Txns that went through the log, without nested ones.
-    pub txns: u64,
-    /// Compactions.
-    pub compactions: u64,
-    /// Changes of keys that compactions have dropped, as far as that is found out.
-    pub dropped: u64,
-    /// Changes of keys (events).
-    pub changes: u64,
-    /// Entries that were refused.
-    pub refusals: u64,
-    /// Frames written.
-    pub frames: u64,
-    /// Bytes of their bodies.
-    pub frame_bytes: u64,
-    /// Segments that a sweep has rewritten.
-    pub segments_swept: u64,
-    /// Sweeps that were given up because the disk had no room.
-    pub sweeps_given_up: u64,
-    /// Bytes that sweeps have given back.
-    pub swept_bytes: u64,
-    /// Keys, deleted ones that compaction has not passed included.
-    pub keys: u64,
-    /// Keys that exist.
-    pub live_keys: u64,
-    /// Leases.
-    pub leases: u64,
-    /// Segments of the revision log.
-    pub segments: u64,
-    /// Bytes of the revision log.
-    pub size_bytes: u64,
-    /// Bytes of it that somebody can still read.
-    pub size_in_use_bytes: u64,
-    /// About how much memory the tree of keys takes.
-    pub keys_memory_bytes: u64,
-}
-
-/// Why a read gives no answer.
-#[derive(Debug, thiserror::Error)]
-pub enum ReadError {
-    /// The request cannot be answered; the client is told.
-    #[error(transparent)]
-    Refusal(#[from] Refusal),
-    /// The disk cannot be trusted; the process ends.
-    #[error(transparent)]
-    Fault(#[from] Fault),
-}
 
 /// See the module's essay.
 pub struct Store<D: Disk> {
@@ -169,7 +44,7 @@ impl<D: Disk> Store<D> {
     /// Makes a new, empty store, durable when this returns: revision 1, nothing applied.
     pub fn create(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
         let mut state = State::new();
-        state.chain = Chain::of(&state, chain::GENESIS, 0, 0);
+        state.chain = Chain::of(&state.roster, &state.alarms, chain::GENESIS, 0, 0);
         let writer = Writer::create(layout(disk, dir, &settings), &state)?;
         Ok(Store::new(settings, writer, state))
     }
@@ -248,17 +123,6 @@ impl<D: Disk> Store<D> {
         )
     }
 
-    /// Applies committed entries in order; they follow what is applied already. One frame of the revision log is made of all
-    /// of them (several, when they change much), and staged: it is written when much is staged, or by [`Store::flush`] or
-    /// [`Store::sync`]. Publish the [`View`] before the answers.
-    ///
-    /// Answers are built only for requests that `wanted` accepts; effects never depend on it.
-    ///
-    /// After a fault the store must not be used any more: its memory may be ahead of its disk.
-    pub fn apply(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> bool) -> Result<Applied, Fault> {
-        crate::apply::apply(self, entries, wanted)
-    }
-
     /// Replaces everything by an image (a bbolt database, as etcd sends it) of a snapshot taken at `index` and `term`; durable
     /// when this returns. A [`Fault::Image`] leaves the store as it was.
     pub fn install<S: bolt::ReadAt>(
@@ -328,13 +192,13 @@ impl<D: Disk> Store<D> {
     /// What is alive is written aside before the rest goes. Nothing is begun that the disk has no room for, and one that
     /// finds none all the same is given up.
     pub fn sweep(&mut self, budget_bytes: u64) -> Result<u64, Fault> {
-        crate::compact::sweep(self, budget_bytes)
+        self.housework.sweep(&mut self.writer, &mut self.state, &mut self.stats, budget_bytes)
     }
 
     /// Whether [`Store::sweep`] has anything to do that it can do. Ask after a compaction, after each step, and now and then:
     /// while the disk has no room for it, it has not.
     pub fn wants_sweep(&self) -> bool {
-        crate::compact::wants_sweep(self)
+        self.housework.wants_sweep(&self.writer, &self.state)
     }
 
     /// From now on [`Store::sweep`] also rewrites what is mostly alive, until [`Store::end_defragmentation`].
@@ -349,7 +213,7 @@ impl<D: Disk> Store<D> {
 
     /// What [`Store::sweep`] would give back if the disk had room for what lives beside it.
     pub fn held(&self) -> Option<Held> {
-        crate::compact::held(self)
+        if self.wants_sweep() { None } else { revlog::held(&self.writer) }
     }
 
     /// What was counted, and how large everything is.

@@ -16,10 +16,10 @@ use crate::keys::{Head, KeyRange};
 use crate::lease::{Leases, NO_LEASE};
 use crate::moment::Moment;
 use crate::range::range;
+use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{OpReply, RangeReply, TxnReply};
 use crate::revlog::log::is_leased;
-use crate::store::ReadError;
 
 /// A txn whose compares have been evaluated: the operations of the branches taken.
 #[derive(Debug)]

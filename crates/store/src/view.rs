@@ -15,34 +15,23 @@ use proto::raftpb::ConfState;
 use crate::alarm::Alarms;
 use crate::chain::{Carried, Link, Report};
 use crate::fault::Fault;
-use crate::hash::KvHash;
+use crate::hash::{HashKv, KvHash};
 use crate::hashes::{Hashes, Hashing};
 use crate::history::History;
 use crate::ids::{Index, LeaseId, MemberId, Term};
 use crate::keys::KeyRange;
 use crate::lease::Lease;
-use crate::long_range::LongRange;
-use crate::moment::Moment;
+use crate::moment::{Moment, OwnedMoment};
+use crate::read_error::ReadError;
 use crate::records::Records;
 use crate::refusal::Refusal;
 use crate::reply::{Header, RangePart, RangeReply, TxnReply};
 use crate::revlog::log::Log;
 use crate::roster::{Roster, legacy};
+use crate::settings::Settings;
 use crate::snapshot::{self, Facts};
 use crate::state::State;
-use crate::store::{ReadError, Settings};
 use crate::{admit, range, txn};
-
-/// The answer of [`View::hash_kv`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HashKv {
-    /// The hash.
-    pub hash: u32,
-    /// What the store is compacted to; -1 if it never was. At the revision of a compaction: what it was compacted to before.
-    pub compact_revision: i64,
-    /// The main revision hashed.
-    pub hash_revision: i64,
-}
 
 /// An image of a moment whose length is known. Holds its moment.
 #[derive(Debug)]
@@ -120,21 +109,8 @@ impl<D: Disk> View<D> {
         View { inner: Arc::new(inner) }
     }
 
-    /// The same moment as if it had been compacted to another revision, not above its own.
-    pub(crate) fn compacted_to(&self, compacted: i64) -> View<D> {
-        let Inner { state, log, cluster_id, member_id, quota_bytes, size_bytes, size_in_use_bytes, .. } = &*self.inner;
-        assert!(compacted <= state.compacted, "what was dropped does not come back");
-        let inner = Inner {
-            state: State { compacted, ..state.clone() },
-            log: log.clone(),
-            hashes: Hashes::default(),
-            cluster_id: *cluster_id,
-            member_id: *member_id,
-            quota_bytes: *quota_bytes,
-            size_bytes: *size_bytes,
-            size_in_use_bytes: *size_in_use_bytes,
-        };
-        View { inner: Arc::new(inner) }
+    fn owned_moment(&self) -> OwnedMoment<D::File> {
+        OwnedMoment::new(&self.inner.state, self.log())
     }
 
     pub(crate) fn log(&self) -> &Log<D::File> {
@@ -209,12 +185,6 @@ impl<D: Disk> View<D> {
         range::range_within(&self.moment(), request, bytes_max)
     }
 
-    /// Measures the answer of a range that is too long to be held. Its shape has been checked. Takes time in proportion
-    /// to the keys.
-    pub fn long_range(&self, request: &RangeRequest) -> Result<LongRange<D>, ReadError> {
-        LongRange::measure(self, request)
-    }
-
     /// Answers a txn that only reads ([`crate::check::is_read_only`]). Its shape has been checked.
     pub fn txn(&self, request: &TxnRequest) -> Result<TxnReply, ReadError> {
         txn::read_only(&self.moment(), request)
@@ -254,7 +224,7 @@ impl<D: Disk> View<D> {
 
     /// The rows etcd's key bucket would hold, in the order of revisions, without what compaction has dropped.
     pub fn records(&self) -> Records<D> {
-        Records::new(self.clone())
+        Records::new(self.owned_moment())
     }
 
     /// HashKV of a main revision (0: of the present), equal on every member that has the same compacted revision.
@@ -272,7 +242,7 @@ impl<D: Disk> View<D> {
         if hash_revision > 0 && hash_revision < self.compacted() {
             return Err(Refusal::Compacted.into());
         }
-        let hash = Hashing::new(self.clone(), KvHash::new(hash_revision, self.compacted())).finish()?;
+        let hash = Hashing::<D>::new(self.owned_moment(), KvHash::new(hash_revision, self.compacted())).finish()?;
         Ok(HashKv { hash, compact_revision: self.compacted(), hash_revision })
     }
 

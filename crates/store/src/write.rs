@@ -14,12 +14,13 @@ use crate::keys::{Head, KeyRange, Keys};
 use crate::lease::{Leases, NO_LEASE};
 use crate::moment::Moment;
 use crate::range::range;
+use crate::read_error::ReadError;
 use crate::reply::key_value::KeyValueRef;
 use crate::reply::{DeleteRangeReply, OpReply, PutReply, RangeReply, TxnReply};
 use crate::revision::Revision;
 use crate::revlog::log::{Log, is_leased};
 use crate::state::State;
-use crate::store::{ReadError, Stats};
+use crate::stats::Stats;
 use crate::txn::{Operation, Plan};
 
 /// See the module's essay.

@@ -8,8 +8,7 @@ use super::{
     block::Block,
     head::Head,
     records::Records,
-    tally::Tally,
-    tree::{Child, Split},
+    tally::{ALLOCATION_BYTES, Tally},
 };
 use std::{ops::Range, sync::Arc};
 
@@ -27,6 +26,12 @@ pub(super) struct Leaf {
     pub(super) keys: Block,
     pub(super) heads: Records,
     live: u32,
+}
+
+/// The upper part of a leaf that was split, and the key that separates the two parts.
+pub(super) struct LeafSplit {
+    pub(super) separator: Vec<u8>,
+    pub(super) right: Arc<Leaf>,
 }
 
 impl Leaf {
@@ -50,7 +55,7 @@ impl Leaf {
     }
 
     pub(super) fn tally(&self) -> Tally {
-        let own = size_of::<Leaf>() + ALLOCATIONS * super::ALLOCATION_BYTES;
+        let own = size_of::<Leaf>() + ALLOCATIONS * ALLOCATION_BYTES;
         Tally {
             keys: self.keys.len(),
             live: self.live as usize,
@@ -59,7 +64,7 @@ impl Leaf {
     }
 
     /// Sets the head of `key`. Splits when there is too much in one leaf: `self` keeps the lower part.
-    pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<Split>) {
+    pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<LeafSplit>) {
         let count = self.keys.len();
         match self.keys.search(key) {
             Ok(at) => {
@@ -121,13 +126,13 @@ impl Leaf {
         }
     }
 
-    fn split(&mut self, point: usize) -> Split {
+    fn split(&mut self, point: usize) -> LeafSplit {
         let count = self.keys.len();
         let part = |range: Range<usize>| Leaf::from_parts(self.keys.slice(range.clone()), self.heads.slice(range));
         let separator = self.keys.get(point).separator_from(&self.keys.get(point - 1));
         let right = part(point..count);
         *self = part(0..point);
-        Split { separator, right: Child::Leaf(Arc::new(right)) }
+        LeafSplit { separator, right: Arc::new(right) }
     }
 }
 

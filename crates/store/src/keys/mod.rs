@@ -37,10 +37,6 @@ pub use scan::Scan;
 use leaf::Leaf;
 use tree::{Branch, Child, Edge, Split};
 
-/// What an allocation costs beyond the bytes asked for: the allocator's header and rounding, and the two counters that
-/// most of ours begin with. Only for the estimate of [`Keys::memory_bytes`].
-const ALLOCATION_BYTES: usize = 24;
-
 /// An ordered map from keys to heads. Cloning takes an immutable moment of it in constant time.
 #[derive(Clone, Debug)]
 pub struct Keys {

@@ -2,6 +2,10 @@
 
 use std::ops::{AddAssign, SubAssign};
 
+/// What an allocation costs beyond the bytes asked for: the allocator's header and rounding, and the two counters that
+/// most of ours begin with. Only for the estimate of [`Keys::memory_bytes`].
+pub(super) const ALLOCATION_BYTES: usize = 24;
+
 /// The numbers of a subtree, kept beside each pointer to it so that counting a range need not enter it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Tally {

@@ -14,7 +14,12 @@
 
 use std::sync::Arc;
 
-use super::{block::Block, head::Head, leaf::Leaf, tally::Tally};
+use super::{
+    block::Block,
+    head::Head,
+    leaf::Leaf,
+    tally::{ALLOCATION_BYTES, Tally},
+};
 
 /// A branch with more children than this is split. Measured with `benches/keys.rs`: wider branches make reading a little
 /// faster, but after a view each changed path copies one, and the reference counts of its children are memory far apart.
@@ -99,7 +104,10 @@ impl Child {
 
     pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<Split>) {
         match self {
-            Child::Leaf(leaf) => Arc::make_mut(leaf).insert(key, head),
+            Child::Leaf(leaf) => {
+                let (old, split) = Arc::make_mut(leaf).insert(key, head);
+                (old, split.map(|split| Split { separator: split.separator, right: Child::Leaf(split.right) }))
+            }
             Child::Branch(branch) => Arc::make_mut(branch).insert(key, head),
         }
     }
@@ -136,7 +144,7 @@ impl Branch {
     }
 
     fn tally(&self) -> Tally {
-        let own = size_of::<Branch>() + size_of::<Edge>() * self.edges.len() + ALLOCATIONS * super::ALLOCATION_BYTES;
+        let own = size_of::<Branch>() + size_of::<Edge>() * self.edges.len() + ALLOCATIONS * ALLOCATION_BYTES;
         Tally { bytes: self.sum.bytes + own + self.separators.memory_bytes(), ..self.sum }
     }
 

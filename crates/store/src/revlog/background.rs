@@ -4,8 +4,7 @@ use std::fmt;
 
 use disk::Disk;
 
-use super::sweep::{GaveUp, Sweep};
-use super::writer::Writer;
+use super::rewrite::{GaveUp, Sweep};
 use crate::hashes::Hashes;
 
 /// See the module's essay.
@@ -44,16 +43,5 @@ impl<D: Disk> Background<D> {
     pub(crate) fn no_room(&mut self, gave_up: GaveUp) {
         self.gave_up = Some(gave_up);
         self.times_given_up += 1;
-    }
-}
-
-impl<D: Disk> Writer<D> {
-    /// Gives back the room that is taken for work beside applying. False if there is none.
-    pub(crate) fn give_room_back(&mut self) -> bool {
-        let had_hashes = self.background.hashes.give_up();
-        let Some(sweep) = self.background.sweep.take() else { return had_hashes };
-        let gave_up = sweep.give_up(self);
-        self.background.no_room(gave_up);
-        true
     }
 }

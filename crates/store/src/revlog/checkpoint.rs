@@ -5,12 +5,12 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 
-use super::item::{Item, ItemKind, encode_item, put_bytes, put_varint, take_bytes, take_varint};
+use super::item::{Item, ItemKind, encode_item, put_varint, take_varint};
+use super::roster_item::{put_roster, take_roster};
 use crate::alarm::{AlarmKind, Alarms};
 use crate::chain::{self, Chain};
 use crate::ids::LeaseId;
 use crate::lease::Leases;
-use crate::roster::{self, Roster};
 use crate::state::State;
 use std::sync::Arc;
 
@@ -58,21 +58,6 @@ pub(crate) fn put_alarms(out: &mut BytesMut, alarms: &Alarms) {
         put_varint(out, alarm.member);
         put_varint(out, alarm.kind.0 as u64);
     }
-}
-
-/// The body of [`ItemKind::Roster`]: lists with their lengths in front, texts in etcd's JSON.
-pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
-    put_varint(out, roster.members().len() as u64);
-    for member in roster.members() {
-        put_bytes(out, &roster::member_to_json(member));
-    }
-    put_varint(out, roster.removed().count() as u64);
-    for id in roster.removed() {
-        put_varint(out, id);
-    }
-    put_bytes(out, roster.cluster_version().unwrap_or_default().as_bytes());
-    put_bytes(out, &roster.downgrade().map(roster::downgrade_to_json).unwrap_or_default());
-    put_bytes(out, &roster::conf_state_to_json(roster.conf_state()));
 }
 
 /// Takes an item that is not a change of a key over into `state`; says what is wrong with one that cannot be.
@@ -126,34 +111,10 @@ fn take_alarms(mut body: &[u8]) -> Option<Alarms> {
     Some(alarms)
 }
 
-fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
-    let cut = || "a roster ends too early".to_owned();
-    let said = |malformed: roster::Malformed| malformed.to_string();
-    let mut members = Vec::new();
-    for _ in 0..take_varint(&mut body).ok_or_else(cut)? {
-        members.push(roster::member_from_json(take_bytes(&mut body).ok_or_else(cut)?).map_err(said)?);
-    }
-    let mut removed = Vec::new();
-    for _ in 0..take_varint(&mut body).ok_or_else(cut)? {
-        removed.push(take_varint(&mut body).ok_or_else(cut)?);
-    }
-    let version = take_bytes(&mut body).ok_or_else(cut)?;
-    let version = std::str::from_utf8(version).map_err(|error| error.to_string())?;
-    let version = (!version.is_empty()).then(|| version.to_owned());
-    let downgrade = take_bytes(&mut body).ok_or_else(cut)?;
-    let downgrade = match downgrade {
-        [] => None,
-        json => Some(roster::downgrade_from_json(json).map_err(said)?),
-    };
-    let conf_state = take_bytes(&mut body).ok_or_else(cut)?;
-    let conf_state = roster::conf_state_from_json(conf_state).map_err(said)?;
-    Ok(Roster::restore(members, removed, version, downgrade, conf_state))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roster::{Downgrade, Member};
+    use crate::roster::{Downgrade, Member, Roster};
     use proto::raftpb::ConfState;
 
     #[test]

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use disk::Disk;
 
+use super::layout::{Layout, remove};
 use super::name::Name;
 use super::part::Part;
-use super::replay::remove;
 use super::segment::Segment;
-use super::writer::{Layout, Writer};
+use super::writer::Writer;
 use crate::chain::Chain;
 use crate::fault::Fault;
 use crate::keys::{Head, Keys};

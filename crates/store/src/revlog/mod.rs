@@ -18,23 +18,31 @@
 
 mod background;
 mod checkpoint;
+mod frame;
 mod growing;
 mod install;
 pub(crate) mod item;
+mod layout;
 mod ledger;
 pub(crate) mod log;
+mod lookup;
 mod name;
 mod part;
 mod replay;
 mod resident;
+mod rewrite;
+mod roster_item;
 mod segment;
 mod sweep;
 pub(crate) mod walk;
 mod writer;
 
-pub(crate) use checkpoint::{put_alarms, put_chain, put_lease, put_lease_revoked, put_roster};
+pub(crate) use checkpoint::{put_alarms, put_chain, put_lease, put_lease_revoked};
 pub(crate) use install::Installer;
-pub(crate) use replay::{exists, open};
+pub(crate) use layout::{Layout, exists};
+pub(crate) use replay::open;
+pub(crate) use rewrite::Sweep;
+pub(crate) use roster_item::put_roster;
 pub use sweep::Held;
-pub(crate) use sweep::{Begun, Sweep, held};
-pub(crate) use writer::{Layout, Writer};
+pub(crate) use sweep::{Begun, held};
+pub(crate) use writer::Writer;

@@ -9,13 +9,13 @@ use bytes::{BufMut, BytesMut};
 use disk::segment::FRAME_HEADER_BYTES;
 use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
 
+use super::frame::{FRAME_PART, append};
 use super::growing::Growing;
 use super::item::{
     Change, ItemKind, PRELUDE_BYTES, Prelude, encode_change, encode_item, put_varint, tie_items, untie_item,
 };
 use super::log::place_of;
 use super::segment::{Mark, Segment, note};
-use super::writer::{FRAME_PART, append};
 use crate::chain;
 use crate::fault::Fault;
 use crate::keys::Place;

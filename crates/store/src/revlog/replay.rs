@@ -12,49 +12,22 @@ use bytes::BytesMut;
 use disk::{Disk, Ending, Frame, LogKind, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
 
 use super::checkpoint::{replay_item, take_chain};
+use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED};
 use super::growing::Growing;
 use super::item::{Change, Item, ItemKind, PRELUDE_BYTES, Prelude, take_varint};
+use super::layout::{Layout, remove};
 use super::ledger::Ledger;
 use super::log::{Log, is_leased, place_of};
 use super::name::{Name, TEMPORARY};
 use super::resident::Resident;
 use super::segment::Segment;
-use super::writer::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED, Layout, Writer};
+use super::writer::Writer;
 use crate::chain::{self, Chain};
 use crate::fault::Fault;
 use crate::ids::LeaseId;
 use crate::keys::Head;
 use crate::revision::Revision;
 use crate::state::State;
-
-/// Whether there is a log in the directory. What a creation that did not finish has left is none.
-pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
-    let said = |error| Fault::disk(dir, error);
-    if !disk.exists(dir).map_err(said)? {
-        return Ok(false);
-    }
-    for name in disk.list(dir).map_err(said)?.iter().rev().filter_map(|file| Name::parse(file)) {
-        let mut reader = SegmentReader::open(disk, &name.path(dir), Standing::Last)?;
-        if reader.next()?.is_some_and(|frame| frame.kind == FRAME_CHECKPOINT) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// Removes what a creation that did not finish has left.
-pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
-    let Layout { disk, dir, .. } = layout;
-    if exists(disk, dir)? {
-        return Err(Fault::disk(dir, std::io::ErrorKind::AlreadyExists.into()));
-    }
-    for file in disk.list(dir).map_err(|error| Fault::disk(dir, error))? {
-        if file.ends_with(TEMPORARY) || Name::parse(&file).is_some() {
-            remove(layout, &file)?;
-        }
-    }
-    Ok(())
-}
 
 /// Opens the log and builds the state at its end.
 pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fault> {
@@ -134,11 +107,6 @@ fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
     let replaced = names.extract_if(.., |name| all.iter().any(|other| name.is_replaced_by(other))).collect();
     names.sort_unstable();
     Ok((names, replaced))
-}
-
-pub(super) fn remove<D: Disk>(layout: &Layout<D>, file: &str) -> Result<(), Fault> {
-    let path = if layout.dir.is_empty() { file.to_owned() } else { format!("{}/{file}", layout.dir) };
-    layout.disk.remove(&path).map_err(|error| Fault::disk(&path, error))
 }
 
 /// What the last segment says of the whole log.
@@ -390,7 +358,7 @@ impl Replay {
             None => (Chain::foreign(self.state.applied, self.sum), 0),
         };
         let keys = self.sum.wrapping_add(offset);
-        self.state.chain = Chain::of(&self.state, base, offset, keys);
+        self.state.chain = Chain::of(&self.state.roster, &self.state.alarms, base, offset, keys);
         self.state.chain.unwritten = self.chain.is_none();
         Ok((self.state, self.dead))
     }

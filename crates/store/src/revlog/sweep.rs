@@ -15,14 +15,13 @@ use std::sync::Arc;
 
 use disk::Disk;
 
+use super::layout::remove;
 use super::name::{Name, TEMPORARY};
 use super::part::{Origin, Part};
-use super::replay::remove;
+use super::rewrite::{GaveUp, Sweep, give_up};
 use super::segment::Segment;
-use super::walk::{Found, Walk};
 use super::writer::Writer;
 use crate::fault::Fault;
-use crate::moment::Moment;
 use crate::records::Survival;
 use crate::revision::Revision;
 use crate::state::State;
@@ -56,21 +55,6 @@ const DEAD_SHARE: u64 = 16;
 /// meanwhile.
 const JOINED_SHARE: u64 = 8;
 
-/// After one that found no room another one waits until the log has grown by this part of a segment, or more.
-const PAUSE_SHARE: u64 = 8;
-
-/// A rewriting that found no room: what must happen before another one is begun. A disk that is full without saying so (a
-/// quota, no more files) would be filled again and again otherwise.
-#[derive(Debug)]
-pub(crate) struct GaveUp {
-    /// The log has become so long,
-    size_bytes: u64,
-    /// or there is so much room.
-    free_bytes: Option<u64>,
-    /// It was one of dead segments. After any other one these are still worth a try.
-    was_dead: bool,
-}
-
 /// Neighbouring segments that are worth rewriting.
 #[derive(Clone, Copy, Debug)]
 struct Run {
@@ -90,30 +74,6 @@ pub struct Held {
     pub needs_bytes: u64,
     /// So much is free, if the disk says.
     pub free_bytes: Option<u64>,
-}
-
-/// A rewriting under way.
-#[derive(Debug)]
-pub(crate) struct Sweep<D: Disk> {
-    /// The run: positions of its first and last segment in the log.
-    first: usize,
-    last: usize,
-    name: Name,
-    /// Names of what is rewritten.
-    replaced: Vec<Name>,
-    part: Part<D>,
-    walk: Walk<D::File>,
-    survival: Survival,
-    /// What all older segments are cleaned to: deletions up to here may go.
-    droppable: i64,
-    compacted: i64,
-    /// A record that is not judged yet.
-    next: Option<Found>,
-    /// Whether all records have been looked at.
-    read: bool,
-    /// What the run adds to the hash chain.
-    sum: u64,
-    is_dead: bool,
 }
 
 /// What came of the wish to begin a rewriting.
@@ -147,7 +107,9 @@ impl<D: Disk> Sweep<D> {
         // One that was given up for want of room may have left its file.
         writer.layout.disk.remove_if_there(&path).map_err(|error| Fault::disk(&path, error))?;
         let part = match Part::create(&writer.layout.disk, path.clone(), name.last, seed, id, Some(origin)) {
-            Err(fault) if fault.is_full() => return Ok(Begun::NoRoom(give_up(writer, &path, is_dead))),
+            Err(fault) if fault.is_full() => {
+                return Ok(Begun::NoRoom(give_up(&writer.layout, writer.size_bytes(), &path, is_dead)));
+            }
             part => part?,
         };
         let droppable = sealed[..first].iter().map(|segment| segment.cleaned).min().unwrap_or(i64::MAX);
@@ -160,45 +122,6 @@ impl<D: Disk> Sweep<D> {
         let sweep =
             Sweep { first, last, name, replaced, part, walk, survival, droppable, compacted, next, read, sum, is_dead };
         Ok(Begun::Sweep(Box::new(sweep)))
-    }
-
-    /// Goes on for about so many bytes. Returns how many were looked at, and whether the run is read to its end.
-    pub(crate) fn step(&mut self, writer: &Writer<D>, state: &State, budget_bytes: u64) -> Result<(u64, bool), Fault> {
-        let mut left = budget_bytes;
-        let moment = Moment {
-            keys: &state.keys,
-            log: &writer.log,
-            batch: None,
-            revision: state.revision,
-            compacted: state.compacted,
-        };
-        while !self.read && left > 0 {
-            let found = match self.next.take() {
-                Some(found) => found,
-                None => {
-                    let Some(found) = self.walk.next_change()?.filter(|found| found.segment <= self.last) else {
-                        self.read = true;
-                        break;
-                    };
-                    left = left.saturating_sub(found.record.size_bytes() as u64);
-                    found
-                }
-            };
-            let record = &found.record;
-            let change = record.change();
-            let main = change.revision.main;
-            // Only its own compaction decides, whatever was compacted since: a key that is looked up now may have
-            // changed, but what it was then has not.
-            let Some(survives) = self.survival.survives(&moment, record, &mut left)? else {
-                self.next = Some(found);
-                break;
-            };
-            if survives || (change.tombstone && main < self.compacted && main > self.droppable) {
-                self.part.copy(&change, record.item())?;
-            }
-        }
-        self.part.sync_some()?;
-        Ok((budget_bytes - left, self.read))
     }
 
     /// Whether the disk has room to go on.
@@ -216,7 +139,9 @@ impl<D: Disk> Sweep<D> {
         let (disk, dir) = (writer.layout.disk.clone(), writer.layout.dir.clone());
         let temporary = part.path().to_owned();
         let segment = match complete(part, writer, &name.path(&dir)) {
-            Err(fault) if fault.is_full() => return Ok(Err(give_up(writer, &temporary, is_dead))),
+            Err(fault) if fault.is_full() => {
+                return Ok(Err(give_up(&writer.layout, writer.size_bytes(), &temporary, is_dead)));
+            }
             segment => segment?,
         };
         // The name counts now, so any failure from here on is a fault.
@@ -237,14 +162,6 @@ impl<D: Disk> Sweep<D> {
         disk.sync_dir(&dir).map_err(|error| Fault::disk(&dir, error))?;
         Ok(Ok(old_bytes.saturating_sub(new_bytes)))
     }
-
-    /// Forgets it, as far as possible.
-    pub(crate) fn give_up(self, writer: &Writer<D>) -> GaveUp {
-        let (path, is_dead) = (self.part.path().to_owned(), self.is_dead);
-        // Files that are open keep their room.
-        drop(self);
-        give_up(writer, &path, is_dead)
-    }
 }
 
 /// Makes a rewritten segment durable and gives it its name.
@@ -257,24 +174,6 @@ fn complete<D: Disk>(part: Part<D>, writer: &mut Writer<D>, path: &str) -> Resul
     writer.sync()?;
     writer.layout.disk.rename(&temporary, path).map_err(|error| Fault::disk(path, error))?;
     Ok(segment.renamed(path.to_owned()))
-}
-
-/// Removes what a rewriting has written at `path`. Says when another one may be begun.
-fn give_up<D: Disk>(writer: &Writer<D>, path: &str, was_dead: bool) -> GaveUp {
-    let free_before = writer.layout.free_bytes();
-    // What stays is removed when the next one begins, or when the log is opened. The room is free when the name is gone
-    // for good.
-    let _ = writer.layout.disk.remove(path).and_then(|()| writer.layout.disk.sync_dir(&writer.layout.dir));
-    let free = writer.layout.free_bytes();
-    // About as much as it had written is to be written by others first.
-    let written = free.zip(free_before).map_or(0, |(free, before)| free.saturating_sub(before));
-    let mut pause = written.max(writer.layout.segment_bytes / PAUSE_SHARE);
-    if was_dead && let Some(free) = free {
-        // While there is room for it: what it gives back is more than it takes.
-        pause = pause.min(free / 2);
-    }
-    let free_bytes = free.map(|free| free.saturating_add(pause));
-    GaveUp { size_bytes: writer.size_bytes() + pause, free_bytes, was_dead }
 }
 
 /// What stays in its segments because the disk has no room, if anything does.

@@ -15,28 +15,19 @@ use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
 
 use super::background::Background;
 use super::checkpoint::encode_state;
+use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_UNFINISHED, append};
 use super::growing::Growing;
 use super::item::{PRELUDE_BYTES, Prelude, tie_items};
+use super::layout::{Layout, clear, remove};
 use super::ledger::Ledger;
 use super::log::Log;
 use super::name::Name;
-use super::replay::{clear, remove};
 use super::resident::Resident;
 use super::segment::Segment;
 use crate::batch::{Batch, Bodies};
 use crate::fault::{Fault, WaitForRoom};
 use crate::ids::Index;
 use crate::state::State;
-
-/// A frame of changes.
-pub(crate) const FRAME_CHANGES: u8 = 1;
-/// A checkpoint; the first frame of a segment that was written by applying.
-pub(crate) const FRAME_CHECKPOINT: u8 = 2;
-/// The first frame of a segment that cannot be the end of a log: a part of an installed snapshot, or what a sweep left.
-pub(crate) const FRAME_PART: u8 = 3;
-
-/// A frame of changes whose batch goes on in the next frame of this segment.
-pub(crate) const FRAME_UNFINISHED: u8 = 4;
 
 /// How large the buffers are that many bodies share.
 const ARENA_BYTES: usize = 1 << 20;
@@ -49,32 +40,10 @@ const GROWS_TIMES: u64 = 16;
 /// or so long: what is applied then waits. Offsets end at 4 GiB, and the largest batch wants to lie in front of that.
 const GROWS_BYTES_MAX: u64 = 1 << 30;
 
-/// Where and how a log is written.
-#[derive(Clone, Debug)]
-pub(crate) struct Layout<D> {
-    pub(crate) disk: D,
-    pub(crate) dir: String,
-    /// A segment that has reached this length gets a successor.
-    pub(crate) segment_bytes: u64,
-    /// A frame that has reached this length is followed by another one.
-    pub(crate) frame_bytes: usize,
-    /// How much of the newest stays in memory.
-    pub(crate) resident_bytes: usize,
-    /// So much of the disk's room is left to what clients write.
-    pub(crate) sweep_leaves_bytes: u64,
-}
-
-impl<D: Disk> Layout<D> {
-    /// How many bytes are free on the disk, if it says.
-    pub(super) fn free_bytes(&self) -> Option<u64> {
-        self.disk.free_bytes(&self.dir).ok().flatten()
-    }
-}
-
 /// See the module's essay. One owner.
 #[derive(Debug)]
 pub(crate) struct Writer<D: Disk> {
-    pub(super) layout: Layout<D>,
+    pub(crate) layout: Layout<D>,
     pub(super) segment: SegmentWriter<D::File>,
     /// Names of the sealed segments, beside `log.sealed`, and of the active one.
     pub(super) names: Vec<Name>,
@@ -224,6 +193,15 @@ impl<D: Disk> Writer<D> {
         }
     }
 
+    /// Gives back the room that is taken for work beside applying. False if there is none.
+    pub(crate) fn give_room_back(&mut self) -> bool {
+        let had_hashes = self.background.hashes.give_up();
+        let Some(sweep) = self.background.sweep.take() else { return had_hashes };
+        let gave_up = sweep.give_up(&self.layout, self.size_bytes());
+        self.background.no_room(gave_up);
+        true
+    }
+
     /// Writes what is staged, without waiting for room.
     pub(super) fn try_flush(&mut self) -> Result<(), Fault> {
         self.segment.flush().map_err(|error| Fault::disk(&self.log.active.path, error))?;
@@ -328,17 +306,6 @@ impl<D: Disk> Writer<D> {
 pub(super) fn prelude_of(state: &State) -> Prelude {
     let State { applied, term, revision, compacted, .. } = *state;
     Prelude { applied, term, revision, compacted }
-}
-
-/// Appends one frame; returns where its body begins.
-pub(super) fn append<F: disk::DiskFile>(
-    segment: &mut SegmentWriter<F>,
-    path: &str,
-    kind: u8,
-    body: &[u8],
-) -> Result<u64, Fault> {
-    let offsets = segment.append(&[(kind, &[body])]).map_err(|error| Fault::disk(path, error))?;
-    Ok(offsets[0])
 }
 
 /// A segment for its writer and for its readers.

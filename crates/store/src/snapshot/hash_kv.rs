@@ -8,14 +8,13 @@ use bytes::Bytes;
 use super::name;
 use super::read::{bucket, compaction, fault, number, row};
 use crate::fault::Fault;
-use crate::hash::KvHash;
+use crate::hash::{HashKv, KvHash};
 use crate::ids::{Index, Term};
+use crate::read_error::ReadError;
 use crate::records::Record;
 use crate::refusal::Refusal;
 use crate::revision::Revision;
 use crate::state::FIRST_REVISION;
-use crate::store::ReadError;
-use crate::view::HashKv;
 
 /// The newest row of a key up to the hashed revision.
 struct Newest {

@@ -26,8 +26,10 @@
 //! Users and roles are not replicated by this version. An image that has any is refused, because to forget them silently
 //! would open the cluster. This module touches no file, and never decides when an image is due.
 
+mod facts;
 mod hash_kv;
 mod import;
+mod name;
 mod read;
 mod restore;
 mod write;
@@ -36,66 +38,19 @@ use std::sync::Arc;
 
 use proto::raftpb::ConfState;
 
-use crate::alarm::Alarms;
 use crate::chain::{Carried, Chain};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
-use crate::lease::Leases;
-use crate::roster::Roster;
 use crate::roster::legacy::{self, LegacyChange};
 use crate::state::State;
 
+pub use facts::Facts;
 pub use hash_kv::{Position, hash_kv, position};
 pub use import::Published;
 pub use read::Reader;
 pub use restore::Beginning;
 pub use write::{Pair, Plan, WriteError, hash, pairs, storage_version};
-
-/// What is replicated beside the changes of keys.
-#[derive(Clone, Debug, Default)]
-pub struct Facts {
-    /// The last entry applied.
-    pub applied: Index,
-    /// Its term.
-    pub term: Term,
-    /// The store's current revision.
-    pub revision: i64,
-    /// What was last compacted to, or −1 when nothing ever was.
-    pub compacted: i64,
-    /// Leases and the keys on them.
-    pub leases: Leases,
-    /// Members, cluster version, raft's configuration.
-    pub roster: Arc<Roster>,
-    /// Active alarms.
-    pub alarms: Arc<Alarms>,
-}
-
-/// Names in an image.
-pub(crate) mod name {
-    pub(crate) const ALARM: &[u8] = b"alarm";
-    pub(crate) const AUTH: &[u8] = b"auth";
-    pub(crate) const AUTH_ROLES: &[u8] = b"authRoles";
-    pub(crate) const AUTH_USERS: &[u8] = b"authUsers";
-    pub(crate) const CLUSTER: &[u8] = b"cluster";
-    pub(crate) const KEY: &[u8] = b"key";
-    pub(crate) const LEASE: &[u8] = b"lease";
-    pub(crate) const MEMBERS: &[u8] = b"members";
-    pub(crate) const MEMBERS_REMOVED: &[u8] = b"members_removed";
-    pub(crate) const META: &[u8] = b"meta";
-
-    pub(crate) const AUTH_ENABLED: &[u8] = b"authEnabled";
-    pub(crate) const AUTH_REVISION: &[u8] = b"authRevision";
-    pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
-    pub(crate) const DOWNGRADE: &[u8] = b"downgrade";
-    pub(crate) const REMOVED: &[u8] = b"removed";
-    pub(crate) const CONF_STATE: &[u8] = b"confState";
-    pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
-    pub(crate) const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
-    pub(crate) const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
-    pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
-    pub(crate) const TERM: &[u8] = b"term";
-}
 
 /// The state that an image leads to, but for its keys. `beside`: what came with it.
 pub(crate) fn state(facts: Facts, applied: Index, term: Term, conf_state: Option<ConfState>, beside: &[u8]) -> State {
@@ -119,9 +74,9 @@ pub(crate) fn state(facts: Facts, applied: Index, term: Term, conf_state: Option
 /// [`Fault::Image`] when the sender says that it is another one: the image has changed on its way.
 pub(crate) fn chain(state: &State, sum: u64, beside: &[u8]) -> Result<Chain, Fault> {
     let Some(Carried { base, dropped, link }) = legacy::chain_in_store(beside) else {
-        return Ok(Chain::of(state, Chain::foreign(state.applied, sum), 0, sum));
+        return Ok(Chain::of(&state.roster, &state.alarms, Chain::foreign(state.applied, sum), 0, sum));
     };
-    let chain = Chain::of(state, base, dropped, sum.wrapping_add(dropped));
+    let chain = Chain::of(&state.roster, &state.alarms, base, dropped, sum.wrapping_add(dropped));
     let here = chain.link(state.leases.sum(), state.revision, state.compacted);
     if here != link {
         let part = if here.keys == link.keys { "what is beside the keys" } else { "the keys" };

@@ -4,11 +4,12 @@ use proto::raftpb::ConfState;
 
 use super::*;
 use crate::Fault;
-use crate::alarm::AlarmKind;
+use crate::alarm::{AlarmKind, Alarms};
+use crate::lease::Leases;
 use crate::records::Record;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
-use crate::roster::{Downgrade, Member};
+use crate::roster::{Downgrade, Member, Roster};
 
 fn put(at: (i64, u32), key: &str, value: &str, lease: i64, history: (i64, i64)) -> Record {
     let (create_revision, version) = history;

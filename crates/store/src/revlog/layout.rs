@@ -1,0 +1,63 @@
+//! The directory of the revision log: its location and size limits, and finding and removing its files.
+
+use disk::{Disk, SegmentReader, Standing};
+
+use super::frame::FRAME_CHECKPOINT;
+use super::name::{Name, TEMPORARY};
+use crate::fault::Fault;
+
+/// Where and how a log is written.
+#[derive(Clone, Debug)]
+pub(crate) struct Layout<D> {
+    pub(crate) disk: D,
+    pub(crate) dir: String,
+    /// A segment that has reached this length gets a successor.
+    pub(crate) segment_bytes: u64,
+    /// A frame that has reached this length is followed by another one.
+    pub(crate) frame_bytes: usize,
+    /// How much of the newest stays in memory.
+    pub(crate) resident_bytes: usize,
+    /// So much of the disk's room is left to what clients write.
+    pub(crate) sweep_leaves_bytes: u64,
+}
+
+impl<D: Disk> Layout<D> {
+    /// How many bytes are free on the disk, if it says.
+    pub(super) fn free_bytes(&self) -> Option<u64> {
+        self.disk.free_bytes(&self.dir).ok().flatten()
+    }
+}
+
+/// Whether there is a log in the directory. What a creation that did not finish has left is none.
+pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
+    let said = |error| Fault::disk(dir, error);
+    if !disk.exists(dir).map_err(said)? {
+        return Ok(false);
+    }
+    for name in disk.list(dir).map_err(said)?.iter().rev().filter_map(|file| Name::parse(file)) {
+        let mut reader = SegmentReader::open(disk, &name.path(dir), Standing::Last)?;
+        if reader.next()?.is_some_and(|frame| frame.kind == FRAME_CHECKPOINT) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Removes what a creation that did not finish has left.
+pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
+    let Layout { disk, dir, .. } = layout;
+    if exists(disk, dir)? {
+        return Err(Fault::disk(dir, std::io::ErrorKind::AlreadyExists.into()));
+    }
+    for file in disk.list(dir).map_err(|error| Fault::disk(dir, error))? {
+        if file.ends_with(TEMPORARY) || Name::parse(&file).is_some() {
+            remove(layout, &file)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn remove<D: Disk>(layout: &Layout<D>, file: &str) -> Result<(), Fault> {
+    let path = if layout.dir.is_empty() { file.to_owned() } else { format!("{}/{file}", layout.dir) };
+    layout.disk.remove(&path).map_err(|error| Fault::disk(&path, error))
+}

@@ -1,0 +1,45 @@
+//! The encoding of the roster in the revision log. The hash chain hashes the same bytes.
+
+use bytes::BytesMut;
+
+use super::item::{put_bytes, put_varint, take_bytes, take_varint};
+use crate::roster::{self, Roster};
+
+/// The body of [`ItemKind::Roster`]: lists with their lengths in front, texts in etcd's JSON.
+pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
+    put_varint(out, roster.members().len() as u64);
+    for member in roster.members() {
+        put_bytes(out, &roster::member_to_json(member));
+    }
+    put_varint(out, roster.removed().count() as u64);
+    for id in roster.removed() {
+        put_varint(out, id);
+    }
+    put_bytes(out, roster.cluster_version().unwrap_or_default().as_bytes());
+    put_bytes(out, &roster.downgrade().map(roster::downgrade_to_json).unwrap_or_default());
+    put_bytes(out, &roster::conf_state_to_json(roster.conf_state()));
+}
+
+pub(super) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
+    let cut = || "a roster ends too early".to_owned();
+    let said = |malformed: roster::Malformed| malformed.to_string();
+    let mut members = Vec::new();
+    for _ in 0..take_varint(&mut body).ok_or_else(cut)? {
+        members.push(roster::member_from_json(take_bytes(&mut body).ok_or_else(cut)?).map_err(said)?);
+    }
+    let mut removed = Vec::new();
+    for _ in 0..take_varint(&mut body).ok_or_else(cut)? {
+        removed.push(take_varint(&mut body).ok_or_else(cut)?);
+    }
+    let version = take_bytes(&mut body).ok_or_else(cut)?;
+    let version = std::str::from_utf8(version).map_err(|error| error.to_string())?;
+    let version = (!version.is_empty()).then(|| version.to_owned());
+    let downgrade = take_bytes(&mut body).ok_or_else(cut)?;
+    let downgrade = match downgrade {
+        [] => None,
+        json => Some(roster::downgrade_from_json(json).map_err(said)?),
+    };
+    let conf_state = take_bytes(&mut body).ok_or_else(cut)?;
+    let conf_state = roster::conf_state_from_json(conf_state).map_err(said)?;
+    Ok(Roster::restore(members, removed, version, downgrade, conf_state))
+}

@@ -1,0 +1,32 @@
+//! One entry of the roster.
+
+use proto::etcdserverpb;
+
+use crate::ids::MemberId;
+
+/// One member as the cluster knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Member {
+    /// See [`identity::member_id`]; never used twice in a cluster.
+    pub id: MemberId,
+    /// Where the others reach it.
+    pub peer_urls: Vec<String>,
+    /// Receives the log but does not vote.
+    pub is_learner: bool,
+    /// Empty until the member has started and published it.
+    pub name: String,
+    /// Where clients reach it; empty until published.
+    pub client_urls: Vec<String>,
+}
+
+impl From<&Member> for etcdserverpb::Member {
+    fn from(member: &Member) -> Self {
+        etcdserverpb::Member {
+            id: member.id,
+            name: member.name.clone(),
+            peer_urls: member.peer_urls.clone(),
+            client_urls: member.client_urls.clone(),
+            is_learner: member.is_learner,
+        }
+    }
+}
