@@ -1,7 +1,7 @@
 //! Reads a bbolt image: finds buckets, walks their trees in key order.
 //!
-//! Memory is one page (with its overflow) per level of the tree. Whatever a damaged image says, a walk ends: keys must rise,
-//! no level is deeper than [`DEPTH_MAX`], and no more pages are read than the image has.
+//! It holds one page (with its overflow pages) per tree level in memory. A walk terminates even on a corrupt image:
+//! keys must ascend, the depth is limited to [`DEPTH_MAX`], and it reads no more pages than the image has.
 
 use std::io;
 
@@ -13,21 +13,22 @@ use crate::page::{
     malformed, overflow,
 };
 
-/// No real tree is near this: with two children a page it would hold more than any disk.
+/// Far above any real tree: even with two children per page, a tree of this depth would fit on no disk.
 const DEPTH_MAX: usize = 48;
 
-/// The longest run of pages read at once. bbolt puts two large values into one, etcd's are some MiB at most.
+/// The longest run of pages read at once. bbolt puts two large values into one run; etcd's values are a few MiB at
+/// most.
 const RUN_BYTES_MAX: u64 = 512 << 20;
 
 /// Bytes that can be read at any offset: a file, or memory.
 pub trait ReadAt {
-    /// Fills the whole buffer from `offset` on, or fails (`UnexpectedEof` behind the end).
+    /// Fills the whole buffer from `offset` on, or fails (`UnexpectedEof` past the end).
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
-    /// How many bytes there are.
+    /// The length in bytes.
     fn len(&self) -> u64;
 
-    /// Whether there is no byte.
+    /// Whether the length is 0.
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -58,7 +59,7 @@ impl<S: ReadAt + ?Sized> ReadAt for &S {
     }
 }
 
-/// A bbolt database as its last transaction left it.
+/// A bbolt database as of its last transaction.
 #[derive(Debug)]
 pub struct Image<S> {
     source: S,
@@ -89,7 +90,7 @@ impl<S: ReadAt> Image<S> {
     /// Opens the image: takes the valid meta page with the highest transaction id.
     pub fn open(source: S) -> Result<Image<S>, Error> {
         let first = read_meta(&source, 0);
-        // Without the first meta page nobody says how long a page is; bbolt tries them all, too.
+        // Without the first meta page the page size is unknown. Try every size, as bbolt does.
         let second = match &first {
             Ok(meta) => read_meta(&source, meta.page_bytes as u64),
             Err(_) => (0..15)
@@ -109,14 +110,14 @@ impl<S: ReadAt> Image<S> {
         let pages = source.len() / meta.page_bytes as u64;
         if meta.high_water > pages {
             return Err(Error::NotADatabase(format!(
-                "it should have {} pages of {} bytes, but there are {pages}: it was cut off",
+                "it should have {} pages of {} bytes, but there are {pages}: the file is truncated",
                 meta.high_water, meta.page_bytes
             )));
         }
         Ok(Image { source, meta })
     }
 
-    /// Bytes of a page.
+    /// The page size in bytes.
     pub fn page_bytes(&self) -> usize {
         self.meta.page_bytes
     }
@@ -175,7 +176,7 @@ impl<S: ReadAt> Image<S> {
         self.source.read_at(offset, &mut header)?;
         let run = u64::from(overflow(&header)) + 1;
         if run > self.meta.high_water - number {
-            return Err(malformed(number, "it reaches behind the last page"));
+            return Err(malformed(number, "it extends past the last page"));
         }
         if run * page_bytes > RUN_BYTES_MAX {
             return Err(malformed(number, "it is longer than 512 MiB"));
@@ -187,12 +188,12 @@ impl<S: ReadAt> Image<S> {
 }
 
 impl<'a, S: ReadAt> Bucket<'a, S> {
-    /// The bucket's own counter.
+    /// The bucket's sequence number.
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// All pairs in key order. Keys and values share the memory of their page: copy what is kept long.
+    /// All pairs in key order. Keys and values share the memory of their page, so copy them to keep them for long.
     pub fn entries(&self) -> Entries<'a, S> {
         Entries { walk: Walk::new(self.image, self.root.clone()) }
     }
@@ -201,7 +202,7 @@ impl<'a, S: ReadAt> Bucket<'a, S> {
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let mut walk = Walk::new(self.image, self.root.clone());
         let found = walk.seek(key)?;
-        found.map(plain).transpose().map(|it| it.map(|(_, v)| v))
+        found.map(key_value).transpose().map(|it| it.map(|(_, v)| v))
     }
 }
 
@@ -210,7 +211,7 @@ impl<S: ReadAt> Iterator for Entries<'_, S> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let result = match self.walk.next() {
-            Ok(found) => found.map(plain)?,
+            Ok(found) => found.map(key_value)?,
             Err(error) => Err(error),
         };
         if result.is_err() {
@@ -220,11 +221,11 @@ impl<S: ReadAt> Iterator for Entries<'_, S> {
     }
 }
 
-/// A place in a tree.
+/// A cursor in a tree.
 #[derive(Debug)]
 struct Walk<'a, S> {
     image: &'a Image<S>,
-    /// Where to begin; gone once begun.
+    /// The starting point. `None` once the walk has started.
     root: Option<Root>,
     /// From the root down: a page, and the element to take next.
     path: Vec<(Page, usize)>,
@@ -263,8 +264,8 @@ impl<'a, S: ReadAt> Walk<'a, S> {
             if element.key.is_empty() {
                 return Err(malformed(page.number(), "an empty key"));
             }
-            let rises = self.last_key.as_ref().is_none_or(|last| *last < element.key);
-            if !rises {
+            let ascends = self.last_key.as_ref().is_none_or(|last| *last < element.key);
+            if !ascends {
                 return Err(malformed(page.number(), "keys are out of order"));
             }
             self.last_key = Some(element.key.clone());
@@ -273,9 +274,9 @@ impl<'a, S: ReadAt> Walk<'a, S> {
         Ok(None)
     }
 
-    /// Goes straight down to `key`; the element with it, if there is one.
+    /// Descends to `key` and returns its element, if it exists.
     fn seek(&mut self, key: &[u8]) -> Result<Option<(LeafElement, u64)>, Error> {
-        let root = self.root.take().expect("a walk seeks first");
+        let root = self.root.take().expect("seek is the first call on a walk");
         self.enter_root(root)?;
         loop {
             let (page, _) = self.path.pop().expect("a page was just entered");
@@ -287,7 +288,7 @@ impl<'a, S: ReadAt> Walk<'a, S> {
                 let element = page.leaf_element(index)?;
                 return Ok((element.key == key).then_some((element, page.number())));
             }
-            // The last child whose key is not above; in front of the first one there is nothing.
+            // Take the last child whose key is at most `key`. No key sorts before the first child.
             let above = first_not_below(page.count(), |index| Ok(page.child(index)?.0 <= key))?;
             let Some(index) = above.checked_sub(1) else {
                 return Ok(None);
@@ -310,7 +311,7 @@ impl<'a, S: ReadAt> Walk<'a, S> {
 
     fn enter(&mut self, number: u64) -> Result<(), Error> {
         if self.path.len() == DEPTH_MAX || self.pages_left == 0 {
-            return Err(malformed(number, "the tree goes round in circles"));
+            return Err(malformed(number, "the tree contains a cycle"));
         }
         self.pages_left -= 1;
         let page = self.image.page(number)?;
@@ -322,7 +323,7 @@ impl<'a, S: ReadAt> Walk<'a, S> {
     }
 }
 
-/// The first of `count` places, sorted by it, for which `below` does not hold.
+/// Binary search: the first index in `0..count` for which `below` is false.
 fn first_not_below(count: usize, below: impl Fn(usize) -> Result<bool, Error>) -> Result<usize, Error> {
     let (mut low, mut high) = (0, count);
     while low < high {
@@ -342,15 +343,15 @@ fn check_is_bucket(element: &LeafElement, page: u64) -> Result<(), Error> {
     }
 }
 
-/// Key and value of an element that is no bucket: etcd does not nest them.
-fn plain((element, page): (LeafElement, u64)) -> Result<(Bytes, Bytes), Error> {
+/// The key and value of an element. A bucket is an error, because etcd does not nest buckets.
+fn key_value((element, page): (LeafElement, u64)) -> Result<(Bytes, Bytes), Error> {
     match element.is_bucket {
         false => Ok((element.key, element.value)),
         true => Err(malformed(page, "a bucket inside a bucket")),
     }
 }
 
-/// The meta page at `offset`, or why it is none.
+/// The meta page at `offset`, or the reason why it is invalid.
 fn read_meta(source: &impl ReadAt, offset: u64) -> Result<Meta, String> {
     let mut bytes = [0; META_BYTES];
     source

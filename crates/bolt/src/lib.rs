@@ -1,11 +1,11 @@
-//! etcd's database file (bbolt) as a stream: buckets of keys and values in, bytes out, and back.
+//! Reads and writes etcd's database file (bbolt) as a stream of buckets, keys and values.
 //!
-//! etcd hands its state to others as such a file: in a snapshot to a peer, in `etcdctl snapshot save`, in a data
-//! directory. This crate reads one ([`Image`]) and writes one in a single sweep from its first byte to its last
-//! ([`Planner`], [`Writer`]). It is no database: nothing is ever changed in place.
+//! etcd uses this format for snapshots sent to peers, for `etcdctl snapshot save` and in its data directory. Such a
+//! file is called an image. This crate reads an image ([`Image`]) and writes one sequentially ([`Planner`],
+//! [`Writer`]). It is not a database: it never changes anything in place.
 //!
-//! It must never open a file (bytes come from a [`ReadAt`], and go to a function), never know what a key or value means,
-//! and never trust a byte it reads: every malformed image gives an [`Error`], not a panic and not a large allocation.
+//! It must never open a file (input is a [`ReadAt`], output is a function), interpret a key or value, or trust its
+//! input. A malformed image results in an [`Error`], never in a panic or a large allocation.
 //!
 //! ```text
 //! page 0   page 1   page 2     3 …                                                    last
@@ -38,13 +38,13 @@ pub const VALUE_BYTES_MAX: usize = (1 << 31) - 2;
 /// Why an image cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The source or the sink refused.
+    /// The source or the sink failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Neither meta page is valid: this is no bbolt file, or both were destroyed.
+    /// Neither meta page is valid: this is not a bbolt file, or both are corrupt.
     #[error("not a bbolt database: {0}")]
     NotADatabase(String),
-    /// A page does not make sense.
+    /// A page is invalid.
     #[error("malformed bbolt database: page {page}: {what}")]
     Malformed {
         /// Number of the page; its first byte is at this times the page size.
@@ -55,7 +55,7 @@ pub enum Error {
     /// A key, value, bucket or order that a bbolt file cannot have.
     #[error("cannot be written to a bbolt database: {0}")]
     Refused(String),
-    /// The second pass was not fed what the first was told.
+    /// The input of the second pass differs from that of the first.
     #[error("the second pass differs from the plan: {0}")]
-    Deviates(String),
+    PlanMismatch(String),
 }

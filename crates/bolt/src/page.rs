@@ -33,7 +33,7 @@ const VERSION: u32 = 2;
 /// The smallest and largest page size bbolt looks for.
 pub(crate) const PAGE_BYTES_RANGE: std::ops::RangeInclusive<usize> = 1024..=(1024 << 14);
 
-/// What a meta page says.
+/// The content of a meta page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Meta {
     pub page_bytes: usize,
@@ -103,7 +103,7 @@ pub(crate) fn overflow(header: &[u8]) -> u32 {
     u32_at(header, 12)
 }
 
-/// A branch or leaf page whose header was checked. Elements are checked as they are taken.
+/// A branch or leaf page whose header was checked. Elements are checked on access.
 #[derive(Debug, Clone)]
 pub(crate) struct Page {
     /// The page number for errors; an inline page has that of the page it is in.
@@ -122,14 +122,14 @@ pub(crate) struct LeafElement {
 }
 
 impl Page {
-    /// Takes the bytes of a page with all its overflow. `id` is what the header must say.
+    /// Parses a page, including its overflow pages. `id` is the page id expected in the header.
     pub fn new(number: u64, id: u64, bytes: Bytes) -> Result<Page, Error> {
         let malformed = |what: &str| malformed(number, what);
         if bytes.len() < PAGE_HEADER_BYTES {
             return Err(malformed("shorter than a page header"));
         }
         if u64_at(&bytes, 0) != id {
-            return Err(malformed("the page says it is another one"));
+            return Err(malformed("the header has the wrong page id"));
         }
         let is_leaf = match u16_at(&bytes, 8) {
             FLAG_LEAF => true,
@@ -160,7 +160,7 @@ impl Page {
 
     /// Element `index` of a leaf.
     pub fn leaf_element(&self, index: usize) -> Result<LeafElement, Error> {
-        assert!(self.is_leaf && index < self.count, "the caller has looked");
+        assert!(self.is_leaf && index < self.count, "the caller has checked the page kind and the index");
         let at = PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
         let key_bytes = u32_at(&self.bytes, at + 8) as usize;
         let value_bytes = u32_at(&self.bytes, at + 12) as usize;
@@ -174,26 +174,26 @@ impl Page {
 
     /// Key and page number of child `index` of a branch.
     pub fn child(&self, index: usize) -> Result<(&[u8], u64), Error> {
-        assert!(!self.is_leaf && index < self.count, "the caller has looked");
+        assert!(!self.is_leaf && index < self.count, "the caller has checked the page kind and the index");
         let at = PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
         let key_bytes = u32_at(&self.bytes, at + 4) as usize;
         let start = self.start_of(at, u32_at(&self.bytes, at), key_bytes)?;
         Ok((&self.bytes[start..start + key_bytes], u64_at(&self.bytes, at + 8)))
     }
 
-    /// Where the data of the element at `at` begin, if `size` bytes of them are in the page.
+    /// The offset of the data of the element at `at`. Fails unless `size` bytes from there are within the page.
     fn start_of(&self, at: usize, position: u32, size: usize) -> Result<usize, Error> {
         let start = at + position as usize;
         let table_end = PAGE_HEADER_BYTES + self.count * ELEMENT_BYTES;
-        // Data of no length may be said to lie anywhere up to the end.
+        // Empty data may have any position up to the end of the page.
         if start < table_end || start + size > self.bytes.len() {
-            return Err(malformed(self.number, "an element reaches out of its page"));
+            return Err(malformed(self.number, "an element extends past the end of its page"));
         }
         Ok(start)
     }
 }
 
-/// Root page and sequence of a bucket, from the value that stands for it.
+/// Decodes the root page and the sequence from a bucket's value.
 pub(crate) fn bucket_header(value: &[u8]) -> Option<(u64, u64)> {
     (value.len() >= BUCKET_HEADER_BYTES).then(|| (u64_at(value, 0), u64_at(value, 8)))
 }

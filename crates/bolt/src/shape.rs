@@ -1,11 +1,11 @@
 //! The shape of a tree that is filled in key order: which pairs share a page, and which number each page gets.
 //!
-//! Both passes ask the same [`Shape`], so they cannot disagree. It sees sizes only and remembers one open page per level,
-//! so memory is the height of the tree, however many pairs there are.
+//! Both passes use [`Shape`], so they cannot disagree. It works on sizes only and tracks one open page per level, so
+//! its memory use depends on the height of the tree, not on the number of pairs.
 
 use crate::page::{ELEMENT_BYTES, PAGE_HEADER_BYTES};
 
-/// How full a page is made, in percent: etcd's fill of the key bucket when it defragments.
+/// The fill factor of a page. etcd uses the same for the key bucket when it defragments.
 const FILL_PERCENT: usize = 90;
 
 /// Elements of a page are counted in 16 bits.
@@ -44,13 +44,13 @@ impl Shape {
         Shape { page_bytes, levels: Vec::new(), next_page }
     }
 
-    /// The first page number not given away.
+    /// The first unassigned page number.
     pub fn next_page(&self) -> u64 {
         self.next_page
     }
 
-    /// Makes room for the next pair and takes it in. Each page that had to be closed *before* that is given to `closed`, parents
-    /// first: when a page is closed, its parent has room for it.
+    /// Adds the next pair. Pages that must be closed *before* it are pushed to `closed`, parents first, so that the
+    /// parent of a closed page always has space for it.
     pub fn add(&mut self, key_bytes: usize, value_bytes: usize, closed: &mut Vec<Closed>) {
         let size = ELEMENT_BYTES + key_bytes + value_bytes;
         if self.is_full(0, size) {
@@ -74,7 +74,8 @@ impl Shape {
 
     fn is_full(&self, level: usize, size: usize) -> bool {
         let limit = self.page_bytes * FILL_PERCENT / 100;
-        // A branch has two children at least, however long their keys: else no level would be shorter than the one below.
+        // A branch has at least two children, however long their keys are. Otherwise the levels would never narrow to a
+        // root.
         let least = if level == 0 { 1 } else { 2 };
         self.levels.get(level).is_some_and(|open| {
             let too_long = PAGE_HEADER_BYTES + open.used_bytes + size > limit;

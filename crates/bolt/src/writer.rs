@@ -1,9 +1,9 @@
 //! Writes a bbolt image from its first byte to its last, in two passes over the same pairs.
 //!
-//! The first page of the file names the root, and the root is known last. So the first pass ([`Planner`]) is told the sizes
-//! and only counts pages; then the size of the whole is known, and the second pass ([`Writer`]) is fed the pairs and emits
-//! page after page, never going back. Memory: in the first pass a few numbers per level of a tree; in the second one open page per
-//! level; in both a few numbers per bucket.
+//! The first page of the file points to the root, whose position is known last. So the first pass ([`Planner`]) takes
+//! only sizes and counts pages, which also gives the total size. The second pass ([`Writer`]) takes the pairs and emits
+//! the pages sequentially. The first pass holds a few numbers per tree level in memory, the second one open page per
+//! level, and both a few numbers per bucket.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,19 +21,19 @@ const FREELIST_PAGE: u64 = 2;
 /// Value of a bucket without pairs: its header and an empty leaf page, inline.
 const EMPTY_BUCKET_BYTES: usize = BUCKET_HEADER_BYTES + PAGE_HEADER_BYTES;
 
-/// The first pass: is told what will be written and counts pages.
+/// The first pass: takes the sizes of the pairs and counts pages.
 #[derive(Debug)]
 pub struct Planner {
     page_bytes: usize,
     next_page: u64,
     open: Option<(Vec<u8>, Shape)>,
-    /// Finished buckets and the sizes of the values that stand for them.
+    /// Finished buckets and the sizes of their values in the root.
     done: BTreeMap<Vec<u8>, usize>,
     pairs: u64,
     closed: Vec<Closed>,
 }
 
-/// The layout of an image: what the second pass has to arrive at.
+/// The layout of an image, which the second pass must reproduce.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     page_bytes: usize,
@@ -73,7 +73,7 @@ impl Planner {
         }
     }
 
-    /// Begins a bucket; the pairs that follow are in it. Buckets may come in any order, but in the same in both passes.
+    /// Starts a bucket for the pairs that follow. Buckets may come in any order, but both passes must use the same one.
     pub fn bucket(&mut self, name: &[u8]) -> Result<(), Error> {
         self.end_bucket();
         check_name(name, self.done.contains_key(name))?;
@@ -150,14 +150,14 @@ impl Plan {
     }
 }
 
-/// The second pass: is fed the pairs and emits pages.
+/// The second pass: takes the pairs and emits pages.
 #[derive(Debug)]
 pub struct Writer<W> {
     plan: Plan,
     sink: W,
     next_page: u64,
     open: Option<(Vec<u8>, Tree)>,
-    /// Finished buckets and the values that stand for them.
+    /// Finished buckets and their values in the root.
     done: BTreeMap<Vec<u8>, Vec<u8>>,
     pairs: u64,
 }
@@ -172,11 +172,11 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
         Ok(())
     }
 
-    /// Writes the next pair. Keys of a bucket must rise.
+    /// Writes the next pair. Keys of a bucket must ascend.
     pub fn entry(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         check_sizes(key.len(), value.len())?;
         if self.pairs == self.plan.pairs {
-            return Err(Error::Deviates("more pairs than were planned".into()));
+            return Err(Error::PlanMismatch("more pairs than were planned".into()));
         }
         let (_, tree) = self.open.as_mut().ok_or_else(no_bucket)?;
         tree.add(key, value, &mut self.sink)?;
@@ -200,11 +200,11 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
                 (self.next_page, self.next_page + 1)
             }
         };
-        let arrived = Plan { page_bytes: self.plan.page_bytes, root, high_water, pairs: self.pairs };
-        if arrived != self.plan {
-            return Err(Error::Deviates(format!(
+        let actual = Plan { page_bytes: self.plan.page_bytes, root, high_water, pairs: self.pairs };
+        if actual != self.plan {
+            return Err(Error::PlanMismatch(format!(
                 "{} pairs in {} pages were planned, {} in {} were written",
-                self.plan.pairs, self.plan.high_water, arrived.pairs, arrived.high_water
+                self.plan.pairs, self.plan.high_water, actual.pairs, actual.high_water
             )));
         }
         Ok(())
@@ -227,7 +227,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
     }
 }
 
-/// A tree being written: the shape decides, the open pages hold the bytes.
+/// A tree being written. `shape` determines the page boundaries, and `open` buffers the bytes.
 #[derive(Debug)]
 struct Tree {
     page_bytes: usize,
@@ -241,7 +241,7 @@ struct Tree {
     page: Vec<u8>,
 }
 
-/// Elements waiting for their page to be full.
+/// The buffered elements of a page that is not full yet.
 #[derive(Debug, Default)]
 struct OpenPage {
     /// Size of the key, then the size of the value (in a leaf) or the page of the child.
@@ -275,7 +275,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Emits what is open and returns the number of the root; `None` if nothing was added.
+    /// Emits the open pages and returns the number of the root; `None` if nothing was added.
     fn finish(&mut self, sink: &mut impl FnMut(&[u8]) -> io::Result<()>) -> Result<Option<u64>, Error> {
         let root = self.shape.finish(&mut self.closed);
         self.emit(sink)?;
@@ -292,7 +292,7 @@ impl Tree {
         open.data.extend_from_slice(value);
     }
 
-    /// Emits the pages that the shape has closed, and tells each one's parent (the root's is never emitted).
+    /// Emits the closed pages and adds each to its parent. The root's parent is never emitted.
     fn emit(&mut self, sink: &mut impl FnMut(&[u8]) -> io::Result<()>) -> Result<(), Error> {
         for closed in std::mem::take(&mut self.closed) {
             let mut full = std::mem::take(&mut self.open[closed.level]);
@@ -309,7 +309,7 @@ impl Tree {
     fn encode(&mut self, full: &OpenPage, closed: Closed) {
         let is_leaf = closed.level == 0;
         let flags = if is_leaf { FLAG_LEAF } else { FLAG_BRANCH };
-        let count = u16::try_from(full.elements.len()).expect("a page holds fewer elements");
+        let count = u16::try_from(full.elements.len()).expect("the element count of a page fits in 16 bits");
         self.page.clear();
         let overflow = (closed.run - 1) as u32;
         self.page.extend(header(closed.page, flags, count, overflow));
@@ -332,7 +332,7 @@ impl Tree {
         }
         self.page.extend_from_slice(&full.data);
         let run_bytes = closed.run as usize * self.page_bytes;
-        assert!(self.page.len() <= run_bytes, "the shape has measured it");
+        assert!(self.page.len() <= run_bytes, "the page fits in its planned size");
         self.page.resize(run_bytes, 0);
     }
 }

@@ -1,11 +1,11 @@
-//! Whatever the bytes are, reading them ends, without a panic and without asking for much memory.
+//! Reading arbitrary bytes terminates, without a panic or a large allocation.
 
 use bolt::{Error, Image, Planner};
 
 const PAGE: usize = 1024;
 
 /// An image with every kind of page: branches of two levels, overflow, inline and tree buckets.
-fn sound() -> Vec<u8> {
+fn valid_image() -> Vec<u8> {
     let pairs: Vec<(Vec<u8>, Vec<u8>)> = (0..600u32)
         .map(|number| (format!("key {number:06}").into_bytes(), vec![3; if number == 77 { 3000 } else { 20 }]))
         .collect();
@@ -32,7 +32,7 @@ fn sound() -> Vec<u8> {
     image
 }
 
-/// Reads everything there is; the number of pairs, or the first error.
+/// Reads the whole image. Returns the number of pairs, or the first error.
 fn read_all(image: &[u8]) -> Result<usize, Error> {
     let image = Image::open(image)?;
     let mut count = 0;
@@ -42,13 +42,13 @@ fn read_all(image: &[u8]) -> Result<usize, Error> {
         for pair in bucket.entries() {
             pair?;
             count += 1;
-            assert!(count < 100_000, "it goes round in circles");
+            assert!(count < 100_000, "the walk does not terminate");
         }
     }
     Ok(count)
 }
 
-/// Makes both meta pages fit what was changed in them.
+/// Sets a field in both meta pages and updates their checksums.
 fn set_meta(image: &mut [u8], at: usize, value: u64) {
     for page in 0..2 {
         let meta = &mut image[page * PAGE + 16..page * PAGE + 80];
@@ -61,33 +61,33 @@ fn set_meta(image: &mut [u8], at: usize, value: u64) {
 }
 
 #[test]
-fn the_sound_image_is_sound() {
-    assert_eq!(read_all(&sound()).unwrap(), 600);
+fn the_valid_image_is_readable() {
+    assert_eq!(read_all(&valid_image()).unwrap(), 600);
 }
 
 #[test]
-fn one_destroyed_meta_page_is_survived_by_the_other() {
+fn one_valid_meta_page_is_enough() {
     for page in 0..2 {
-        let mut image = sound();
+        let mut image = valid_image();
         image[page * PAGE..(page + 1) * PAGE].fill(0x55);
         assert_eq!(read_all(&image).unwrap(), 600);
     }
-    let mut image = sound();
+    let mut image = valid_image();
     image[..2 * PAGE].fill(0x55);
     assert!(matches!(read_all(&image), Err(Error::NotADatabase(_))));
 }
 
 #[test]
-fn an_image_cut_anywhere_is_an_error() {
-    let image = sound();
+fn a_truncated_image_is_an_error() {
+    let image = valid_image();
     for len in (0..image.len()).step_by(97).chain([1, 15, 16, 79, 80, 1023, image.len() - 1]) {
         assert!(matches!(read_all(&image[..len]), Err(Error::NotADatabase(_))), "cut to {len}");
     }
 }
 
 #[test]
-fn random_damage_never_panics_and_is_mostly_seen() {
-    let sound = sound();
+fn random_corruption_never_panics_and_is_often_detected() {
+    let valid_image = valid_image();
     let mut state = 7u64;
     let mut draw = |bound: usize| {
         state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
@@ -95,9 +95,9 @@ fn random_damage_never_panics_and_is_mostly_seen() {
     };
     let mut errors = 0;
     for round in 0..8000 {
-        let mut image = sound.clone();
+        let mut image = valid_image.clone();
         for _ in 0..1 + round % 4 {
-            // Half of the damage hits page headers and element tables, where it hurts.
+            // Half of the corruption targets page headers and element tables.
             let page = draw(image.len() / PAGE);
             let at = page * PAGE + if draw(2) == 0 { draw(64) } else { draw(PAGE) };
             image[at] = [image[at] ^ (1 << draw(8)), 0, 0xff, draw(256) as u8][draw(4)];
@@ -111,35 +111,35 @@ fn random_damage_never_panics_and_is_mostly_seen() {
 }
 
 #[test]
-fn a_root_that_cannot_be_is_an_error_that_names_the_page() {
+fn an_invalid_root_is_an_error_that_names_the_page() {
     for root in [0, 1, 2, 1 << 20, u64::MAX] {
-        let mut image = sound();
+        let mut image = valid_image();
         set_meta(&mut image, 16, root);
         let error = read_all(&image).unwrap_err();
         assert!(matches!(error, Error::Malformed { page, .. } if page == root), "{error}");
     }
     for pages in [1 << 40, u64::MAX] {
-        let mut image = sound();
+        let mut image = valid_image();
         set_meta(&mut image, 40, pages);
         let error = read_all(&image).unwrap_err();
-        assert!(error.to_string().contains("cut off"), "{error}");
+        assert!(error.to_string().contains("truncated"), "{error}");
     }
 }
 
 #[test]
 fn a_branch_that_is_its_own_child_is_an_error() {
-    let mut image = sound();
+    let mut image = valid_image();
     let pages = image.len() / PAGE;
     let branch = (3..pages).find(|page| image[page * PAGE + 8] == 1).unwrap();
     let child = branch * PAGE + 16 + 8;
     image[child..child + 8].copy_from_slice(&(branch as u64).to_le_bytes());
     let error = read_all(&image).unwrap_err();
-    assert!(error.to_string().contains("circles"), "{error}");
+    assert!(error.to_string().contains("cycle"), "{error}");
 }
 
 #[test]
 fn an_overflow_beyond_the_file_is_an_error_not_an_allocation() {
-    let mut image = sound();
+    let mut image = valid_image();
     let pages = image.len() / PAGE;
     let leaf = (3..pages).find(|page| image[page * PAGE + 8] == 2).unwrap();
     image[leaf * PAGE + 12..leaf * PAGE + 16].fill(0xff);
@@ -149,7 +149,7 @@ fn an_overflow_beyond_the_file_is_an_error_not_an_allocation() {
 
 #[test]
 fn a_file_without_a_synced_freelist_is_read() {
-    let mut image = sound();
+    let mut image = valid_image();
     set_meta(&mut image, 32, u64::MAX);
     assert_eq!(read_all(&image).unwrap(), 600);
 }

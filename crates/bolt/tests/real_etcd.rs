@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods)] // This test drives real processes and looks at their files.
 
-mod ended;
+mod child;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use bolt::{Image, Planner};
-use ended::end_of;
+use child::wait_for_exit;
 use sha2::{Digest, Sha256};
 
 /// The buckets of etcd 3.5, all made at its start.
@@ -34,17 +34,17 @@ fn program(name: &str) -> PathBuf {
     path
 }
 
-/// Runs a program to its end and gives its output.
+/// Runs a program and returns its stdout.
 fn run(command: &mut Command, input: &[u8]) -> String {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(input).unwrap();
-    let output = end_of(child, &format!("{command:?}"));
-    let words = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {words}");
+    let output = wait_for_exit(child, &format!("{command:?}"));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?}: {stderr}");
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A directory that goes away with the test.
+/// A temporary directory, removed on drop.
 struct Scratch(PathBuf);
 
 impl Scratch {
@@ -68,7 +68,7 @@ impl Drop for Scratch {
 
 /// A cluster of one real member.
 struct Etcd {
-    /// None when it has ended.
+    /// `None` after it has exited.
     child: Option<Child>,
     client_url: String,
     peer_url: String,
@@ -108,11 +108,11 @@ impl Etcd {
         number_after(&fields, "\"Count\" : ")
     }
 
-    /// Ends it in good order, so that its database is written whole.
+    /// Stops etcd gracefully, so that its database is complete.
     fn stop(mut self) {
         let child = self.child.take().unwrap();
         run(Command::new("kill").args(["-TERM", &child.id().to_string()]), b"");
-        end_of(child, "etcd");
+        wait_for_exit(child, "etcd");
     }
 }
 
@@ -136,10 +136,10 @@ fn number_after(text: &str, label: &str) -> u64 {
     digits.parse().unwrap()
 }
 
-/// What `etcdutl snapshot status` says: hash, revision, keys of all buckets. It checks every page first.
+/// The hash, revision and total key count from `etcdutl snapshot status`, which checks every page first.
 fn status(file: &Path) -> (u64, u64, u64) {
-    let said = run(Command::new(program("etcdutl")).args(["snapshot", "status", "-w", "json"]).arg(file), b"");
-    (number_after(&said, "\"hash\":"), number_after(&said, "\"revision\":"), number_after(&said, "\"totalKey\":"))
+    let json = run(Command::new(program("etcdutl")).args(["snapshot", "status", "-w", "json"]).arg(file), b"");
+    (number_after(&json, "\"hash\":"), number_after(&json, "\"revision\":"), number_after(&json, "\"totalKey\":"))
 }
 
 fn read(image: &[u8]) -> Buckets {
@@ -227,7 +227,7 @@ fn revision_key(main: u64, sub: u64) -> Vec<u8> {
 }
 
 #[test]
-fn what_etcd_wrote_is_read_and_what_we_make_of_it_is_the_same_to_etcd() {
+fn a_copy_of_an_etcd_database_is_equivalent_for_etcd() {
     let scratch = Scratch::new("copy");
     let etcd = Etcd::start(&scratch.path("first"), &free_url());
     for round in 0..4 {
@@ -258,7 +258,7 @@ fn what_etcd_wrote_is_read_and_what_we_make_of_it_is_the_same_to_etcd() {
     let meta: BTreeMap<_, _> = found[&b"meta"[..]].iter().cloned().collect();
     assert!(meta[&b"consistent_index"[..]].len() == 8 && meta[&b"term"[..]].len() == 8);
 
-    // The database file of the stopped member says the same as its snapshot.
+    // The database file of the stopped member has the same keys as its snapshot.
     let live = read(&fs::read(scratch.path("first/member/snap/db")).unwrap());
     assert_eq!(live[&b"key"[..]], *keys);
 
@@ -277,7 +277,7 @@ fn what_etcd_wrote_is_read_and_what_we_make_of_it_is_the_same_to_etcd() {
 }
 
 #[test]
-fn a_database_made_from_nothing_lives_on_in_etcd() {
+fn etcd_runs_on_a_database_built_from_scratch() {
     let scratch = Scratch::new("made");
     let count = 60_000u64;
     let pairs = (0..count)
@@ -318,7 +318,7 @@ fn a_database_made_from_nothing_lives_on_in_etcd() {
     let found = read(&bytes[..bytes.len() - 32]);
     assert_eq!(found[&b"key"[..]].len(), 20_001);
 
-    // Once more from its own data directory.
+    // Restart etcd from its own data directory.
     let peer_url = etcd.peer_url.clone();
     etcd.stop();
     let etcd = Etcd::start(&scratch.path("data"), &peer_url);

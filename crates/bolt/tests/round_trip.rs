@@ -1,4 +1,4 @@
-//! What is written is read; what cannot be written is refused; what was not planned is noticed.
+//! Written images read back unchanged. Invalid input, and input that differs from the plan, is rejected.
 
 use bolt::{Error, Image, Plan, Planner};
 
@@ -61,7 +61,8 @@ fn check(buckets: &Buckets, image: &[u8], page_bytes: usize) {
     assert!(image.bucket(b"no such bucket").unwrap().is_none());
 }
 
-/// Pairs like etcd's: keys of 17 bytes, values of sizes drawn below `value_bytes`, now and then one of many pages.
+/// Pairs like etcd's: 17-byte keys and random value sizes below `value_bytes`. With `large`, some values span many
+/// pages.
 fn pairs(count: u64, value_bytes: u64, large: bool) -> Pairs {
     let mut state = count;
     let mut draw = |bound: u64| {
@@ -80,11 +81,11 @@ fn pairs(count: u64, value_bytes: u64, large: bool) -> Pairs {
 }
 
 #[test]
-fn images_of_every_shape_come_back_as_they_went() {
+fn images_of_every_shape_round_trip() {
     let numbered = |count: usize| -> Pairs {
         (0..count).map(|number| (format!("{number:08}").into_bytes(), Vec::new())).collect()
     };
-    let stories: Vec<Buckets> = vec![
+    let cases: Vec<Buckets> = vec![
         vec![],
         vec![("empty", vec![])],
         vec![("b", vec![]), ("a", numbered(1)), ("c", vec![])],
@@ -93,9 +94,9 @@ fn images_of_every_shape_come_back_as_they_went() {
         vec![("large", pairs(500, 2000, true)), ("zeros", vec![(vec![0], vec![]), (vec![0, 0], vec![0; 5000])])],
         vec![("long keys", (0..300u32).map(|n| ([&n.to_be_bytes()[..], &[7; 30_000]].concat(), vec![1])).collect())],
     ];
-    for (number, buckets) in stories.iter().enumerate() {
+    for (number, buckets) in cases.iter().enumerate() {
         for page_bytes in [1024, 4096, 65_536] {
-            println!("story {number}, pages of {page_bytes}");
+            println!("case {number}, pages of {page_bytes}");
             let image = write(buckets, page_bytes);
             check(buckets, &image, page_bytes);
         }
@@ -138,7 +139,7 @@ fn pages_are_filled_to_nine_tenths() {
 
 #[test]
 fn a_second_pass_that_differs_from_the_first_is_an_error() {
-    let written = |story: &[(&[u8], &[u8])]| {
+    let written = |case: &[(&[u8], &[u8])]| {
         let mut planner = Planner::new();
         planner.bucket(b"b").unwrap();
         planner.entry(1, 10).unwrap();
@@ -146,29 +147,29 @@ fn a_second_pass_that_differs_from_the_first_is_an_error() {
         let plan = planner.finish();
         let mut writer = plan.write(|_| Ok(())).unwrap();
         writer.bucket(b"b")?;
-        for (key, value) in story {
+        for (key, value) in case {
             writer.entry(key, value)?;
         }
         writer.finish()
     };
     let long = [0; 5000];
     written(&[(b"a", &long[..10]), (b"b", &long)]).unwrap();
-    for story in [
+    for case in [
         vec![],
         vec![(&b"a"[..], &long[..10])],
         vec![(&b"a"[..], &long[..10]), (b"b", &long[..10])],
         vec![(&b"a"[..], &long[..10]), (b"b", &long), (b"c", &long[..1])],
     ] {
-        let error = written(&story).unwrap_err();
-        assert!(matches!(error, Error::Deviates(_)), "{error}");
+        let error = written(&case).unwrap_err();
+        assert!(matches!(error, Error::PlanMismatch(_)), "{error}");
     }
 }
 
 #[test]
-fn what_a_database_cannot_hold_is_refused() {
-    let refused = |result: Result<(), Error>, words: &str| {
+fn invalid_input_is_rejected() {
+    let refused = |result: Result<(), Error>, message: &str| {
         let error = result.unwrap_err();
-        assert!(matches!(error, Error::Refused(_)) && error.to_string().contains(words), "{error}");
+        assert!(matches!(error, Error::Refused(_)) && error.to_string().contains(message), "{error}");
     };
     let mut planner = Planner::new();
     refused(planner.entry(1, 1), "outside of all buckets");
@@ -191,7 +192,7 @@ fn what_a_database_cannot_hold_is_refused() {
 }
 
 #[test]
-fn an_error_of_the_sink_comes_through() {
+fn a_sink_error_is_propagated() {
     let mut planner = Planner::new();
     planner.bucket(b"b").unwrap();
     let plan = planner.finish();

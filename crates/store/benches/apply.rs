@@ -1,8 +1,8 @@
-//! What an applied put and a read of one key cost, on a real disk, without consensus and network.
+//! The cost of applying a put and of reading one key, on a real disk, without consensus or network.
 //!
 //! `cargo bench -p store --bench apply [keys]`
 
-#![allow(clippy::disallowed_methods, reason = "a benchmark looks at the clock and tidies up after itself")]
+#![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock and removes its files")]
 
 use std::time::{Duration, Instant};
 
@@ -15,11 +15,11 @@ use store::{Entry, EntryKind, Settings, Store};
 const VALUE_BYTES: usize = 256;
 
 fn main() {
-    let keys: u64 = std::env::args().skip(1).find_map(|word| word.parse().ok()).unwrap_or(200_000);
+    let keys: u64 = std::env::args().skip(1).find_map(|arg| arg.parse().ok()).unwrap_or(200_000);
     let root = std::env::temp_dir().join(format!("store-bench-{}", std::process::id()));
     let disk = OsDisk::new(&root).expect("a directory to write to");
     run(&disk, keys);
-    std::fs::remove_dir_all(&root).expect("what was written can be removed");
+    std::fs::remove_dir_all(&root).expect("the directory can be removed");
 }
 
 fn run(disk: &OsDisk, keys: u64) {
@@ -27,11 +27,11 @@ fn run(disk: &OsDisk, keys: u64) {
     let mut store = Store::create(disk.clone(), "revisions", settings.clone()).expect("a new store");
     println!("{keys} keys of 17 bytes, values of {VALUE_BYTES}");
     for batch in [100, 1] {
-        let spent = write(&mut store, keys, keys, batch, |at| at);
-        report(&format!("put, new then overwritten, batches of {batch}"), spent, keys);
+        let elapsed = write(&mut store, keys, keys, batch, |at| at);
+        report(&format!("put, new then overwritten, batches of {batch}"), elapsed, keys);
     }
-    let spent = write(&mut store, keys, keys, 100, |at| scatter(at, keys));
-    report("put, random, batches of 100", spent, keys);
+    let elapsed = write(&mut store, keys, keys, 100, |at| scatter(at, keys));
+    report("put, random, batches of 100", elapsed, keys);
 
     let view = store.view();
     let began = Instant::now();
@@ -65,7 +65,7 @@ fn run(disk: &OsDisk, keys: u64) {
     store.sync().expect("a sync");
     drop((view, store));
     let began = Instant::now();
-    let mut store = Store::open(disk.clone(), "revisions", settings).expect("the store again");
+    let mut store = Store::open(disk.clone(), "the store reopens", settings).expect("the store again");
     report("open, for each record", began.elapsed(), count);
 
     let revision = store.view().revision();
@@ -75,14 +75,14 @@ fn run(disk: &OsDisk, keys: u64) {
     };
     let index = store.applied().0 + 1;
     store.apply(&[entry(index, compaction)], &|_| true).expect("a compaction");
-    let (began, mut given_back, mut longest) = (Instant::now(), 0, Duration::ZERO);
+    let (began, mut freed_bytes, mut longest) = (Instant::now(), 0, Duration::ZERO);
     while store.wants_sweep() {
         let step = Instant::now();
-        given_back += store.sweep(1 << 20).expect("a sweep");
+        freed_bytes += store.sweep(1 << 20).expect("a sweep");
         longest = longest.max(step.elapsed());
     }
-    let spent = began.elapsed();
-    println!("sweep gave back {given_back} bytes in {spent:?}; longest step of 1 MiB {longest:?}");
+    let elapsed = began.elapsed();
+    println!("sweep freed {freed_bytes} bytes in {elapsed:?}; longest step of 1 MiB {longest:?}");
     let segments = disk.list("revisions").expect("segments").len();
     println!("{segments} segments, {} bytes", store.stats().size_bytes);
 }
@@ -90,7 +90,7 @@ fn run(disk: &OsDisk, keys: u64) {
 /// Applies `count` puts with a view after each batch.
 fn write(store: &mut Store<OsDisk>, count: u64, keys: u64, batch: u64, which: impl Fn(u64) -> u64) -> Duration {
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
-    let mut spent = Duration::ZERO;
+    let mut elapsed = Duration::ZERO;
     let mut view = store.view();
     let mut at = 0;
     while at < count {
@@ -106,11 +106,11 @@ fn write(store: &mut Store<OsDisk>, count: u64, keys: u64, batch: u64, which: im
         let applied = store.apply(&entries, &|_| true).expect("an apply");
         assert_eq!(applied.outcomes.len(), entries.len());
         view = store.view();
-        spent += began.elapsed();
+        elapsed += began.elapsed();
         at += batch;
     }
     assert_eq!(view.applied(), store.applied().0);
-    spent
+    elapsed
 }
 
 fn entry(index: u64, request: pb::InternalRaftRequest) -> Entry {
@@ -127,6 +127,6 @@ fn scatter(at: u64, keys: u64) -> u64 {
     at.wrapping_mul(0x9e37_79b9_7f4a_7c15) % keys
 }
 
-fn report(what: &str, spent: Duration, count: u64) {
-    println!("{:8.0} ns  {what}", spent.as_nanos() as f64 / count.max(1) as f64);
+fn report(what: &str, elapsed: Duration, count: u64) {
+    println!("{:8.0} ns  {what}", elapsed.as_nanos() as f64 / count.max(1) as f64);
 }

@@ -1,22 +1,22 @@
-//! What the key index costs, beside a plain `BTreeMap` (which has no views): `cargo bench -p store --bench keys`.
+//! Compares the key index with a plain `BTreeMap` (which has no views): `cargo bench -p store --bench keys`.
 //!
-//! One number of keys and two kinds of names, 45 bytes each: paths as Kubernetes writes them, and random bytes, of
-//! which nothing can be compressed. A view is taken every hundred operations and the one before is dropped.
+//! There are two kinds of keys, 45 bytes each: Kubernetes-style paths, and incompressible random bytes. Every hundred
+//! operations a view is taken and the previous one is dropped.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock and its own memory use")]
 
 use std::{collections::BTreeMap, hint::black_box, ops::Bound, time::Instant};
 
 use store::{
-    keys::{Head, KeyRange, Keys, Place},
+    keys::{Head, KeyRange, Keys, Location},
     revision::Revision,
 };
 
 const OPERATIONS: usize = 1_000_000;
 const VIEW_EVERY: usize = 100;
 
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -30,14 +30,14 @@ impl Chance {
     }
 }
 
-fn path(chance: &mut Chance) -> [u8; 45] {
-    let number = chance.next();
-    let name = format!("/registry/pods/ns-{:04}/{:022x}", number % 1000, u128::from(chance.next()) << 20);
+fn path(rng: &mut Rng) -> [u8; 45] {
+    let number = rng.next();
+    let name = format!("/registry/pods/ns-{:04}/{:022x}", number % 1000, u128::from(rng.next()) << 20);
     name.as_bytes().try_into().expect("45 bytes")
 }
 
-fn random(chance: &mut Chance) -> [u8; 45] {
-    std::array::from_fn(|_| chance.next() as u8)
+fn random(rng: &mut Rng) -> [u8; 45] {
+    std::array::from_fn(|_| rng.next() as u8)
 }
 
 fn head(main: usize) -> Head {
@@ -45,7 +45,7 @@ fn head(main: usize) -> Head {
         modified: Revision { main: main as i64, sub: 0 },
         created: (main / 3) as i64,
         version: (main % 500) as i64 + 1,
-        place: Place { segment: (main >> 18) as u32, offset: (main << 8) as u64 & 0x3ff_ffff, size_bytes: 320 },
+        location: Location { segment: (main >> 18) as u32, offset: (main << 8) as u64 & 0x3ff_ffff, size_bytes: 320 },
     }
 }
 
@@ -64,7 +64,7 @@ fn timed(title: &str, count: usize, work: impl FnOnce()) {
 
 fn measure_keys(names: &[[u8; 45]]) {
     println!(" store::keys");
-    let mut chance = Chance(7);
+    let mut rng = Rng(7);
     let before = resident_bytes();
     let mut keys = Keys::new();
     timed("insert", names.len(), || {
@@ -80,7 +80,7 @@ fn measure_keys(names: &[[u8; 45]]) {
     let mut update = |title: &str, keys: &mut Keys, view_every: usize| {
         timed(title, OPERATIONS, || {
             for at in 0..OPERATIONS {
-                black_box(keys.insert(&names[chance.below(names.len())], head(names.len() + at)));
+                black_box(keys.insert(&names[rng.below(names.len())], head(names.len() + at)));
                 if at % view_every == 0 {
                     view = keys.clone();
                 }
@@ -95,12 +95,12 @@ fn measure_keys(names: &[[u8; 45]]) {
 
     timed("get", OPERATIONS, || {
         for _ in 0..OPERATIONS {
-            black_box(keys.get(&names[chance.below(names.len())]));
+            black_box(keys.get(&names[rng.below(names.len())]));
         }
     });
     timed("count between two random keys", OPERATIONS / 4, || {
         for _ in 0..OPERATIONS / 4 {
-            let (a, b) = (&names[chance.below(names.len())], &names[chance.below(names.len())]);
+            let (a, b) = (&names[rng.below(names.len())], &names[rng.below(names.len())]);
             black_box(keys.count_live(KeyRange::Span { from: a.min(b), end: a.max(b) }));
         }
     });
@@ -145,7 +145,7 @@ fn measure_keys(names: &[[u8; 45]]) {
 
 fn measure_btree(names: &[[u8; 45]]) {
     println!(" std BTreeMap<Box<[u8]>, Head>, no views");
-    let mut chance = Chance(7);
+    let mut rng = Rng(7);
     let before = resident_bytes();
     let mut map: BTreeMap<Box<[u8]>, Head> = BTreeMap::new();
     timed("insert", names.len(), || {
@@ -157,19 +157,19 @@ fn measure_btree(names: &[[u8; 45]]) {
     println!("  {:<52} {:>9.1}", "bytes per key, resident", resident as f64 / names.len() as f64);
     timed("random update, no view", OPERATIONS, || {
         for at in 0..OPERATIONS {
-            if let Some(place) = map.get_mut(&names[chance.below(names.len())][..]) {
-                *place = head(at);
+            if let Some(location) = map.get_mut(&names[rng.below(names.len())][..]) {
+                *location = head(at);
             }
         }
     });
     timed("get", OPERATIONS, || {
         for _ in 0..OPERATIONS {
-            black_box(map.get(&names[chance.below(names.len())][..]));
+            black_box(map.get(&names[rng.below(names.len())][..]));
         }
     });
     timed("count 5000 keys", 20, || {
         for _ in 0..20 {
-            let from = &names[chance.below(names.len())][..];
+            let from = &names[rng.below(names.len())][..];
             black_box(
                 map.range::<[u8], _>((Bound::Included(from), Bound::Unbounded))
                     .take(5000)
@@ -185,24 +185,24 @@ fn main() {
     // `cargo test` runs benchmarks too, without this flag; a few keys are then enough to see that they work.
     let count = if arguments.iter().any(|argument| argument == "--bench") { 1_000_000 } else { 2000 };
     let named = |name: &str| arguments.iter().any(|argument| argument == name);
-    for (title, make) in [("paths", path as fn(&mut Chance) -> [u8; 45]), ("random-bytes", random)] {
+    for (title, make) in [("paths", path as fn(&mut Rng) -> [u8; 45]), ("random-bytes", random)] {
         for (map, measure) in [("keys", measure_keys as fn(&[[u8; 45]])), ("btree", measure_btree)] {
             if named(title) && named(map) {
-                let mut chance = Chance(1);
-                let names: Vec<[u8; 45]> = (0..count).map(|_| make(&mut chance)).collect();
+                let mut rng = Rng(1);
+                let names: Vec<[u8; 45]> = (0..count).map(|_| make(&mut rng)).collect();
                 println!("{count} keys of 45 bytes, {title}");
                 measure(&names);
                 return;
             }
         }
     }
-    // Each measurement has a process of its own: resident memory means nothing where others have freed some before.
-    let own = std::env::current_exe().expect("a program knows where it is");
+    // Each measurement runs in its own process, because memory freed by an earlier one would distort the resident size.
+    let executable = std::env::current_exe().expect("the path of the executable is known");
     for title in ["paths", "random-bytes"] {
         for map in ["keys", "btree"] {
-            let mut child = std::process::Command::new(&own);
-            let ended = child.args(&arguments).args([title, map]).status().expect("a program can start itself");
-            assert!(ended.success(), "{title} {map}");
+            let mut child = std::process::Command::new(&executable);
+            let status = child.args(&arguments).args([title, map]).status().expect("the child process starts");
+            assert!(status.success(), "{title} {map}");
         }
     }
 }

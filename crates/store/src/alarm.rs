@@ -1,4 +1,4 @@
-//! Which alarms are on, for which members.
+//! The active alarms of all members.
 //!
 //! An alarm is a pair of a member's id and a kind. Both act as literal values:
 //! member 0 is a member like any other here, and "disarm all" is a loop that the
@@ -16,7 +16,7 @@ use crate::ids::MemberId;
 pub struct AlarmKind(pub i32);
 
 impl AlarmKind {
-    /// No alarm; in a question, every kind.
+    /// No alarm. In a query it matches every kind.
     pub const NONE: AlarmKind = AlarmKind(0);
     /// The member's quota is used up.
     pub const NO_SPACE: AlarmKind = AlarmKind(1);
@@ -27,13 +27,13 @@ impl AlarmKind {
 /// One active alarm. Orders as etcd's alarm bucket lists them: by member, then kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Alarm {
-    /// Whose alarm it is; 0 when nobody in particular could be blamed.
+    /// The affected member; 0 if it is unknown.
     pub member: MemberId,
     /// What is wrong.
     pub kind: AlarmKind,
 }
 
-/// The set of active alarms. Empty nearly always, so that clones cost nothing.
+/// The set of active alarms. Almost always empty, so clones are cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Alarms {
     active: BTreeSet<Alarm>,
@@ -47,7 +47,7 @@ impl Alarms {
         (kind != AlarmKind::NONE && self.active.insert(alarm)).then_some(alarm)
     }
 
-    /// Turns an alarm off. `None` (an empty answer) when it was not on.
+    /// Turns an alarm off. `None` (an empty response) when it was not on.
     pub fn deactivate(&mut self, member: MemberId, kind: AlarmKind) -> Option<Alarm> {
         let alarm = Alarm { member, kind };
         self.active.remove(&alarm).then_some(alarm)
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_answers_once_when_it_changes() {
+    fn an_alarm_is_returned_only_when_it_changes() {
         let mut alarms = Alarms::default();
         let full = Alarm { member: 7, kind: AlarmKind::NO_SPACE };
 
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_by_kind() {
+    fn list_filters_by_kind() {
         let mut alarms = Alarms::default();
         alarms.activate(2, AlarmKind::CORRUPT);
         alarms.activate(1, AlarmKind::NO_SPACE);

@@ -1,13 +1,13 @@
-//! Carrying out entries: doubt first, then change, then write.
+//! Applies entries: check first, then change the state, then write.
 //!
 //! ```text
-//!   entry ──▶ command ──▶ admit ──▶ doubts ──▶ changes: batch, tree, leases ──▶ … next entry
+//!   entry ──▶ command ──▶ admit ──▶ checks ──▶ changes: batch, tree, leases ──▶ … next entry
 //!                │ unknown  │ no       │ no                                        │ last
 //!                ▼ fault    ▼ refusal  ▼ refusal                                   ▼ a frame, then events
 //! ```
 //!
-//! A refused entry moves the applied index like any other. What an entry changes depends on nothing but the state and the
-//! entry: whether an answer is wanted, what the quota says and what a range returns never do.
+//! A refused entry advances the applied index like any other. The effect of an entry depends only on the state and the
+//! entry. It never depends on the quota, on the result of a range, or on whether a response is wanted.
 
 use std::sync::Arc;
 
@@ -24,8 +24,8 @@ use crate::entry::{Entry, EntryKind};
 use crate::event::{Applied, ClusterChange, LeaseChange, RosterChange};
 use crate::fault::Fault;
 use crate::ids::RequestId;
-use crate::moment::OwnedMoment;
 use crate::range::range;
+use crate::read_context::OwnedReadContext;
 use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{
@@ -44,26 +44,26 @@ use crate::txn::{Plan, check_put};
 use crate::write::Write;
 
 impl<D: Disk> Store<D> {
-    /// Applies committed entries in order; they follow what is applied already. One frame of the revision log is made of all
-    /// of them (several, when they change much), and staged: it is written when much is staged, or by [`Store::flush`] or
-    /// [`Store::sync`]. Publish the [`View`] before the answers.
+    /// Applies committed entries, which must directly follow the applied index. They become one frame of the revision
+    /// log, or several if they change much data. The frame is staged until the staging limit is exceeded, or until
+    /// [`Store::flush`] or [`Store::sync`]. Publish the [`View`](crate::View) before sending the responses.
     ///
-    /// Answers are built only for requests that `wanted` accepts; effects never depend on it.
+    /// Responses are built only for requests that `wanted` accepts; effects never depend on it.
     ///
     /// After a fault the store must not be used any more: its memory may be ahead of its disk.
     pub fn apply(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> bool) -> Result<Applied, Fault> {
         let mut applied = Applied::default();
         let mut left = entries;
         while !left.is_empty() {
-            left = apply_some(self, left, wanted, &mut applied)?;
+            left = apply_batch(self, left, wanted, &mut applied)?;
         }
         (applied.index, applied.term) = (self.state.applied, self.state.term);
         Ok(applied)
     }
 }
 
-/// Applies as many entries as make a batch, and writes it. Returns the others.
-fn apply_some<'a, D: Disk>(
+/// Applies entries until the batch is full, and writes it. Returns the remaining entries.
+fn apply_batch<'a, D: Disk>(
     store: &mut Store<D>,
     mut entries: &'a [Entry],
     wanted: &dyn Fn(RequestId) -> bool,
@@ -77,7 +77,7 @@ fn apply_some<'a, D: Disk>(
         batch.item(ItemKind::Chain, |out| put_chain(out, &state.chain));
     }
     let keys = state.chain.keys;
-    let mut work = Work {
+    let mut applier = Applier {
         settings,
         state,
         stats,
@@ -88,40 +88,41 @@ fn apply_some<'a, D: Disk>(
         compactions: Vec::new(),
     };
     while let Some((entry, rest)) = entries.split_first() {
-        assert_eq!(entry.index, work.state.applied + 1, "entries are applied one after the other");
-        assert!(entry.term >= work.state.term, "terms never go back");
-        work.entry(entry, wanted)?;
-        work.state.applied = entry.index;
-        work.state.term = entry.term;
-        work.state.chain.keys = keys.wrapping_add(work.batch.sum());
-        let link = work.state.keep_link();
-        if work.settings.tells_links {
-            work.applied.links.push((entry.index, link));
+        assert_eq!(entry.index, applier.state.applied + 1, "entries are applied in index order without gaps");
+        assert!(entry.term >= applier.state.term, "terms never decrease");
+        applier.entry(entry, wanted)?;
+        applier.state.applied = entry.index;
+        applier.state.term = entry.term;
+        applier.state.chain.keys = keys.wrapping_add(applier.batch.sum());
+        let link = applier.state.sample_link();
+        if applier.settings.tells_links {
+            applier.applied.links.push((entry.index, link));
         }
         entries = rest;
-        // What an entry asks for says little about how much it changes.
-        if work.batch.is_full() {
+        // A small entry can change many keys, so the limit is on the size of the batch.
+        if applier.batch.is_full() {
             break;
         }
     }
-    let compactions = work.compactions;
+    let compactions = applier.compactions;
     let bodies = writer.write(&mut batch, state)?;
     stats.frames += bodies.len() as u64;
     stats.frame_bytes += bodies.size_bytes();
     stats.changes += batch.changes() as u64;
     applied.events.append(&mut batch.events(&bodies));
     if !compactions.is_empty() {
-        let moment = OwnedMoment::new(state, writer.log());
-        writer.background.hashes.keep(&moment, state.applied, &compactions);
+        let context = OwnedReadContext::new(state, writer.log());
+        writer.background.hashes.schedule(&context, state.applied, &compactions);
     }
     Ok(entries)
 }
 
-/// Whether this version can read what an entry asks for. One that is committed and cannot be read ends every member,
-/// so it is looked at before it gets into the log.
+/// Checks that this version can decode an entry. A committed entry that cannot be decoded stops every member, so
+/// entries are checked before they enter the log.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// A description of the problem.
+// RENAME: check_decodable
 pub fn understood(entry: &Entry) -> Result<(), String> {
     match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => Ok(()),
@@ -133,8 +134,8 @@ pub fn understood(entry: &Entry) -> Result<(), String> {
     }
 }
 
-/// What carrying out an entry works on.
-struct Work<'a, F> {
+/// The state needed to apply one batch.
+struct Applier<'a, F> {
     settings: &'a Settings,
     state: &'a mut State,
     stats: &'a mut Stats,
@@ -143,26 +144,26 @@ struct Work<'a, F> {
     applied: &'a mut Applied,
     /// Live bytes of the log without the batch.
     size_bytes: u64,
-    /// What was compacted to, and what before.
+    /// The new and the previous compacted revision of each compaction in the batch.
     compactions: Vec<(i64, i64)>,
 }
 
-/// A refusal is part of the answer; a fault ends everything.
+/// A refusal is a response to the client. A fault stops the process.
 type Outcome = Result<Result<Reply, Refusal>, Fault>;
 
-impl<F: DiskFile> Work<'_, F> {
+impl<F: DiskFile> Applier<'_, F> {
     fn entry(&mut self, entry: &Entry, wanted: &dyn Fn(RequestId) -> bool) -> Result<(), Fault> {
         let unknown = |what: String| Fault::Unknown { index: entry.index, what };
         let malformed = |error: roster::Malformed| unknown(error.to_string());
         let (id, outcome) = match entry.kind {
-            // A leader begins its term with an entry that says nothing.
+            // A leader starts its term with an empty entry.
             EntryKind::Normal if entry.data.is_empty() => return Ok(()),
             EntryKind::Normal => {
                 let (id, command) = command::decode(&entry.data).map_err(unknown)?;
-                let wants = id != 0 && wanted(id);
+                let wants_response = id != 0 && wanted(id);
                 let outcome = match admit(&self.state.alarms, &command) {
                     Err(refusal) => Err(refusal),
-                    Ok(()) => self.command(entry, command, wants)?,
+                    Ok(()) => self.command(entry, command, wants_response)?,
                 };
                 (id, outcome)
             }
@@ -183,13 +184,13 @@ impl<F: DiskFile> Work<'_, F> {
         Ok(())
     }
 
-    fn command(&mut self, entry: &Entry, command: Command, wants: bool) -> Outcome {
+    fn command(&mut self, entry: &Entry, command: Command, wants_response: bool) -> Outcome {
         let fits = self.fits(&command);
         let outcome = match &command {
-            Command::Range(request) => self.range(request, wants)?,
-            Command::Put(request) => self.put(request, wants)?,
-            Command::DeleteRange(request) => self.delete_range(request, wants)?,
-            Command::Txn(request) => self.txn(request, wants)?,
+            Command::Range(request) => self.range(request, wants_response)?,
+            Command::Put(request) => self.put(request, wants_response)?,
+            Command::DeleteRange(request) => self.delete_range(request, wants_response)?,
+            Command::Txn(request) => self.txn(request, wants_response)?,
             Command::Compaction(request) => self.compact(request.revision),
             Command::LeaseGrant(request) => self.grant(request),
             Command::LeaseRevoke(request) => self.revoke(request.id)?,
@@ -213,11 +214,11 @@ impl<F: DiskFile> Work<'_, F> {
             }
             Command::Legacy(LegacyChange::Nothing) | Command::Nothing => Ok(Reply::Done),
         };
-        // It was applied here as everywhere; this member's client is told that its space is used up.
+        // The entry was applied here as on every member. Exceeding the local quota changes only the response.
         Ok(if fits { outcome } else { outcome.and(Err(Refusal::NoSpace)) })
     }
 
-    /// Whether the quota has room for a command.
+    /// Whether a command fits in the quota.
     fn fits(&self, command: &Command) -> bool {
         let Some(quota_bytes) = self.settings.quota_bytes else { return true };
         let cost = cost_bytes(command);
@@ -233,44 +234,44 @@ impl<F: DiskFile> Work<'_, F> {
         PlainReply { revision: self.state.revision }
     }
 
-    fn range(&mut self, request: &pb::RangeRequest, wants: bool) -> Outcome {
-        if !wants {
+    fn range(&mut self, request: &pb::RangeRequest, wants_response: bool) -> Outcome {
+        if !wants_response {
             return Ok(Ok(Reply::Done));
         }
         self.stats.ranges += 1;
-        let answer = range(&self.write().moment(), request);
-        match answer {
+        let response = range(&self.write().context(), request);
+        match response {
             Ok(reply) => Ok(Ok(Reply::Range(reply))),
             Err(ReadError::Refusal(refusal)) => Ok(Err(refusal)),
             Err(ReadError::Fault(fault)) => Err(fault),
         }
     }
 
-    fn put(&mut self, request: &pb::PutRequest, wants: bool) -> Outcome {
+    fn put(&mut self, request: &pb::PutRequest, wants_response: bool) -> Outcome {
         let mut write = self.write();
-        if let Err(refusal) = check_put(&write.moment(), write.leases(), request) {
+        if let Err(refusal) = check_put(&write.context(), write.leases(), request) {
             return Ok(Err(refusal));
         }
-        let prev_kv = write.put(request, wants)?;
+        let prev_kv = write.put(request, wants_response)?;
         Ok(Ok(Reply::Put(PutReply { revision: write.end(), prev_kv })))
     }
 
-    fn delete_range(&mut self, request: &pb::DeleteRangeRequest, wants: bool) -> Outcome {
+    fn delete_range(&mut self, request: &pb::DeleteRangeRequest, wants_response: bool) -> Outcome {
         let mut write = self.write();
-        let (deleted, prev_kvs) = write.delete_range(request, wants)?;
+        let (deleted, prev_kvs) = write.delete_range(request, wants_response)?;
         Ok(Ok(Reply::DeleteRange(DeleteRangeReply { revision: write.end(), deleted, prev_kvs })))
     }
 
-    fn txn(&mut self, request: &pb::TxnRequest, wants: bool) -> Outcome {
+    fn txn(&mut self, request: &pb::TxnRequest, wants_response: bool) -> Outcome {
         self.stats.txns += 1;
-        // Each compare reads, and etcd counts that.
+        // etcd counts each compare as a range.
         self.stats.ranges += request.compare.len() as u64;
         let mut write = self.write();
-        let plan = Plan::new(&write.moment(), request)?;
-        if let Err(refusal) = plan.check(&write.moment(), write.leases()) {
+        let plan = Plan::new(&write.context(), request)?;
+        if let Err(refusal) = plan.check(&write.context(), write.leases()) {
             return Ok(Err(refusal));
         }
-        let responses = write.carry_out(&plan, wants)?;
+        let responses = write.execute(&plan, wants_response)?;
         let revision = write.end();
         Ok(Ok(Reply::Txn(TxnReply { revision, succeeded: plan.succeeded, responses })))
     }
@@ -282,7 +283,7 @@ impl<F: DiskFile> Work<'_, F> {
         if revision > self.state.revision {
             return Err(Refusal::FutureRev);
         }
-        // The frame of this batch says so in its prelude. What is dropped by it is looked for later (`compact`).
+        // The prelude of this batch's frame stores the compacted revision. `compact` removes the dropped records later.
         self.compactions.push((revision, self.state.compacted));
         self.state.compacted = revision;
         self.stats.compactions += 1;
@@ -302,7 +303,7 @@ impl<F: DiskFile> Work<'_, F> {
             Ok(keys) => keys,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        // As etcd counts them.
+        // etcd counts one delete per key.
         self.stats.deletes += keys.len() as u64;
         let mut write = self.write();
         for key in &keys {
@@ -314,7 +315,8 @@ impl<F: DiskFile> Work<'_, F> {
         Ok(Ok(Reply::LeaseRevoke(self.plain())))
     }
 
-    /// Notes what every lease in the batch has left. One that has ended meanwhile is passed over, as in etcd's lessor.
+    /// Records the remaining TTL of each lease in the request. Leases that no longer exist are skipped, as in etcd's
+    /// lessor.
     fn checkpoint(&mut self, request: &pb::LeaseCheckpointRequest) -> Reply {
         for checkpoint in &request.checkpoints {
             let (id, remaining_seconds) = (checkpoint.id, checkpoint.remaining_ttl);
@@ -332,11 +334,13 @@ impl<F: DiskFile> Work<'_, F> {
             Ok(AlarmAction::Get) => self.state.alarms.list(kind),
             Ok(action) => {
                 let alarms = Arc::make_mut(&mut self.state.alarms);
-                let (changed, named) = match action {
-                    // One that is on already is named too, one that is not on is not.
+                let (changed, returned) = match action {
+                    // Activation returns the alarm even if it was active already. Deactivation returns it only if it
+                    // was active.
                     AlarmAction::Activate => {
-                        let named = Some(Alarm { member: request.member_id, kind }).filter(|_| kind != AlarmKind::NONE);
-                        (alarms.activate(request.member_id, kind), named)
+                        let returned =
+                            Some(Alarm { member: request.member_id, kind }).filter(|_| kind != AlarmKind::NONE);
+                        (alarms.activate(request.member_id, kind), returned)
                     }
                     _ => {
                         let changed = alarms.deactivate(request.member_id, kind);
@@ -345,28 +349,28 @@ impl<F: DiskFile> Work<'_, F> {
                 };
                 if changed.is_some() {
                     self.applied.alarms_changed = true;
-                    self.state.chain.alarms_are(&self.state.alarms);
+                    self.state.chain.set_alarms(&self.state.alarms);
                     let alarms = &self.state.alarms;
                     self.batch.item(ItemKind::Alarms, |out| put_alarms(out, alarms));
                 }
-                named.into_iter().collect()
+                returned.into_iter().collect()
             }
-            // etcd answers an action it does not know with nothing.
+            // etcd returns an empty response for an unknown action.
             Err(_) => Vec::new(),
         };
         Reply::Alarm(AlarmReply { revision: self.state.revision, alarms })
     }
 
-    /// Changes the roster and writes it down as a whole.
+    /// Changes the roster and writes all of it to the batch.
     fn change_roster(&mut self, entry: &Entry, change: ClusterChange, act: impl FnOnce(&mut roster::Roster)) {
         act(Arc::make_mut(&mut self.state.roster));
-        self.note_roster(entry, change);
+        self.write_roster(entry, change);
     }
 
-    fn note_roster(&mut self, entry: &Entry, change: ClusterChange) {
+    fn write_roster(&mut self, entry: &Entry, change: ClusterChange) {
         let roster = &self.state.roster;
         self.batch.item(ItemKind::Roster, |out| put_roster(out, roster));
-        self.state.chain.roster_is(roster);
+        self.state.chain.set_roster(roster);
         self.applied.roster.push(RosterChange { index: entry.index, change });
     }
 
@@ -376,7 +380,7 @@ impl<F: DiskFile> Work<'_, F> {
     }
 
     fn attributes(&mut self, entry: &Entry, id: u64, name: String, client_urls: Vec<String>) -> Reply {
-        // A member that was removed meanwhile may still publish itself; that is no change.
+        // A removed member may still publish its attributes. That has no effect.
         if self.state.roster.get(id).is_some() {
             self.change_roster(entry, ClusterChange::Attributes(id), |roster| {
                 roster.set_attributes(id, name, client_urls);
@@ -388,13 +392,13 @@ impl<F: DiskFile> Work<'_, F> {
     fn configuration(&mut self, entry: &Entry, command: &roster::Command) -> Result<Reply, Refusal> {
         let learners_max = self.settings.learners_max;
         if let Err(refusal) = self.state.roster.check(command, learners_max) {
-            // Raft has to be told all the same: it waits for every configuration change.
+            // Raft must still be notified, because it waits for every configuration change.
             let change = ClusterChange::Configuration(None);
             self.applied.roster.push(RosterChange { index: entry.index, change });
             return Err(refusal);
         }
         let change = Arc::make_mut(&mut self.state.roster).apply(command, learners_max)?;
-        self.note_roster(entry, ClusterChange::Configuration(Some(change)));
+        self.write_roster(entry, ClusterChange::Configuration(Some(change)));
         let members = self.state.roster.to_wire();
         let added = matches!(change.kind, ChangeKind::AddVoter | ChangeKind::AddLearner) && !command.promote;
         Ok(match self.state.roster.get(change.id).filter(|_| added) {

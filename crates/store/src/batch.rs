@@ -1,22 +1,22 @@
-//! The body of the frame that is being made: the changes of a batch of entries, in the order they happen.
+//! The frame body being built: the changes of a batch of entries, in order.
 //!
-//! It is a part of a larger buffer that many bodies share, so a small batch costs no allocation of its own. Where the
-//! frame will lie is known from the start; a record has its place before it is written, and can be read back from here by
-//! the entries behind it.
+//! Many bodies share one large buffer, so a small batch needs no allocation. The offset of the frame is known from the
+//! start. A record therefore has its location before it is written, and later entries of the batch can read it from
+//! here.
 //!
-//! One entry can change every key there is. When a body has become long the changes go on in the body of a frame behind it;
-//! those frames count only together, and [`Bodies`] keeps them in a row.
+//! One entry can change every key. When a body is full, the changes continue in the body of another frame. These frames
+//! are valid only together, and [`Bodies`] holds them in order.
 
 use bytes::{Bytes, BytesMut};
 use disk::segment::FRAME_HEADER_BYTES;
 
 use crate::chain;
 use crate::event::{Event, EventKind, Events};
-use crate::keys::Place;
+use crate::keys::Location;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
-use crate::revlog::item::{ItemKind, PRELUDE_BYTES, Prelude, encode_change, encode_item, tie_items};
-use crate::revlog::log::{Record, offset_of, place_of};
+use crate::revlog::item::{ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item};
+use crate::revlog::log::{Record, location_of, offset_of};
 
 /// A change of a key that is in the body already.
 #[derive(Clone, Copy, Debug)]
@@ -42,23 +42,23 @@ struct Body {
     bytes: BytesMut,
 }
 
-/// See the module's essay.
+/// The encoded changes of a batch of entries.
 #[derive(Debug)]
 pub(crate) struct Batch {
-    /// Those that are long enough.
+    /// The bodies that have reached `frame_bytes`.
     full: Vec<Body>,
-    /// The one behind them.
+    /// The body being filled.
     last: Body,
     segment: u32,
     salt: u32,
-    /// A body that has become so long is full.
+    /// The size at which a body is full.
     frame_bytes: usize,
     changes: Vec<Written>,
-    /// What the changes add to the chain.
+    /// The contribution of the changes to the hash chain.
     sum: u64,
 }
 
-/// The bodies of a batch, as they are to be written, one after the other: at least one.
+/// The bodies of a batch, in write order. There is at least one.
 #[derive(Debug)]
 pub(crate) struct Bodies {
     full: Vec<Bytes>,
@@ -66,17 +66,17 @@ pub(crate) struct Bodies {
 }
 
 impl Bodies {
-    /// How many there are.
+    /// The number of bodies.
     pub(crate) fn len(&self) -> usize {
         self.full.len() + 1
     }
 
-    /// The one with this number.
+    /// The body with this index.
     pub(crate) fn get(&self, number: usize) -> &Bytes {
         self.full.get(number).unwrap_or(&self.last)
     }
 
-    /// Bytes of all.
+    /// The total size.
     pub(crate) fn size_bytes(&self) -> u64 {
         (0..self.len()).map(|number| self.get(number).len() as u64).sum()
     }
@@ -92,12 +92,12 @@ impl Batch {
         Batch { full: Vec::new(), last, segment, salt, frame_bytes, changes: Vec::new(), sum: 0 }
     }
 
-    /// Whether there is enough for a frame.
+    /// Whether the batch fills at least one frame.
     pub(crate) fn is_full(&self) -> bool {
         !self.full.is_empty() || self.last.bytes.len() >= self.frame_bytes
     }
 
-    /// The body that what follows belongs to.
+    /// The body for the next item. Starts a new one if the last is full.
     fn body(&mut self) -> &mut BytesMut {
         if self.last.bytes.len() >= self.frame_bytes {
             let offset = self.last.offset + self.last.bytes.len() as u64 + FRAME_HEADER_BYTES;
@@ -109,14 +109,14 @@ impl Batch {
         &mut self.last.bytes
     }
 
-    /// Adds a change of a key and tells its place.
+    /// Adds a key change and returns its location.
     pub(crate) fn change(
         &mut self,
         tombstone: bool,
         revision: Revision,
         previous: Option<Revision>,
         kv: &KeyValueRef<'_>,
-    ) -> Place {
+    ) -> Location {
         let bytes = self.body();
         let (start, size, kv_start) = encode_change(bytes, tombstone, revision, previous, kv);
         let added = chain::change(tombstone, revision, &bytes[kv_start..]);
@@ -124,10 +124,10 @@ impl Batch {
         let (created, key_bytes) = (kv.version == 1, kv.key.len());
         self.sum = self.sum.wrapping_add(added);
         self.changes.push(Written { tombstone, created, revision, previous, body, start, kv_start, end, key_bytes });
-        place_of(self.segment, self.last.offset + start as u64, size, kv.lease != 0)
+        location_of(self.segment, self.last.offset + start as u64, size, kv.lease != 0)
     }
 
-    /// Adds a change of anything else.
+    /// Adds an item that is not a key change.
     pub(crate) fn item(&mut self, kind: ItemKind, body: impl FnOnce(&mut BytesMut)) {
         encode_item(self.body(), kind, body);
     }
@@ -137,29 +137,29 @@ impl Batch {
         self.full.get(number).unwrap_or(&self.last)
     }
 
-    /// The record at `place`, if it is in this batch: a copy, since the buffer still grows.
-    pub(crate) fn record(&self, place: Place) -> Option<Record> {
-        if place.segment != self.segment {
+    /// The record at `location`, if it is in this batch: a copy, since the buffer still grows.
+    pub(crate) fn record(&self, location: Location) -> Option<Record> {
+        if location.segment != self.segment {
             return None;
         }
-        let offset = offset_of(place);
+        let offset = offset_of(location);
         let body = match offset >= self.last.offset {
             true => &self.last,
             false => &self.full[self.full.partition_point(|body| body.offset <= offset).checked_sub(1)?],
         };
         let start = (offset - body.offset) as usize;
-        let item = body.bytes.get(start..start + place.size_bytes as usize)?;
+        let item = body.bytes.get(start..start + location.size_bytes as usize)?;
         Record::new(Bytes::copy_from_slice(item))
     }
 
-    /// The record of a revision, if it is in this batch: a copy too.
+    /// A copy of the record of `revision`, if it is in this batch.
     pub(crate) fn find(&self, revision: Revision) -> Option<Record> {
         let at = self.changes.binary_search_by_key(&revision, |change| change.revision).ok()?;
         let Written { body, start, end, .. } = self.changes[at];
         Record::new(Bytes::copy_from_slice(&self.numbered(body as usize).bytes[start..end]))
     }
 
-    /// What the changes so far add to the chain.
+    /// The contribution of the changes so far to the hash chain.
     pub(crate) fn sum(&self) -> u64 {
         self.sum
     }
@@ -169,7 +169,7 @@ impl Batch {
         self.full.iter().map(|body| body.bytes.len()).sum::<usize>() + self.last.bytes.len()
     }
 
-    /// How many changes of keys there are.
+    /// The number of key changes.
     pub(crate) fn changes(&self) -> usize {
         self.changes.len()
     }
@@ -179,7 +179,7 @@ impl Batch {
         self.numbered(number).offset
     }
 
-    /// Revisions in the body with this number, where their items begin in the segment, and how long they are, in order.
+    /// The revision, segment offset and size of each key change in this body, in order.
     pub(crate) fn revisions(&self, number: usize) -> impl Iterator<Item = (Revision, u64, usize)> + '_ {
         let start = self.changes.partition_point(|change| (change.body as usize) < number);
         let offset = self.offset(number);
@@ -189,13 +189,14 @@ impl Batch {
             .map(move |change| (change.revision, offset + change.start as u64, change.end - change.start))
     }
 
-    /// Ends the bodies: each says where the store is after the batch. Returns them and what is left of the buffer.
+    /// Finishes the bodies. Each gets `prelude`, the store's position after the batch. Returns them and the unused
+    /// buffer.
     pub(crate) fn seal(&mut self, prelude: Prelude) -> (Bodies, BytesMut) {
         let salt = self.salt;
         let end = |body: &mut Body| {
-            let beginning = prelude.encode(body.bytes.len());
-            body.bytes[..PRELUDE_BYTES].copy_from_slice(&beginning);
-            tie_items(&mut body.bytes, salt, body.offset);
+            let encoded = prelude.encode(body.bytes.len());
+            body.bytes[..PRELUDE_BYTES].copy_from_slice(&encoded);
+            bind_items(&mut body.bytes, salt, body.offset);
             std::mem::take(&mut body.bytes)
         };
         let full = self.full.iter_mut().map(|body| end(body).freeze()).collect();
@@ -230,7 +231,7 @@ impl Written {
     }
 }
 
-/// The key in an encoded KeyValue, which begins with it: one byte of tag, its length, itself.
+/// The key of an encoded KeyValue. It is the first field: one tag byte, the length, the key.
 pub(crate) fn key_of(kv: &Bytes, key_bytes: usize) -> Bytes {
     if key_bytes == 0 {
         return Bytes::new();

@@ -1,17 +1,15 @@
-//! What can be said about a request from its shape alone, before it is proposed.
+//! Stateless validation of a request, before it is proposed.
 //!
-//! Nothing here looks at state; the edge asks and a refused request never reaches
-//! the log. The order of the checks decides which refusal a request with several
-//! mistakes gets, and it is etcd's (`api/v3rpc/key.go`).
+//! The edge calls these checks, and a refused request never reaches the log. Their order determines the error of a
+//! request with several mistakes, and is etcd's (`api/v3rpc/key.go`).
 //!
-//! The one rule with depth is that no branch of a txn writes a key twice, which
-//! would have no order inside one revision. etcd's way to look for it has gaps,
-//! and clients rely on what is let through, so the gaps are kept:
+//! The only complex rule is that no branch of a txn may write a key twice, because the writes would have no order
+//! within one revision. etcd's check has gaps. Clients rely on them, so they are kept:
 //!
-//! * a delete's end `"\0"` is taken literally, so a delete "from here on" meets no put;
+//! * a delete's end `"\0"` is taken literally, so an open-ended delete conflicts with no put;
 //! * a put in one nested txn is not compared with deletes of a later sibling,
 //!   only with those of earlier siblings, of parents, and of its own branch;
-//! * deletes never meet deletes, and ranges meet nothing.
+//! * deletes never conflict with deletes, and ranges conflict with nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,10 +51,10 @@ pub fn delete_range(request: &DeleteRangeRequest) -> Result<(), Refusal> {
     }
 }
 
-/// Checks a txn with all that is nested in it.
+/// Checks a txn and its nested txns.
 ///
-/// `ops_max` bounds compares and either branch. A nested txn gets what the longest
-/// of its parent's three lists has left of it.
+/// `ops_max` limits the compares and each branch. The limit of a nested txn is its parent's limit minus the length of
+/// the longest of the parent's three lists.
 pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
     operations(request, ops_max)?;
     writes(&request.success)?;
@@ -70,8 +68,8 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
     own_operations(request).all(|op| matches!(&op.request, Some(Request::RequestRange(_))))
 }
 
-/// Whether a read-only txn may be answered from this member's state as it is: all
-/// its ranges allow it. So a txn that only compares counts as one.
+/// Whether a read-only txn may be served from local state: all its ranges are serializable. This is true of a txn that
+/// only compares.
 pub fn is_serializable(request: &TxnRequest) -> bool {
     let allows = |op: &RequestOp| match &op.request {
         Some(Request::RequestRange(range)) => range.serializable,
@@ -103,7 +101,7 @@ fn operations(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// What a branch with all that is nested in it writes.
+/// The writes of a branch and its nested txns.
 #[derive(Default)]
 struct Writes<'a> {
     puts: BTreeSet<&'a [u8]>,
@@ -119,8 +117,7 @@ impl<'a> Writes<'a> {
     }
 }
 
-/// The writes of a branch, or the refusal. The order of the three passes is what
-/// leaves the gaps named at the top.
+/// Collects the writes of a branch. The order of the three passes causes the gaps listed in the module documentation.
 fn writes(branch: &[RequestOp]) -> Result<Writes<'_>, Refusal> {
     let mut all = Writes::default();
     for op in branch {
@@ -151,15 +148,15 @@ fn writes(branch: &[RequestOp]) -> Result<Writes<'_>, Refusal> {
     Ok(all)
 }
 
-/// A set of keys made of intervals, kept apart from one another.
+/// A set of keys, stored as disjoint intervals.
 #[derive(Default)]
 struct Intervals {
-    /// Begin, and the end that does not belong to it any more.
-    apart: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Maps the start of each interval to its exclusive end.
+    disjoint: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
 impl Intervals {
-    /// Adds what a delete names. With an end at or before its key that is nothing.
+    /// Adds the range of a delete. It is empty if its end is at or before its key.
     fn insert(&mut self, key: &[u8], range_end: &[u8]) {
         let end = match range_end {
             [] => [key, b"\0"].concat(),
@@ -172,26 +169,26 @@ impl Intervals {
         if begin >= end {
             return;
         }
-        // Swallows the neighbours it touches, from the last one backwards.
-        while let Some((other, until)) = self.apart.range(..=end.clone()).next_back()
+        // Merge all overlapping or adjacent intervals, from the last one backwards.
+        while let Some((other, until)) = self.disjoint.range(..=end.clone()).next_back()
             && *until >= begin
         {
             let other = other.clone();
-            let until = self.apart.remove(&other).expect("it was just seen");
+            let until = self.disjoint.remove(&other).expect("the interval was just found");
             begin = begin.min(other);
             end = end.max(until);
         }
-        self.apart.insert(begin, end);
+        self.disjoint.insert(begin, end);
     }
 
     fn extend(&mut self, others: Intervals) {
-        for (begin, end) in others.apart {
+        for (begin, end) in others.disjoint {
             self.add(begin, end);
         }
     }
 
     fn contains(&self, key: &[u8]) -> bool {
-        let before = self.apart.range::<[u8], _>((std::ops::Bound::Unbounded, std::ops::Bound::Included(key)));
+        let before = self.disjoint.range::<[u8], _>((std::ops::Bound::Unbounded, std::ops::Bound::Included(key)));
         before.last().is_some_and(|(_, end)| key < end.as_slice())
     }
 }

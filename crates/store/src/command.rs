@@ -1,8 +1,8 @@
-//! What an entry asks for: `InternalRaftRequest`, read field by field.
+//! Decodes the `InternalRaftRequest` of an entry, field by field.
 //!
-//! The message has a field for every kind of request and exactly one is set; only that one is decoded, and its bytes
-//! share the entry's. What is not known here is said by name and never skipped: an older version that passes over a
-//! request would no longer be a copy of the others.
+//! The message has a field for every kind of request, and exactly one is set. Only that one is decoded, and it shares
+//! the entry's bytes. An unknown request is an error and is never skipped, because a member that skipped it would
+//! diverge.
 
 use bytes::Bytes;
 use prost::Message;
@@ -15,7 +15,7 @@ use crate::ids::RequestId;
 use crate::nested;
 use crate::roster::legacy::{self, LegacyChange};
 
-/// A request of the log.
+/// A decoded request from the log.
 #[derive(Debug)]
 pub(crate) enum Command {
     Range(pb::RangeRequest),
@@ -36,16 +36,16 @@ pub(crate) enum Command {
     Nothing,
 }
 
-/// Field numbers that are no request.
+/// Field numbers that are handled separately from the requests.
 const LEGACY_ID: u32 = 1;
 const LEGACY_V2: u32 = 2;
 const HEADER: u32 = 100;
-/// The field of a put; in a put its key, and the last field that asks for nothing from before.
+/// The field number of a put. Within a put: that of the key, and the highest one that does not need the previous value.
 const PUT: u32 = 4;
 const PUT_KEY: u32 = 1;
 const PUT_LEASE: u32 = 3;
 
-/// Reads the data of a normal entry that is not empty: who waits for it and what it asks for, or what is wrong.
+/// Decodes a non-empty normal entry into its request id and command. The error describes the problem.
 pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
     let mut rest = &data[..];
     let (mut id, mut legacy_id) = (0, 0);
@@ -57,11 +57,11 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
             (_, WireType::LengthDelimited) => {
                 let length = decode_varint(&mut rest).map_err(|_| malformed())?;
                 let length = usize::try_from(length).map_err(|_| malformed())?;
-                let (body, behind) = rest.split_at_checked(length).ok_or_else(malformed)?;
-                rest = behind;
+                let (body, tail) = rest.split_at_checked(length).ok_or_else(malformed)?;
+                rest = tail;
                 match field {
-                    // A bare request of the v2 API has its method here, and is that message as a whole. An embedded
-                    // one is a message in the field.
+                    // In a bare v2 request this field is the method, and the whole entry is the request. In an embedded
+                    // v2 request this field is the request.
                     LEGACY_V2 if body.first().is_some_and(u8::is_ascii_uppercase) => return decode_legacy(data),
                     LEGACY_V2 => return decode_legacy(body),
                     HEADER => id = request_id(body).ok_or_else(malformed)?,
@@ -77,23 +77,25 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
     Ok((id, command(field, body)?))
 }
 
-/// How many entries, and bytes of them, are carried out briefly.
+/// The limits of a brief batch, in entries and in bytes.
 const BRIEF_ENTRIES: usize = 4;
 const BRIEF_BYTES: usize = 16 << 10;
 
-/// Whether carrying these out takes no longer than a few puts do and looks at no value from before: entries that say
-/// nothing, and plain puts of keys for which `blind` says that what they hold now does not matter. Only the shape is
-/// looked at; what cannot be read is not brief.
-pub(crate) fn are_brief(entries: &[Entry], blind: impl Fn(&[u8]) -> bool) -> bool {
+/// Whether applying these entries takes no longer than a few puts and reads no previous value. This is true of empty
+/// entries, and of plain puts to keys for which `is_blind_write` returns true. Only the structure is inspected. A
+/// malformed entry is not brief.
+pub(crate) fn are_brief(entries: &[Entry], is_blind_write: impl Fn(&[u8]) -> bool) -> bool {
     entries.len() <= BRIEF_ENTRIES
         && entries.iter().map(|entry| entry.data.len()).sum::<usize>() <= BRIEF_BYTES
-        && entries.iter().all(|entry| entry.kind == EntryKind::Normal && is_brief(&entry.data, &blind).unwrap_or(false))
+        && entries
+            .iter()
+            .all(|entry| entry.kind == EntryKind::Normal && is_brief(&entry.data, &is_blind_write).unwrap_or(false))
 }
 
-fn is_brief(mut data: &[u8], blind: impl Fn(&[u8]) -> bool) -> Option<bool> {
+fn is_brief(mut data: &[u8], is_blind_write: impl Fn(&[u8]) -> bool) -> Option<bool> {
     while !data.is_empty() {
         let (field, body) = take_field(&mut data)?;
-        if field != HEADER && !(field == PUT && plain_put(body).is_some_and(&blind)) {
+        if field != HEADER && !(field == PUT && plain_put(body).is_some_and(&is_blind_write)) {
             return Some(false);
         }
     }
@@ -116,17 +118,17 @@ fn plain_put(mut put: &[u8]) -> Option<&[u8]> {
     Some(key)
 }
 
-/// Takes a field off the front that has a length; `None` for any other.
+/// Consumes a length-delimited field. `None` for any other wire type.
 fn take_field<'a>(data: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
     let (field, WireType::LengthDelimited) = decode_key(data).ok()? else { return None };
     let length = usize::try_from(decode_varint(data).ok()?).ok()?;
-    let (body, behind) = data.split_at_checked(length)?;
-    *data = behind;
+    let (body, tail) = data.split_at_checked(length)?;
+    *data = tail;
     Some((field, body))
 }
 
 fn malformed() -> String {
-    "bytes that are no InternalRaftRequest".into()
+    "a malformed InternalRaftRequest".into()
 }
 
 fn decode_legacy(data: &[u8]) -> Result<(RequestId, Command), String> {
@@ -176,15 +178,15 @@ fn command(field: u32, body: Bytes) -> Result<Command, String> {
     })
 }
 
-/// Adding a user or a role is what changes a store without any, unless the name is empty: that is refused.
+/// Only adding a user or role can change a store that has none. etcd refuses an empty name.
 const AUTH_USER_ADD: u32 = 1100;
 const AUTH_ROLE_ADD: u32 = 1200;
 const DOWNGRADE_VERSION_TEST: u32 = 9900;
 
-/// Requests of the Auth service that leave this store as it is. etcd puts each of them into the log, also the reads and also
-/// while authentication is off. This store has no users and no roles, because it takes neither an entry that adds one nor an
-/// image that holds one. So what changes a user or a role finds none, authentication is off, and without a user `root` it
-/// stays off.
+/// Auth requests that have no effect on this store. etcd writes all of them to the log, including reads, even while
+/// authentication is off. This store has no users or roles, because it accepts neither an entry that adds one nor an
+/// image that contains one. So there is no user or role to change, and authentication cannot be enabled without the
+/// user `root`.
 const AUTH_WITHOUT_EFFECT: [u32; 15] = [
     1000, // auth_enable
     1011, // auth_disable
@@ -232,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_id_counts_when_there_is_no_header() {
+    fn the_legacy_id_is_used_without_a_header() {
         let request =
             pb::InternalRaftRequest { id: 5, compaction: Some(pb::CompactionRequest::default()), ..Default::default() };
         let data: Bytes = request.encode_to_vec().into();
@@ -240,8 +242,8 @@ mod tests {
     }
 
     #[test]
-    fn what_a_real_3_5_wrote_is_understood() {
-        // From the write-ahead log of an etcd 3.5.1 that was started without anything.
+    fn an_entry_of_etcd_3_5_is_decoded() {
+        // From the write-ahead log of an etcd 3.5.1 that was started without flags.
         let mut data =
             b"\x08\x84\x86\x91\x91\xc6\xc0\xa8\xf7\xbc\x01\x12\x03PUT\x1a\n/0/version\"\x053.5.0(\x002\x00".to_vec();
         data.extend_from_slice(b"8\x00H\x00P\x00X\x00`\x00h\x00p\x00x\x00\x80\x01\x00");
@@ -279,7 +281,7 @@ mod tests {
         }
     }
 
-    /// A member of etcd writes these into the log whenever its client asks, and every member has to go on.
+    /// An etcd member logs these whenever a client sends them, so they must not stop any member.
     #[test]
     fn auth_requests_that_change_nothing_have_no_effect() {
         let none = || pb::InternalRaftRequest::default();
@@ -303,13 +305,13 @@ mod tests {
             pb::InternalRaftRequest { auth_role_revoke_permission: Some(Default::default()), ..none() },
         ];
         for request in requests {
-            let said = decode(&with_header(request.clone()));
-            assert!(matches!(said, Ok((77, Command::Nothing))), "{request:?}: {said:?}");
+            let decoded = decode(&with_header(request.clone()));
+            assert!(matches!(decoded, Ok((77, Command::Nothing))), "{request:?}: {decoded:?}");
         }
     }
 
     #[test]
-    fn nothing_unknown_is_passed_over() {
+    fn unknown_requests_are_errors() {
         let user = pb::AuthUserAddRequest { name: "root".into(), ..Default::default() };
         let add = pb::InternalRaftRequest { auth_user_add: Some(user), ..Default::default() };
         assert_eq!(decode(&with_header(add)).unwrap_err(), "the request auth_user_add (field 1100)");

@@ -1,50 +1,51 @@
-//! The physical half of a compaction.
+//! Physical compaction: frees the space of compacted records.
 //!
-//! A compaction is logical at once: the compacted revision is in the frame of its entry, and reads obey it. What it dropped
-//! is found out later, in small steps beside applying, by walking over the history it passed: a change at or below the
-//! compacted revision has made the change before it unreadable, and a deletion below it is itself nothing any more, so its
-//! key leaves the tree. That gives each segment a count of dead bytes; segments that are mostly dead are rewritten (`revlog`).
+//! A compaction takes effect logically at once: the frame of its entry stores the compacted revision, and reads respect
+//! it. The dropped records are found later, in small steps between applies, by walking the compacted history. A change
+//! at or below the compacted revision makes the key's previous change dead. A deletion below it is itself dead, and its
+//! key is removed from the tree. This gives each segment a count of dead bytes. A sweep rewrites segments that are
+//! mostly dead (`revlog`).
 //!
-//! On a full disk there is no room to rewrite aside. Then what is there stays as it is: a rewriting is begun only with room for
-//! all of it, leaves some to clients, and after one that was given up another one waits for room or for the log to grow.
-//! Segments that are as good as dead need next to none and go first.
+//! A rewrite needs free space for the copy. It starts only if the whole copy fits, and it leaves a reserve for client
+//! writes. After an aborted rewrite, the next one waits for more free space or for the log to grow. Segments that are
+//! almost entirely dead need little space and are rewritten first.
 //!
-//! Beside this the hashes of compactions are made (`hashes`), in still smaller steps: nobody waits for them.
+//! The hashes of compactions (`hashes`) are computed here too, in smaller steps, because no request waits for them.
 //!
-//! None of this is replicated or seen by anybody but the disk: members may be at different points of it.
+//! None of this is replicated, and it affects only disk usage. Members may be at different stages.
 
 use disk::Disk;
 
 use crate::fault::Fault;
 use crate::revision::Revision;
 use crate::revlog::walk::Walk;
-use crate::revlog::{Begun, Sweep, Writer};
+use crate::revlog::{Sweep, SweepStart, Writer};
 use crate::state::State;
 use crate::stats::Stats;
 
-/// How much is read at once.
+/// The size of one read.
 const READ_BYTES: usize = 128 << 10;
 
-/// This part of a step's bytes is hashed.
+/// The hashing budget of a step is the step's budget divided by this.
 const HASHED_SHARE: u64 = 2;
 
-/// What compactions have dropped, as far as it is found out.
-pub(crate) struct Housework<D: Disk> {
-    /// The dead of compactions up to here have been counted.
+/// The progress of finding the records that compactions have dropped.
+pub(crate) struct Reclaimer<D: Disk> {
+    /// Dead records have been counted up to this compacted revision.
     accounted: i64,
     accounting: Option<Accounting<D>>,
 }
 
-/// A walk over what a compaction has passed.
+/// A walk over compacted history.
 struct Accounting<D: Disk> {
     walk: Walk<D::File>,
     /// The compacted revision.
     upto: i64,
 }
 
-impl<D: Disk> Housework<D> {
-    pub(crate) fn new(accounted: i64) -> Housework<D> {
-        Housework { accounted, accounting: None }
+impl<D: Disk> Reclaimer<D> {
+    pub(crate) fn new(accounted: i64) -> Reclaimer<D> {
+        Reclaimer { accounted, accounting: None }
     }
 
     /// See [`Store::sweep`](crate::Store::sweep).
@@ -56,102 +57,102 @@ impl<D: Disk> Housework<D> {
         budget_bytes: u64,
     ) -> Result<u64, Fault> {
         let hashes = &writer.background.hashes;
-        if !hashes.are_made() {
+        if !hashes.is_idle() {
             // An unreadable record only cancels the hash. The member keeps running; a request that reads the record gets the error.
             let stepped = hashes.step(budget_bytes / HASHED_SHARE);
-            if stepped.is_err() || writer.is_short_of_room() {
-                hashes.give_up();
+            if stepped.is_err() || writer.is_low_on_space() {
+                hashes.abort();
             }
         }
         let mut left = budget_bytes;
-        let mut given_back = 0;
+        let mut freed_bytes = 0;
         while left > 0 {
-            // A rewriting that has begun is finished first: the places it reads are those of its own moment.
+            // Finish a running rewrite first, because it reads the log as it was when the rewrite started.
             if let Some(mut sweep) = writer.background.sweep.take() {
                 let step =
-                    if sweep.has_room(writer) { sweep.step(writer.log(), state, left).map(Some) } else { Ok(None) };
-                let (seen, read) = match step {
+                    if sweep.has_space(writer) { sweep.step(writer.log(), state, left).map(Some) } else { Ok(None) };
+                let (read_bytes, is_copied) = match step {
                     Ok(Some(step)) => step,
                     Err(fault) if !fault.is_full() => return Err(fault),
                     Ok(None) | Err(_) => {
-                        let gave_up = sweep.give_up(&writer.layout, writer.size_bytes());
-                        writer.background.no_room(gave_up);
+                        let backoff = sweep.abort(&writer.layout, writer.size_bytes());
+                        writer.background.note_aborted(backoff);
                         break;
                     }
                 };
-                left = left.saturating_sub(seen);
-                if !read {
+                left = left.saturating_sub(read_bytes);
+                if !is_copied {
                     writer.background.sweep = Some(sweep);
                     continue;
                 }
                 match sweep.finish(writer)? {
-                    Ok(bytes) => given_back += bytes,
-                    Err(gave_up) => {
-                        writer.background.no_room(gave_up);
+                    Ok(bytes) => freed_bytes += bytes,
+                    Err(backoff) => {
+                        writer.background.note_aborted(backoff);
                         break;
                     }
                 }
                 stats.segments_swept += 1;
-                writer.background.gave_up = None;
+                writer.background.backoff = None;
             } else if self.accounted < state.compacted {
                 left = left.saturating_sub(account(self, writer, state, stats, left)?);
             } else {
                 match Sweep::begin(writer, state)? {
-                    Begun::Sweep(sweep) => writer.background.sweep = Some(sweep),
-                    Begun::Nothing => break,
-                    Begun::NoRoom(gave_up) => {
-                        writer.background.no_room(gave_up);
+                    SweepStart::Sweep(sweep) => writer.background.sweep = Some(sweep),
+                    SweepStart::Nothing => break,
+                    SweepStart::NoSpace(backoff) => {
+                        writer.background.note_aborted(backoff);
                         break;
                     }
                 }
             }
         }
-        stats.swept_bytes += given_back;
-        Ok(given_back)
+        stats.swept_bytes += freed_bytes;
+        Ok(freed_bytes)
     }
 
     /// See [`Store::wants_sweep`](crate::Store::wants_sweep).
     pub(crate) fn wants_sweep(&self, writer: &Writer<D>, state: &State) -> bool {
-        !writer.background.hashes.are_made()
+        !writer.background.hashes.is_idle()
             || writer.background.sweep.is_some()
             || self.accounted < state.compacted
             || Sweep::is_due(writer)
     }
 }
 
-/// Goes on counting for about so many bytes. Returns how many it looked at.
+/// Counts dead records in about `budget_bytes` of the log. Returns the number of bytes read.
 fn account<D: Disk>(
-    housework: &mut Housework<D>,
+    reclaimer: &mut Reclaimer<D>,
     writer: &mut Writer<D>,
     state: &mut State,
     stats: &mut Stats,
     budget_bytes: u64,
 ) -> Result<u64, Fault> {
-    let done = housework.accounted;
-    let accounting = housework.accounting.get_or_insert_with(|| {
-        // Deletions exactly at the revision accounted last were still owed to watchers; now they go too.
+    let done = reclaimer.accounted;
+    let accounting = reclaimer.accounting.get_or_insert_with(|| {
+        // Deletions exactly at the previous compacted revision were kept for watchers. They can be dropped now.
         let walk = writer.log().walk_from(Revision { main: done, sub: 0 }, READ_BYTES);
         Accounting { walk, upto: state.compacted }
     });
-    let mut seen = 0;
-    while seen < budget_bytes {
+    let mut read_bytes = 0;
+    while read_bytes < budget_bytes {
         let found = accounting.walk.next_change()?;
         let found = found.filter(|found| found.record.change().revision.main <= accounting.upto);
         let Some(found) = found else {
-            housework.accounted = accounting.upto;
-            housework.accounting = None;
+            reclaimer.accounted = accounting.upto;
+            reclaimer.accounting = None;
             break;
         };
         let change = found.record.change();
         let main = change.revision.main;
-        seen += found.record.size_bytes() as u64;
+        read_bytes += found.record.size_bytes() as u64;
         if main > done
             && let Some(previous) = change.previous
             && let Some((record, segment)) = writer.log().locate(previous)?
         {
             writer.note_dead(segment, record.size_bytes() as u64);
             stats.dropped += 1;
-            seen += record.size_bytes() as u64;
+            read_bytes += record.size_bytes() as u64;
         }
         let key = change.kv_fields.key;
         if change.tombstone
@@ -166,5 +167,5 @@ fn account<D: Disk>(
             }
         }
     }
-    Ok(seen.max(1))
+    Ok(read_bytes.max(1))
 }

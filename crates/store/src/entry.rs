@@ -7,7 +7,7 @@ use crate::ids::{Index, Term};
 /// What kind of entry it is (`raftpb.EntryType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
-    /// `InternalRaftRequest`, or nothing: a leader's first entry.
+    /// `InternalRaftRequest`, or empty for a leader's first entry.
     Normal,
     /// `ConfChange`.
     ConfChange,
@@ -24,6 +24,6 @@ pub struct Entry {
     pub term: Term,
     /// How to read `data`.
     pub kind: EntryKind,
-    /// What it asks for.
+    /// The encoded request.
     pub data: Bytes,
 }

@@ -1,4 +1,4 @@
-//! What an applied batch tells the others: outcomes to those who wait, events to watchers, the rest to whom it concerns.
+//! The results of an applied batch: responses for waiters, events for watchers, and lease and cluster changes.
 
 use std::sync::Arc;
 
@@ -25,20 +25,20 @@ pub enum EventKind {
 pub struct Event {
     /// What happened.
     pub kind: EventKind,
-    /// To which key.
+    /// The key.
     pub key: Bytes,
     /// The encoded `mvccpb.KeyValue` of the event: for a deletion it holds key and mod_revision only.
     pub kv: Bytes,
-    /// The place among the changes of its revision.
+    /// The position among the changes of its revision.
     pub sub: u32,
-    /// The put that began a life of the key.
+    /// Whether this put created the key.
     pub created: bool,
-    /// The put that this change replaced or deleted, if the key existed. To have it ask
+    /// The put that this change replaced or deleted, if the key existed. To read it, call
     /// [`View::kv_at`](crate::View::kv_at) with the main revision before the event's.
     pub previous: Option<Revision>,
 }
 
-/// All changes of one main revision, in the order of their subs.
+/// All changes of one main revision, in sub revision order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Events {
     /// The main revision.
@@ -53,23 +53,23 @@ pub type AppliedEvents = Vec<Events>;
 /// What happened to a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseChange {
-    /// It came to be.
+    /// The lease was granted.
     Granted {
-        /// Its name.
+        /// The lease id.
         id: LeaseId,
-        /// How long it lives, in seconds.
+        /// The granted TTL.
         ttl_seconds: i64,
     },
-    /// It ended, and its keys are gone.
+    /// The lease was revoked, and its keys were deleted.
     Revoked {
-        /// Its name.
+        /// The lease id.
         id: LeaseId,
     },
-    /// The leader has told how long it has left.
+    /// The leader has recorded the remaining TTL.
     Checkpointed {
-        /// Its name.
+        /// The lease id.
         id: LeaseId,
-        /// In seconds.
+        /// The remaining TTL.
         remaining_seconds: i64,
     },
 }
@@ -86,35 +86,35 @@ pub struct RosterChange {
 /// What can change about the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
-    /// A configuration change was applied; raft must be told for every one of them. `None`: it was refused, and raft
-    /// applies "no change".
+    /// A configuration change was applied. Raft must be notified of each one. `None` means that it was refused, and
+    /// raft applies an empty change.
     Configuration(Option<Change>),
     /// A member has published its name and client URLs.
     Attributes(MemberId),
     /// The cluster version was set.
     Version,
-    /// A downgrade was begun or ended.
+    /// A downgrade was started or cancelled.
     Downgrade,
 }
 
-/// What came of a batch of entries.
+/// The result of applying a batch of entries.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Applied {
     /// The last entry.
     pub index: Index,
     /// Its term.
     pub term: Term,
-    /// The answers to those entries whose request was wanted, in the order of the entries.
+    /// The responses to the wanted requests, in entry order.
     pub outcomes: Vec<(RequestId, Result<Reply, Refusal>)>,
-    /// Entries that were refused, whoever asked.
+    /// All refused entries, whether or not a response was wanted.
     pub refused: Vec<Index>,
-    /// What changed about keys, one per revision, ascending.
+    /// The key changes, grouped by revision, ascending.
     pub events: AppliedEvents,
-    /// What changed about leases, in order.
+    /// The lease changes, in order.
     pub leases: Vec<LeaseChange>,
-    /// What changed about the cluster, in order.
+    /// The cluster changes, in order.
     pub roster: Vec<RosterChange>,
-    /// Whether the set of active alarms is another one than before.
+    /// Whether the set of active alarms has changed.
     pub alarms_changed: bool,
     /// The hash chain after each entry, if [`Settings::tells_links`](crate::Settings::tells_links).
     pub links: Vec<(Index, Link)>,

@@ -1,7 +1,7 @@
-//! What ends the process: a disk that fails, bytes that are not what was written, an entry this version cannot apply.
+//! Fatal errors: a disk failure, corrupt data, or an entry that this version cannot apply.
 //!
-//! A fault is never an answer to a client and never replicated. Whoever gets one from [`Store`](crate::Store) stops:
-//! after it the store's memory may be ahead of its disk, and restart with the write-ahead log is the recovery.
+//! A fault is never a response to a client and is never replicated. A caller that gets one from [`Store`](crate::Store)
+//! must stop, because the store's memory may be ahead of its disk. A restart recovers from the write-ahead log.
 
 use std::io;
 
@@ -9,28 +9,28 @@ use disk::SegmentError;
 
 use crate::ids::Index;
 
-/// Is told what found no room on the disk, waits a while, and says whether to try again.
-pub type WaitForRoom = Box<dyn FnMut(&Fault) -> bool + Send>;
+/// Called with the error when the disk is full. Waits for a while and returns whether to retry.
+pub type WaitForSpace = Box<dyn FnMut(&Fault) -> bool + Send>;
 
-/// Why this member cannot go on.
+/// Why this member cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// The disk refused.
+    /// An I/O error.
     #[error("{}", disk::told(file, source))]
     Disk {
         /// The file or directory.
         file: String,
-        /// The disk's words.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Bytes are not what was written.
+    /// Stored data is corrupt.
     #[error("{file} is corrupt at offset {offset}: {what}")]
     Corrupt {
         /// The file.
         file: String,
-        /// Where the first thing that does not verify begins, in bytes.
+        /// The offset of the first invalid data, in bytes.
         offset: u64,
-        /// What does not verify.
+        /// A description of the problem.
         what: String,
     },
     /// A committed entry that this version does not know how to apply. Skipping it would make members differ.
@@ -41,18 +41,19 @@ pub enum Fault {
         /// What it carries.
         what: String,
     },
-    /// A snapshot image that is not one.
+    /// An invalid snapshot image.
     #[error("snapshot image: {0}")]
     Image(String),
 }
 
 impl Fault {
-    /// The disk refused something about `file`.
+    /// An I/O error on `file`.
     pub fn disk(file: &str, source: io::Error) -> Fault {
         Fault::Disk { file: file.to_owned(), source }
     }
 
-    /// Which file or directory the disk refused, and in what words, if it did.
+    /// The path and message of an I/O error. `None` for other faults.
+    // RENAME: io_error
     pub fn told(&self) -> Option<disk::Told<'_>> {
         match self {
             Fault::Disk { file, source } => Some(disk::told(file, source)),
@@ -60,7 +61,7 @@ impl Fault {
         }
     }
 
-    /// Whether the disk, or a quota on it, has no room. Nothing was written.
+    /// Whether the disk is full or a disk quota is exceeded. Nothing was written.
     pub fn is_full(&self) -> bool {
         matches!(self, Fault::Disk { source, .. } if disk::is_full(source))
     }

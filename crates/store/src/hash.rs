@@ -1,4 +1,4 @@
-//! HashKV: one number for the content of the key bucket, equal on every member.
+//! HashKV: a hash of the content of the key bucket, equal on every member.
 //!
 //! etcd hashes rows of its database: CRC32C (Castagnoli) over the bucket's name and
 //! then, in the order of revisions, key and value of every row. The rows of our log
@@ -17,22 +17,21 @@
 //!    unless it is a delete
 //! ```
 //!
-//! Two odd cases are kept. When no key lives at `revision`, etcd skips the filter on the
-//! left and takes all rows that are still there. And a delete exactly at the
-//! compacted revision never counts, because older versions drop its row.
+//! Two quirks of etcd are kept. If no key is live at `revision`, etcd skips the filter on the left and hashes all
+//! remaining rows. A delete exactly at the compacted revision is never hashed, because older versions drop its row.
 //!
-//! The hash that a compaction makes (`hashes`) is of the rows before it, up to its revision. There a key that is deleted at
-//! exactly that revision counts as one that lives when it comes to the first odd case: its row stays.
+//! The hash of a compaction (`hashes`) covers the rows that existed before it, up to its revision. For the first quirk,
+//! a key deleted exactly at that revision counts as live, because its row is kept.
 
 use crate::revision::Revision;
 
-/// Length of a row's key, without the mark of a delete.
+/// The length of a row key without the tombstone mark.
 pub const ROW_KEY_LENGTH: usize = 17;
-/// The mark of a delete, behind the revision.
+/// The suffix of the row key of a delete.
 pub const TOMBSTONE_MARK: u8 = b't';
 
 /// The key of a row in the key bucket: main and sub revision, big-endian, with `_`
-/// between, and `t` behind for a delete. Rows sort as revisions do.
+/// between, and `t` appended for a delete. Rows sort as revisions do.
 pub fn row_key(revision: Revision, tombstone: bool) -> ([u8; ROW_KEY_LENGTH + 1], usize) {
     let mut row = [0; ROW_KEY_LENGTH + 1];
     row[..8].copy_from_slice(&revision.main.to_be_bytes());
@@ -42,40 +41,39 @@ pub fn row_key(revision: Revision, tombstone: bool) -> ([u8; ROW_KEY_LENGTH + 1]
     (row, ROW_KEY_LENGTH + usize::from(tombstone))
 }
 
-/// The answer of [`View::hash_kv`].
+/// The result of [`View::hash_kv`](crate::View::hash_kv).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashKv {
     /// The hash.
     pub hash: u32,
-    /// What the store is compacted to; -1 if it never was. At the revision of a compaction: what it was compacted to before.
+    /// The compacted revision, or -1 if there is none. For the hash of a compaction, the previous compacted revision.
     pub compact_revision: i64,
     /// The main revision hashed.
     pub hash_revision: i64,
 }
 
-/// The hash as rows come in, in the order of their revisions.
+/// An incremental hash over rows in revision order.
 #[derive(Clone, Debug)]
 pub struct KvHash {
     revision: i64,
     compacted: i64,
-    /// The hash if some key lives at `revision`.
+    /// The hash if some key is live at `revision`.
     filtered: u32,
-    /// The hash if none does; dropped when a living key is seen.
+    /// The hash if no key is. Dropped at the first live key.
     unfiltered: Option<u32>,
-    /// Whether a deletion at `revision` is seen as a living key.
+    /// Whether a deletion at `revision` counts as a live key.
     keeps_deletions: bool,
 }
 
 impl KvHash {
-    /// Begins a hash of the rows up to a main revision, as a store answers that has
-    /// been compacted at another. `revision` must be neither compacted nor in the
-    /// future; that is checked by the caller.
+    /// Starts a hash of the rows up to `revision`, for a store compacted to `compacted`. The caller checks that
+    /// `revision` is neither compacted nor in the future.
     pub fn new(revision: i64, compacted: i64) -> KvHash {
         let empty = crc32c::crc32c(b"key");
         KvHash { revision, compacted, filtered: empty, unfiltered: Some(empty), keeps_deletions: false }
     }
 
-    /// Begins the hash that a compaction to `revision` makes in a store that was compacted at another one before.
+    /// Starts the hash of a compaction to `revision`. `before` is the previous compacted revision.
     pub fn of_compaction(revision: i64, before: i64) -> KvHash {
         KvHash { keeps_deletions: true, ..KvHash::new(revision, before) }
     }
@@ -85,22 +83,22 @@ impl KvHash {
         self.revision
     }
 
-    /// Whether it matters for the next row that it is the newest of its key.
-    pub fn asks_newest(&self, revision: Revision, tombstone: bool) -> bool {
+    /// Whether [`KvHash::add`] needs to know if this row is the newest of its key.
+    pub fn needs_newest(&self, revision: Revision, tombstone: bool) -> bool {
         revision.main <= self.revision && (revision.main <= self.compacted || self.unfiltered.is_some()) && !tombstone
     }
 
-    /// Adds a row: when, and its encoded KeyValue, which for a delete has only the key.
+    /// Adds a row. `kv` is its encoded KeyValue, which for a delete has only the key.
     ///
     /// `newest` says whether this is the newest row of its key among those up to the
-    /// hashed revision, if that [matters](KvHash::asks_newest).
+    /// hashed revision, if that [matters](KvHash::needs_newest).
     pub fn add(&mut self, revision: Revision, tombstone: bool, kv: &[u8], newest: bool) {
         if revision.main > self.revision {
             return;
         }
-        let lives = self.asks_newest(revision, tombstone) && newest;
+        let is_live = self.needs_newest(revision, tombstone) && newest;
         let compacted = revision.main <= self.compacted;
-        if lives || (self.keeps_deletions && tombstone && revision.main == self.revision) {
+        if is_live || (self.keeps_deletions && tombstone && revision.main == self.revision) {
             self.unfiltered = None;
         }
         if tombstone && revision.main == self.compacted {
@@ -108,7 +106,7 @@ impl KvHash {
         }
         let (row, length) = row_key(revision, tombstone);
         let append = |hash| append_pair(hash, &row[..length], kv);
-        if !compacted || lives {
+        if !compacted || is_live {
             self.filtered = append(self.filtered);
         }
         self.unfiltered = self.unfiltered.map(append);

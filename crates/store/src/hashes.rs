@@ -1,19 +1,19 @@
-//! Making a HashKV, and keeping those that compactions leave behind.
+//! Computes HashKV, and caches the hashes of recent compactions.
 //!
-//! etcd hashes what it walks over while it deletes the rows that a compaction has dropped. It answers with that number when
-//! it is asked for the revision of that compaction, also after later ones, and its leader compares it with the other
-//! members' (`server/storage/mvcc/hash.go`, `etcdserver/corrupt.go`). The rows are those from before the deletion, so such a
-//! hash belongs to the compacted revision of before:
+//! etcd hashes the rows that it visits during a compaction. It returns this hash for the revision of that compaction,
+//! even after later ones, and its leader compares it between members (`server/storage/mvcc/hash.go`,
+//! `etcdserver/corrupt.go`). The rows are hashed before they are deleted, so the hash belongs to the previous compacted
+//! revision:
 //!
 //! ```text
 //!              before    compacted
 //!   ─────────────┼───────────┼──────────▶
-//!    what lives    every row   no row
+//!    live keys     every row   no row
 //! ```
 //!
-//! Here the moment of the compaction is held until its hash is made: in small steps by [`Store::sweep`](crate::Store::sweep),
-//! or at once by who asks for it. Nothing of this is replicated or durable. After a restart the compacted revision is hashed
-//! like any other, as in etcd.
+//! Here the keys and the log as of the compaction stay pinned until the hash is computed, either in small steps by
+//! [`Store::sweep`](crate::Store::sweep) or at once when it is requested. The hashes are neither replicated nor
+//! durable. After a restart the compacted revision is hashed like any other, as in etcd.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,56 +24,56 @@ use disk::Disk;
 use crate::fault::Fault;
 use crate::hash::{HashKv, KvHash};
 use crate::ids::Index;
-use crate::moment::OwnedMoment;
-use crate::records::{Survival, row_of};
+use crate::read_context::OwnedReadContext;
+use crate::records::{CompactionFilter, row_of};
 use crate::revision::Revision;
 use crate::revlog::log::Record as Found;
 use crate::revlog::walk::Walk;
 
-/// So many are kept, as in etcd.
-const KEPT: usize = 10;
+/// The number of cached hashes, as in etcd.
+const CACHED_MAX: usize = 10;
 
-/// So many moments are held at most. A compaction that comes while they are leaves no hash, as one in etcd that comes while
-/// the one before it is under way.
-const MOMENTS: usize = 4;
+/// The maximum number of pinned states. A compaction beyond this limit gets no hash. etcd likewise stores none for a
+/// compaction that overlaps the previous one.
+const PINNED_MAX: usize = 4;
 
-/// How much is read at once.
+/// The size of one read.
 const READ_BYTES: usize = 128 << 10;
 
-/// A hash that is being made. Holds its moment.
+/// A hash computation in progress. Pins the keys and the log.
 pub(crate) struct Hashing<D: Disk> {
-    moment: OwnedMoment<D::File>,
+    context: OwnedReadContext<D::File>,
     walk: Walk<D::File>,
-    survival: Survival,
-    newest: Survival,
-    /// A row that is not judged yet.
+    filter: CompactionFilter,
+    newest: CompactionFilter,
+    /// A row that has been read but not processed.
     next: Option<Found>,
     /// Whether `next` is known to have survived the previous compaction.
     survived: bool,
     hash: KvHash,
-    /// Before any row.
+    /// The initial value of `hash`, for restarting after an error.
     empty: KvHash,
 }
 
 impl<D: Disk> Hashing<D> {
-    /// Begins on the rows that the view has.
-    pub(crate) fn new(moment: OwnedMoment<D::File>, hash: KvHash) -> Hashing<D> {
-        let walk = moment.log.walk_from(Revision::default(), READ_BYTES);
-        let survival = Survival::new(moment.compacted);
-        let newest = Survival::new(hash.revision());
-        Hashing { moment, walk, survival, newest, next: None, survived: false, empty: hash.clone(), hash }
+    /// Starts at the first row.
+    pub(crate) fn new(context: OwnedReadContext<D::File>, hash: KvHash) -> Hashing<D> {
+        let walk = context.log.walk_from(Revision::default(), READ_BYTES);
+        let filter = CompactionFilter::new(context.compacted);
+        let newest = CompactionFilter::new(hash.revision());
+        Hashing { context, walk, filter, newest, next: None, survived: false, empty: hash.clone(), hash }
     }
 
-    /// Goes on for about so many bytes. The hash, when all rows are in it. After an error it begins again.
+    /// Hashes about `budget_bytes` more. Returns the hash when it is complete. After an error it starts over.
     fn step(&mut self, budget_bytes: u64) -> Result<Option<u32>, Fault> {
-        let stepped = self.go_on(budget_bytes);
+        let stepped = self.advance(budget_bytes);
         if stepped.is_err() {
-            *self = Hashing::new(self.moment.clone(), self.empty.clone());
+            *self = Hashing::new(self.context.clone(), self.empty.clone());
         }
         stepped
     }
 
-    fn go_on(&mut self, mut left: u64) -> Result<Option<u32>, Fault> {
+    fn advance(&mut self, mut left: u64) -> Result<Option<u32>, Fault> {
         while left > 0 {
             let found = match self.next.take() {
                 Some(found) => found,
@@ -87,32 +87,32 @@ impl<D: Disk> Hashing<D> {
                     found
                 }
             };
-            if !self.judge(&found, &mut left)? {
+            if !self.process_row(&found, &mut left)? {
                 self.next = Some(found);
             }
         }
         Ok(None)
     }
 
-    /// Adds a row if it counts. False when `left` was used up before that is known.
-    fn judge(&mut self, found: &Found, left: &mut u64) -> Result<bool, Fault> {
-        let moment = self.moment.borrowed();
+    /// Adds a row if it belongs in the hash. Returns false if the budget `left` ran out before that was known.
+    fn process_row(&mut self, found: &Found, left: &mut u64) -> Result<bool, Fault> {
+        let context = self.context.borrowed();
         if !self.survived {
-            match self.survival.survives(&moment, found, left)? {
+            match self.filter.survives(&context, found, left)? {
                 None => return Ok(false),
                 Some(false) => return Ok(true),
                 Some(true) => self.survived = true,
             }
         }
         let row = row_of(found);
-        let newest = if self.hash.asks_newest(row.revision, row.tombstone) {
-            self.newest.is_newest(&moment, &row.key, row.revision, left)?
+        let newest = if self.hash.needs_newest(row.revision, row.tombstone) {
+            self.newest.is_newest(&context, &row.key, row.revision, left)?
         } else {
             Some(false)
         };
         let Some(newest) = newest else { return Ok(false) };
-        // A transaction can delete a key by a range without end and put it again. At the revision of that transaction itself
-        // etcd counts neither (`key_index.go`, `keep`).
+        // A transaction can delete a key with an open-ended range and put it again. At the revision of that
+        // transaction, etcd counts neither change (`key_index.go`, `keep`).
         let change = found.change();
         let is_put_again = change.revision.main == self.hash.revision()
             && change.previous.is_some_and(|previous| previous.main == change.revision.main);
@@ -122,7 +122,7 @@ impl<D: Disk> Hashing<D> {
         Ok(true)
     }
 
-    /// The hash.
+    /// Hashes all remaining rows.
     pub(crate) fn finish(mut self) -> Result<u32, Fault> {
         loop {
             if let Some(hash) = self.step(u64::MAX)? {
@@ -133,69 +133,69 @@ impl<D: Disk> Hashing<D> {
 }
 
 /// The hash of a compaction.
-struct Kept<D: Disk> {
-    /// What was compacted to,
+struct CompactionHash<D: Disk> {
+    /// The compacted revision.
     revision: i64,
-    /// and what before.
+    /// The previous compacted revision.
     before: i64,
-    /// The last entry applied in the moment that is held.
+    /// The applied index of the pinned state.
     applied: Index,
-    /// Whether that moment is still held.
-    holds_moment: AtomicBool,
-    made: Mutex<Made<D>>,
+    /// Whether that state is still pinned.
+    is_pinned: AtomicBool,
+    progress: Mutex<Progress<D>>,
 }
 
-enum Made<D: Disk> {
-    NotYet(Box<Hashing<D>>),
+enum Progress<D: Disk> {
+    Running(Box<Hashing<D>>),
     Hash(u32),
-    GivenUp,
+    Aborted,
 }
 
-impl<D: Disk> Kept<D> {
-    /// Goes on for about so many bytes. True when there is no more to do.
-    fn step(&self, made: &mut Made<D>, budget_bytes: u64) -> Result<bool, Fault> {
-        if let Made::NotYet(hashing) = made {
+impl<D: Disk> CompactionHash<D> {
+    /// Hashes about `budget_bytes` more. Returns true when no work is left.
+    fn step(&self, progress: &mut Progress<D>, budget_bytes: u64) -> Result<bool, Fault> {
+        if let Progress::Running(hashing) = progress {
             let Some(hash) = hashing.step(budget_bytes)? else { return Ok(false) };
-            self.settle(made, Made::Hash(hash));
+            self.complete(progress, Progress::Hash(hash));
         }
         Ok(true)
     }
 
-    /// Lets go of the moment.
-    fn settle(&self, made: &mut Made<D>, settled: Made<D>) {
-        *made = settled;
-        self.holds_moment.store(false, Ordering::Relaxed);
+    /// Stores the result and releases the pinned state.
+    fn complete(&self, progress: &mut Progress<D>, result: Progress<D>) {
+        *progress = result;
+        self.is_pinned.store(false, Ordering::Relaxed);
     }
 
-    /// What is made of it, unless somebody else is making it.
-    fn free(&self) -> Option<MutexGuard<'_, Made<D>>> {
-        match self.made.try_lock() {
-            Ok(made) => Some(made),
-            Err(TryLockError::Poisoned(made)) => Some(made.into_inner()),
+    /// `None` if another thread holds the lock.
+    fn try_lock(&self) -> Option<MutexGuard<'_, Progress<D>>> {
+        match self.progress.try_lock() {
+            Ok(progress) => Some(progress),
+            Err(TryLockError::Poisoned(progress)) => Some(progress.into_inner()),
             Err(TryLockError::WouldBlock) => None,
         }
     }
 
-    fn holds_moment(&self) -> bool {
-        self.holds_moment.load(Ordering::Relaxed)
+    fn is_pinned(&self) -> bool {
+        self.is_pinned.load(Ordering::Relaxed)
     }
 
-    /// Whether there is something to do that nobody else does.
-    fn waits(&self) -> bool {
-        self.holds_moment() && self.free().is_some()
+    /// Whether the hash is unfinished and no other thread is computing it.
+    fn is_pending(&self) -> bool {
+        self.is_pinned() && self.try_lock().is_some()
     }
 
-    /// None if it was given up.
+    /// Finishes the hash. `None` if it was aborted.
     fn hash(&self) -> Result<Option<HashKv>, Fault> {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        while !self.step(&mut made, u64::MAX)? {}
-        let Made::Hash(hash) = *made else { return Ok(None) };
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        while !self.step(&mut progress, u64::MAX)? {}
+        let Progress::Hash(hash) = *progress else { return Ok(None) };
         Ok(Some(HashKv { hash, compact_revision: self.before, hash_revision: self.revision }))
     }
 }
 
-/// The hashes of the last compactions. Cloning is one reference count.
-pub(crate) struct Hashes<D: Disk>(Arc<Vec<Arc<Kept<D>>>>);
+/// The hashes of the last compactions. Cloning increments one reference count.
+pub(crate) struct Hashes<D: Disk>(Arc<Vec<Arc<CompactionHash<D>>>>);
 
 impl<D: Disk> Clone for Hashes<D> {
     fn clone(&self) -> Hashes<D> {
@@ -211,59 +211,63 @@ impl<D: Disk> Default for Hashes<D> {
 
 impl<D: Disk> fmt::Debug for Hashes<D> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_list().entries(self.0.iter().map(|kept| kept.revision)).finish()
+        out.debug_list().entries(self.0.iter().map(|cached| cached.revision)).finish()
     }
 }
 
 impl<D: Disk> Hashes<D> {
-    /// Keeps the hashes of compactions that the view has, each to a revision from one before.
-    pub(crate) fn keep(&mut self, moment: &OwnedMoment<D::File>, applied: Index, compactions: &[(i64, i64)]) {
-        let mut held: Vec<Index> = self.0.iter().filter(|kept| kept.holds_moment()).map(|kept| kept.applied).collect();
-        held.dedup();
-        if held.len() >= MOMENTS {
+    /// Schedules the hashes of these compactions, each given as its revision and the previous compacted revision.
+    pub(crate) fn schedule(&mut self, context: &OwnedReadContext<D::File>, applied: Index, compactions: &[(i64, i64)]) {
+        let mut pinned: Vec<Index> =
+            self.0.iter().filter(|cached| cached.is_pinned()).map(|cached| cached.applied).collect();
+        pinned.dedup();
+        if pinned.len() >= PINNED_MAX {
             return;
         }
-        let is_given_up = |kept: &Kept<D>| kept.free().is_some_and(|made| matches!(*made, Made::GivenUp));
-        let mut kept: Vec<_> = self.0.iter().filter(|kept| !is_given_up(kept)).cloned().collect();
-        // A request for revision 0 means the present. (etcd then answers with the hash of a compaction to 0.)
+        let is_aborted = |cached: &CompactionHash<D>| {
+            cached.try_lock().is_some_and(|progress| matches!(*progress, Progress::Aborted))
+        };
+        let mut cached: Vec<_> = self.0.iter().filter(|cached| !is_aborted(cached)).cloned().collect();
+        // A request for revision 0 means the current revision. (etcd returns the hash of a compaction to 0, if there
+        // was one.)
         for &(revision, before) in compactions.iter().filter(|(revision, _)| *revision > 0) {
-            let hashing = Hashing::new(moment.compacted_to(before), KvHash::of_compaction(revision, before));
-            let holds_moment = AtomicBool::new(true);
-            let made = Mutex::new(Made::NotYet(Box::new(hashing)));
-            kept.push(Arc::new(Kept { revision, before, applied, holds_moment, made }));
+            let hashing = Hashing::new(context.compacted_to(before), KvHash::of_compaction(revision, before));
+            let is_pinned = AtomicBool::new(true);
+            let progress = Mutex::new(Progress::Running(Box::new(hashing)));
+            cached.push(Arc::new(CompactionHash { revision, before, applied, is_pinned, progress }));
         }
-        kept.drain(..kept.len().saturating_sub(KEPT));
-        self.0 = Arc::new(kept);
+        cached.drain(..cached.len().saturating_sub(CACHED_MAX));
+        self.0 = Arc::new(cached);
     }
 
-    /// The hash that the compaction to `revision` has left.
+    /// The hash of the compaction to `revision`, if it is cached.
     pub(crate) fn at(&self, revision: i64) -> Result<Option<HashKv>, Fault> {
-        let kept = self.0.iter().find(|kept| kept.revision == revision);
-        kept.map_or(Ok(None), |kept| kept.hash())
+        let cached = self.0.iter().find(|cached| cached.revision == revision);
+        cached.map_or(Ok(None), |cached| cached.hash())
     }
 
-    /// Whether all are made, or are being made elsewhere.
-    pub(crate) fn are_made(&self) -> bool {
-        !self.0.iter().any(|kept| kept.waits())
+    /// Whether every hash is finished or is being computed by another thread.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.0.iter().any(|cached| cached.is_pending())
     }
 
-    /// Goes on with the first that is not made, for about so many bytes.
+    /// Continues the first unfinished hash for about `budget_bytes`.
     pub(crate) fn step(&self, budget_bytes: u64) -> Result<(), Fault> {
-        let mut waiting = self.0.iter().filter(|kept| kept.holds_moment());
-        let first = waiting.find_map(|kept| Some((kept, kept.free()?)));
-        first.map_or(Ok(()), |(kept, mut made)| kept.step(&mut made, budget_bytes).map(|_| ()))
+        let mut waiting = self.0.iter().filter(|cached| cached.is_pinned());
+        let first = waiting.find_map(|cached| Some((cached, cached.try_lock()?)));
+        first.map_or(Ok(()), |(cached, mut progress)| cached.step(&mut progress, budget_bytes).map(|_| ()))
     }
 
-    /// Forgets those that are not made, also for views that have them: the moments they hold keep files from giving their
-    /// room back. Returns whether there were any.
-    pub(crate) fn give_up(&self) -> bool {
-        let mut given_up = false;
-        for kept in self.0.iter().filter(|kept| kept.holds_moment()) {
-            if let Some(mut made) = kept.free() {
-                kept.settle(&mut made, Made::GivenUp);
-                given_up = true;
+    /// Aborts the unfinished hashes, in existing views too, because their pinned states keep deleted files open.
+    /// Returns whether there were any.
+    pub(crate) fn abort(&self) -> bool {
+        let mut aborted = false;
+        for cached in self.0.iter().filter(|cached| cached.is_pinned()) {
+            if let Some(mut progress) = cached.try_lock() {
+                cached.complete(&mut progress, Progress::Aborted);
+                aborted = true;
             }
         }
-        given_up
+        aborted
     }
 }

@@ -1,4 +1,4 @@
-//! The events of the past, for watchers that are behind.
+//! Past events, for watchers that are behind.
 
 use bytes::Bytes;
 use disk::Disk;
@@ -10,11 +10,11 @@ use crate::revision::Revision;
 use crate::revlog::log::Record;
 use crate::revlog::walk::Walk;
 
-/// How much is read at once.
+/// The size of one read.
 const READ_BYTES: usize = 128 << 10;
 
-/// Events in the order of revisions, made by [`View::history`](crate::View::history). Holds its moment: nothing that
-/// happens later, a compaction least of all, takes anything away from it.
+/// Events in revision order, from [`View::history`](crate::View::history). Later changes and compactions do not affect
+/// the iterator.
 #[derive(Debug)]
 pub struct History<D: Disk> {
     walk: Walk<D::File>,
@@ -86,7 +86,7 @@ impl<D: Disk> Iterator for History<D> {
 
 fn event_of(record: &Record) -> Event {
     let change = record.change();
-    // The stretch that was read is shared by all that lies in it; an event may be kept long.
+    // Copy, so that a long-lived event does not keep the whole read buffer alive.
     let kv = Bytes::copy_from_slice(change.kv);
     Event {
         kind: if change.tombstone { EventKind::Delete } else { EventKind::Put },

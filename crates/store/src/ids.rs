@@ -1,6 +1,6 @@
-//! The numbers that name things: entries, terms, requests, leases, members.
+//! Identifiers of entries, terms, requests, leases and members.
 //!
-//! They come from the wire and go back to it, so they are plain numbers with a name, not types of their own.
+//! They are read from and written to the wire, so they are type aliases rather than newtypes.
 
 /// Position of an entry in the replicated log, from 1.
 pub type Index = u64;
@@ -8,11 +8,11 @@ pub type Index = u64;
 /// A term of the consensus protocol.
 pub type Term = u64;
 
-/// Pairs a committed entry with the caller that waits for it; 0 when nobody does.
+/// Pairs a committed entry with the caller that waits for it; 0 if there is none.
 pub type RequestId = u64;
 
-/// The name of a lease; 0 is "no lease". May be negative.
+/// The id of a lease; 0 is "no lease". May be negative.
 pub type LeaseId = i64;
 
-/// The name of a member of the cluster.
+/// The id of a member of the cluster.
 pub type MemberId = u64;

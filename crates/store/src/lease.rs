@@ -1,12 +1,10 @@
-//! Which leases are granted, and which keys hang on each.
+//! The granted leases and their attached keys.
 //!
-//! Replicated state only: seconds granted and, after a checkpoint, seconds left.
-//! When a lease runs out is the keeper's business. This module knows no clock and
-//! must never look at one: on every member the same entries give the same leases.
+//! This is replicated state only: the granted TTL and, after a checkpoint, the remaining TTL. Keeper handles expiry.
+//! This module must never read a clock, so that the same entries give the same leases on every member.
 //!
-//! A key hangs on one lease at most. Which one it is stands in the key's newest
-//! record, so whoever changes a key says the old lease and the new
-//! ([`Leases::rehang`]); there is no second index from keys to leases to keep true.
+//! A key is attached to at most one lease, which is stored in the key's newest record. The caller passes the old and
+//! the new lease when a key changes ([`Leases::reattach`]), so there is no index from keys to leases to maintain.
 //!
 //! Clones share everything and cost O(1), so that each View has its own.
 
@@ -19,7 +17,7 @@ use crate::chain;
 use crate::ids::LeaseId;
 use crate::refusal::Refusal;
 
-/// The lease of a key that hangs on none.
+/// The lease id of a key without a lease.
 pub const NO_LEASE: LeaseId = 0;
 
 /// The longest lease that can be granted, in seconds (etcd `lessor.MaxLeaseTTL`).
@@ -69,12 +67,12 @@ impl Lease {
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
     granted: Ordered<LeaseId, Lease>,
-    /// What each adds to the hash chain.
+    /// The sum of the hashes of all leases, for the hash chain.
     sum: u64,
 }
 
 impl Leases {
-    /// What a grant would answer: the effective seconds. Changes nothing.
+    /// Checks a grant and returns its effective TTL in seconds. Changes nothing.
     ///
     /// Times below `ttl_seconds_min`, zero and negative ones too, are raised to it.
     /// Id 0 must have been replaced before the command was proposed; here it is
@@ -99,8 +97,7 @@ impl Leases {
         Ok(ttl_seconds)
     }
 
-    /// Puts a lease back as it was stored, before its keys are attached again.
-    /// A lease of that id loses its keys.
+    /// Restores a stored lease, without keys. Replaces any lease with the same id.
     pub fn restore(&mut self, id: LeaseId, ttl_seconds: i64, remaining_seconds: i64) {
         let lease = Lease::new(ttl_seconds, remaining_seconds);
         self.sum = self.sum.wrapping_add(lease.chain_hash(id));
@@ -109,46 +106,44 @@ impl Leases {
         }
     }
 
-    /// Takes a lease back. Returns the keys to delete, sorted, for one revision.
+    /// Revokes a lease. Returns the keys to delete, sorted, for one revision.
     pub fn revoke(&mut self, id: LeaseId) -> Result<Vec<Bytes>, Refusal> {
         let lease = self.granted.remove(&id).ok_or(Refusal::LeaseNotFound)?;
         self.sum = self.sum.wrapping_sub(lease.chain_hash(id));
         Ok(lease.keys().cloned().collect())
     }
 
-    /// Hangs a key on a lease. `false`, and nothing happens, for
-    /// [`NO_LEASE`] and for a lease that is not granted.
+    /// Attaches a key to a lease. Returns false and does nothing for [`NO_LEASE`] or an unknown lease.
     pub fn attach(&mut self, id: LeaseId, key: &[u8]) -> bool {
         if id == NO_LEASE {
             return false;
         }
         let Some(lease) = self.granted.get_mut(&id) else { return false };
         if lease.keys.get(key).is_none() {
-            // A copy of its own: a slice would keep a whole log entry alive.
+            // Copy the key, because a slice would keep a whole log entry alive.
             lease.keys.insert(Bytes::copy_from_slice(key), ());
         }
         true
     }
 
-    /// Takes a key off a lease; nothing happens when it does not hang there.
+    /// Detaches a key from a lease, if it is attached.
     pub fn detach(&mut self, id: LeaseId, key: &[u8]) {
-        let hangs = self.granted.get(&id).is_some_and(|lease| lease.keys.get(key).is_some());
-        if hangs && let Some(lease) = self.granted.get_mut(&id) {
+        let is_attached = self.granted.get(&id).is_some_and(|lease| lease.keys.get(key).is_some());
+        if is_attached && let Some(lease) = self.granted.get_mut(&id) {
             lease.keys.remove(key);
         }
     }
 
     /// Moves a key from the lease of its last record to the lease of its new one;
     /// either may be [`NO_LEASE`].
-    pub fn rehang(&mut self, key: &[u8], old: LeaseId, new: LeaseId) {
+    pub fn reattach(&mut self, key: &[u8], old: LeaseId, new: LeaseId) {
         if old != new {
             self.detach(old, key);
         }
         self.attach(new, key);
     }
 
-    /// Notes how many seconds a lease had left. `None` for one that is not
-    /// granted: it ran out meanwhile, and etcd ignores that too.
+    /// Records the remaining TTL of a lease. `None` if the lease no longer exists; etcd ignores that case too.
     pub fn checkpoint(&mut self, id: LeaseId, remaining_seconds: i64) -> Option<&Lease> {
         let lease = self.granted.get_mut(&id)?;
         self.sum = self.sum.wrapping_sub(lease.chain_hash(id));
@@ -157,7 +152,7 @@ impl Leases {
         Some(lease)
     }
 
-    /// What leases add to the hash chain ([`chain::lease`]), as it changes with each.
+    /// The sum of [`chain::lease`] over all leases, maintained incrementally.
     pub(crate) fn sum(&self) -> u64 {
         self.sum
     }
@@ -212,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revoked_lease_names_its_keys_in_order() {
+    fn revoke_returns_the_keys_in_order() {
         let mut leases = Leases::default();
         leases.grant(7, 60, 2).unwrap();
         for key in ["b", "a", "c", "a"] {
@@ -227,22 +222,22 @@ mod tests {
     }
 
     #[test]
-    fn a_key_hangs_on_the_lease_of_its_last_put() {
+    fn a_key_is_attached_to_the_lease_of_its_last_put() {
         let mut leases = Leases::default();
         leases.grant(1, 60, 2).unwrap();
         leases.grant(2, 60, 2).unwrap();
-        leases.rehang(b"k", NO_LEASE, 1);
-        leases.rehang(b"k", 1, 1);
+        leases.reattach(b"k", NO_LEASE, 1);
+        leases.reattach(b"k", 1, 1);
         assert_eq!(keys(&leases, 1), ["k"]);
-        leases.rehang(b"k", 1, 2);
+        leases.reattach(b"k", 1, 2);
         assert_eq!((keys(&leases, 1).len(), keys(&leases, 2)), (0, vec!["k".into()]));
-        leases.rehang(b"k", 2, NO_LEASE);
+        leases.reattach(b"k", 2, NO_LEASE);
         assert_eq!(leases.get(2).unwrap().key_count(), 0);
-        assert!(!leases.attach(3, b"k"), "nobody granted 3");
+        assert!(!leases.attach(3, b"k"), "lease 3 does not exist");
     }
 
     #[test]
-    fn a_clone_does_not_see_what_comes_later() {
+    fn a_clone_does_not_see_later_changes() {
         let mut leases = Leases::default();
         leases.grant(1, 60, 2).unwrap();
         leases.attach(1, b"k");
@@ -257,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sum_is_of_the_leases_as_they_are() {
+    fn the_sum_matches_the_current_leases() {
         let mut leases = Leases::default();
         for id in [3, 1, 2] {
             leases.grant(id, 100 * id, 2).unwrap();
@@ -277,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restored_lease_keeps_its_seconds() {
+    fn a_restored_lease_keeps_its_ttl() {
         let mut leases = Leases::default();
         leases.restore(5, 600, 42);
         assert!(leases.attach(5, b"k"));

@@ -1,23 +1,23 @@
-//! What is replicated: keys and their history, leases, the roster, alarms. Store *becomes* what the log has decided.
+//! The replicated state machine: keys and their history, leases, alarms and the roster (the cluster's members).
 //!
 //! ```text
 //!   entries ──▶ Store::apply ──▶ one frame of the revision log ──▶ outcomes, events, lease and roster changes
 //!                    │
-//!                    └──▶ Store::view ──▶ View: a moment, immutable, read by anyone on any thread without a lock
+//!                    └──▶ Store::view ──▶ View: an immutable snapshot, readable from any thread without a lock
 //! ```
 //!
 //! [`Store`] has one owner and is the only thing that changes replicated state, only in [`Store::apply`] and
 //! [`Store::install`]. Everything replicated is in the same checksummed frame of the revision log (`revlog`): applied
-//! index and term, revision, changes. There is no second file that could tell another story after a crash.
+//! index and term, revision, changes. There is no second file that could disagree with it after a crash.
 //!
-//! Memory holds every key with the place of its newest record ([`keys`]), leases, roster and alarms; values and history
-//! stay in the log, whose newest part is kept in memory as it was written. The past of a key is a chain in the log: each
-//! record names the revision of the one before it. So a read of the present is one look-up, and a read of the past costs
-//! a step for every later change of that key; that is the price of holding one place per key instead of all.
+//! Memory holds every key with the location of its newest record ([`keys`]), and the leases, roster and alarms. Values
+//! and history stay in the log, whose newest part is also cached in memory. The history of a key is a linked list in
+//! the log: each record stores the revision of the previous one. Reading the current value is one lookup. Reading an
+//! older one costs a step for every later change of that key. In return, memory holds only one location per key.
 //!
-//! This crate must never know raft, sockets, threads, clocks or chance, and must never answer differently on two members:
-//! apply is a pure function of the entries. All doubts come first (`admit`, `check`, validation of a txn); after the first
-//! change of an entry nothing may fail, except the disk, and that is a [`Fault`] which ends the process.
+//! This crate must never use raft, sockets, threads, clocks or random numbers. Apply is a pure function of the entries,
+//! so all members get the same results. All checks come first (`admit`, `check`, validation of a txn). After the first
+//! change of an entry only the disk may fail, which is a [`Fault`] and stops the process.
 
 pub mod alarm;
 pub mod chain;
@@ -35,7 +35,6 @@ pub mod roster;
 pub mod snapshot;
 
 mod admit;
-mod answer_bytes;
 mod apply;
 mod batch;
 mod command;
@@ -45,10 +44,11 @@ mod event;
 mod hashes;
 mod history;
 mod long_range;
-mod moment;
 mod range;
+mod read_context;
 mod read_error;
 mod records;
+mod response_size;
 mod revlog;
 mod settings;
 mod state;
@@ -62,7 +62,7 @@ pub use alarm::{Alarm, AlarmKind, Alarms};
 pub use apply::understood;
 pub use entry::{Entry, EntryKind};
 pub use event::{Applied, AppliedEvents, ClusterChange, Event, EventKind, Events, LeaseChange, RosterChange};
-pub use fault::{Fault, WaitForRoom};
+pub use fault::{Fault, WaitForSpace};
 pub use hash::HashKv;
 pub use history::History;
 pub use ids::{Index, LeaseId, MemberId, RequestId, Term};

@@ -1,11 +1,11 @@
-//! A range whose answer is too long to be held: measured first, then made in pieces.
+//! A range response that is too large to hold in memory. It is measured first and then encoded in pieces.
 //!
-//! A gRPC message begins with its length, so the length has to be known before the first byte leaves. The keys are walked
-//! twice: once to measure, where of each record only its beginning is read, and once to write, a piece at a time, as fast
-//! as somebody takes them. The view does not change meanwhile, so both walks see the same. What is held in between is the
-//! last key; only an answer in another order than that of keys needs a few bytes for each of them.
+//! A gRPC message starts with its length, so the keys are walked twice. The first walk measures and reads only the
+//! start of each record. The second encodes one piece at a time, as fast as the caller consumes them. Both use the same
+//! immutable view. Only the last key is kept between pieces. A response that is not in key order also needs a few bytes
+//! per key.
 //!
-//! It must say exactly what [`range`](crate::range::range) says of the same request; the tests compare the two.
+//! The result must equal that of [`range`](crate::range::range) for the same request. The tests compare the two.
 
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
@@ -16,9 +16,9 @@ use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::SortTarget;
 
 use crate::fault::Fault;
-use crate::keys::{KeyRange, Place};
-use crate::moment::{Moment, Version};
+use crate::keys::{KeyRange, Location};
 use crate::range::{self, Options, Walked};
+use crate::read_context::{ReadContext, Version};
 use crate::read_error::ReadError;
 use crate::reply::wire::{delimited_len, put_bytes, put_scalar, scalar_len};
 use crate::reply::{Header, RangeReply};
@@ -26,13 +26,13 @@ use crate::revision::Revision;
 use crate::revlog::log::Record;
 use crate::view::View;
 
-/// Bytes held for each key of an answer that is not in the order of keys.
+/// The memory needed per key of a response that is not in key order.
 const SORTED_BYTES: usize = size_of::<Sorted>();
 
 /// The field of KeyValues in a `RangeResponse`.
 const KVS: u32 = 2;
 
-/// The answer of a range, measured and written in pieces. Holds its moment.
+/// A range response that is measured first and encoded in pieces. Holds its view.
 #[derive(Debug)]
 pub struct LongRange<D: Disk> {
     view: View<D>,
@@ -40,7 +40,7 @@ pub struct LongRange<D: Disk> {
     options: Options,
     more: bool,
     count: i64,
-    /// Bytes of all KeyValues with what stands before each.
+    /// The size of all KeyValues, including their tags and length prefixes.
     kvs_bytes: usize,
     part: Part,
     rest: Rest,
@@ -51,51 +51,51 @@ pub struct LongRange<D: Disk> {
 enum Part {
     Header,
     Kvs,
-    Numbers,
-    Nothing,
+    Trailer,
+    Done,
 }
 
 /// The KeyValues that are not written yet.
 #[derive(Debug)]
 enum Rest {
-    /// So many, in the order of keys, behind this one.
+    /// In key order: the number of keys left, and the last key written.
     Keys(usize, Option<Vec<u8>>),
     Sorted(std::vec::IntoIter<Sorted>),
 }
 
-/// One key of an answer in another order.
+/// One key of a response that is not in key order.
 #[derive(Clone, Copy, Debug)]
 struct Sorted {
-    /// The number it is ordered by; of a value its first eight bytes.
+    /// The sort key. When sorting by value, the first eight bytes of the value.
     by: u64,
     revision: Revision,
-    /// None: it is found by its revision.
-    place: Option<Place>,
+    /// `None` if the record must be looked up by revision.
+    location: Option<Location>,
 }
 
-/// Bytes that [`LongRange::measure`] holds at most while it brings keys into another order than their own.
-pub(crate) fn sorted_bytes<F>(moment: &Moment<'_, F>, request: &RangeRequest) -> usize {
-    match Options::of(moment, request) {
-        Ok(options) if !options.by_key && !request.count_only => sorted_max(moment, request, &options) * SORTED_BYTES,
-        // In their own order, only counted, or refused.
+/// The peak memory that [`LongRange::measure`] uses for sorting, in bytes.
+pub(crate) fn sorted_bytes<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> usize {
+    match Options::of(context, request) {
+        Ok(options) if !options.by_key && !request.count_only => sorted_max(context, request, &options) * SORTED_BYTES,
+        // The range is in key order, count-only or refused.
         _ => 0,
     }
 }
 
 impl<D: Disk> View<D> {
-    /// Measures the answer of a range that is too long to be held. Its shape has been checked. Takes time in proportion
-    /// to the keys.
+    /// Measures the response to a validated range that is too large to hold in memory. Takes time linear in the number
+    /// of keys.
     pub fn long_range(&self, request: &RangeRequest) -> Result<LongRange<D>, ReadError> {
         LongRange::measure(self, request)
     }
 }
 
 impl<D: Disk> LongRange<D> {
-    /// Measures the answer of a request whose shape has been checked.
+    /// Measures the response to a validated request.
     pub(crate) fn measure(view: &View<D>, request: &RangeRequest) -> Result<LongRange<D>, ReadError> {
-        let moment = view.moment();
+        let context = view.context();
         let mut measured = LongRange {
-            options: Options::of(&moment, request)?,
+            options: Options::of(&context, request)?,
             view: view.clone(),
             request: request.clone(),
             more: false,
@@ -105,11 +105,11 @@ impl<D: Disk> LongRange<D> {
             rest: Rest::Keys(0, None),
         };
         if request.count_only {
-            measured.count = range::count(&moment, keys_of(request), measured.options.at)?;
+            measured.count = range::count(&context, keys_of(request), measured.options.at)?;
         } else if measured.options.by_key {
-            measured.measure_keys(&moment)?;
+            measured.measure_keys(&context)?;
         } else {
-            measured.measure_sorted(&moment)?;
+            measured.measure_sorted(&context)?;
         }
         Ok(measured)
     }
@@ -120,7 +120,7 @@ impl<D: Disk> LongRange<D> {
         header.field_len() + self.kvs_bytes + scalar_len(3, self.more.into()) + scalar_len(4, self.count as u64)
     }
 
-    /// Bytes that are held for the order of keys, from when it was measured until it has gone.
+    /// The memory held for the sorted keys that are not written yet, in bytes.
     pub fn held_bytes(&self) -> usize {
         match &self.rest {
             Rest::Keys(..) => 0,
@@ -128,39 +128,39 @@ impl<D: Disk> LongRange<D> {
         }
     }
 
-    /// The next bytes of the response message: about so many, beyond them at most one KeyValue. None after the last.
+    /// The next piece of the response message. It exceeds `bytes` by at most one KeyValue. `None` after the last piece.
     ///
     /// # Errors
-    /// When the disk cannot be read, or does not hold what was measured.
+    /// If the disk cannot be read, or its content differs from what was measured.
     pub fn next_piece(&mut self, header: &Header, bytes: usize) -> Result<Option<Bytes>, Fault> {
         let view = self.view.clone();
         let mut piece = BytesMut::with_capacity(bytes);
-        while piece.len() < bytes && self.part != Part::Nothing {
+        while piece.len() < bytes && self.part != Part::Done {
             match self.part {
                 Part::Header => {
                     header.at(view.revision()).put_field(&mut piece);
                     self.part = Part::Kvs;
                 }
                 Part::Kvs => {
-                    if self.write_kvs(&view.moment(), bytes, &mut piece)? {
-                        self.part = Part::Numbers;
+                    if self.write_kvs(&view.context(), bytes, &mut piece)? {
+                        self.part = Part::Trailer;
                     }
                 }
-                Part::Numbers | Part::Nothing => {
+                Part::Trailer | Part::Done => {
                     put_scalar(3, self.more.into(), &mut piece);
                     put_scalar(4, self.count as u64, &mut piece);
-                    self.part = Part::Nothing;
+                    self.part = Part::Done;
                 }
             }
         }
         Ok((!piece.is_empty()).then(|| piece.freeze()))
     }
 
-    /// The next KeyValues of an answer that is not in the order of keys: about so many bytes, beyond them at most one
-    /// KeyValue. They are the last when [`LongRange::held_bytes`] is zero.
+    /// The next KeyValues of a response that is not in key order. They exceed `bytes` by at most one KeyValue. None are
+    /// left when [`LongRange::held_bytes`] is zero.
     ///
     /// # Errors
-    /// When the disk cannot be read, or does not hold what was measured.
+    /// If the disk cannot be read, or its content differs from what was measured.
     pub fn next_sorted(&mut self, bytes: usize) -> Result<Vec<Bytes>, Fault> {
         let view = self.view.clone();
         let mut kvs: Vec<Bytes> = Vec::new();
@@ -169,61 +169,62 @@ impl<D: Disk> LongRange<D> {
             && let Rest::Sorted(hits) = &mut self.rest
             && let Some(hit) = hits.next()
         {
-            let kv = self.sorted_kv(&view.moment(), &hit)?;
+            let kv = self.sorted_kv(&view.context(), &hit)?;
             length += kv.len();
             kvs.push(kv);
         }
         Ok(kvs)
     }
 
-    /// The answer without its KeyValues.
+    /// The response without its KeyValues.
+    // RENAME: summary
     pub fn numbers(&self) -> RangeReply {
         RangeReply { revision: self.view.revision(), kvs: Vec::new(), more: self.more, count: self.count }
     }
 
-    fn measure_keys(&mut self, moment: &Moment<'_, D::File>) -> Result<(), Fault> {
+    fn measure_keys(&mut self, context: &ReadContext<'_, D::File>) -> Result<(), Fault> {
         let LongRange { request, options, .. } = &*self;
         let limit = if options.limit == 0 { usize::MAX } else { options.limit };
-        let (mut answered, mut bytes) = (0, 0);
-        let walked = range::walk(moment, request, options, |key, version| {
-            if answered < limit {
-                answered += 1;
+        let (mut returned, mut bytes) = (0, 0);
+        let walked = range::walk(context, request, options, |key, version| {
+            if returned < limit {
+                returned += 1;
                 let size = match request.keys_only {
                     true => range::bare(key, &version).encoded_len(),
-                    false => moment.kv_size(&version)?,
+                    false => context.kv_size(&version)?,
                 };
                 bytes += delimited_len(KVS, size);
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        let Walked { count, passed } = walked.expect("nothing breaks it off");
+        let Walked { count, passed } = walked.expect("the callback never breaks");
         (self.count, self.kvs_bytes) = (count, bytes);
         self.more = passed > limit;
-        self.rest = Rest::Keys(answered, None);
+        self.rest = Rest::Keys(returned, None);
         Ok(())
     }
 
-    fn measure_sorted(&mut self, moment: &Moment<'_, D::File>) -> Result<(), Fault> {
+    fn measure_sorted(&mut self, context: &ReadContext<'_, D::File>) -> Result<(), Fault> {
         let LongRange { request, options, .. } = &*self;
         let limit = options.limit;
-        let mut hits: Vec<Sorted> = Vec::with_capacity(sorted_max(moment, request, options));
-        let walked = range::walk(moment, request, options, |_, version| {
+        let mut hits: Vec<Sorted> = Vec::with_capacity(sorted_max(context, request, options));
+        let walked = range::walk(context, request, options, |_, version| {
             let by = match options.target {
                 SortTarget::Version => version.version as u64,
                 SortTarget::Create => version.created as u64,
                 SortTarget::Key | SortTarget::Mod => version.modified.main as u64,
-                SortTarget::Value => beginning(moment.read(&version)?.change().kv_fields.value),
+                SortTarget::Value => value_prefix(context.read(&version)?.change().kv_fields.value),
             };
-            hits.push(Sorted { by, revision: version.modified, place: version.place() });
-            // No more is kept than may still be answered.
-            if options.cuts_sorted() && hits.len() / 2 > limit {
-                sort(moment, options, &mut hits)?;
+            hits.push(Sorted { by, revision: version.modified, location: version.location() });
+            // Drop the hits that can no longer be within the limit.
+            if options.limits_after_sort() && hits.len() / 2 > limit {
+                sort(context, options, &mut hits)?;
                 hits.truncate(limit);
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        let Walked { count, passed } = walked.expect("nothing breaks it off");
-        sort(moment, options, &mut hits)?;
+        let Walked { count, passed } = walked.expect("the callback never breaks");
+        sort(context, options, &mut hits)?;
         self.count = count;
         self.more = limit > 0 && passed > limit;
         if self.more {
@@ -231,9 +232,9 @@ impl<D: Disk> LongRange<D> {
         }
         hits.shrink_to_fit();
         for hit in &hits {
-            let size = match hit.place {
-                Some(place) if !self.request.keys_only => moment.log.kv_size(place, hit.revision)?,
-                _ => self.sorted_kv(moment, hit)?.len(),
+            let size = match hit.location {
+                Some(location) if !self.request.keys_only => context.log.kv_size(location, hit.revision)?,
+                _ => self.sorted_kv(context, hit)?.len(),
             };
             self.kvs_bytes += delimited_len(KVS, size);
         }
@@ -241,18 +242,23 @@ impl<D: Disk> LongRange<D> {
         Ok(())
     }
 
-    /// Writes KeyValues until the piece is as long as it should be. True when there are no more.
-    fn write_kvs(&mut self, moment: &Moment<'_, D::File>, bytes: usize, piece: &mut BytesMut) -> Result<bool, Fault> {
-        let (mut left, behind) = match &mut self.rest {
-            Rest::Keys(left, behind) => (*left, behind.take()),
+    /// Writes KeyValues until the piece has `bytes`. Returns true if none are left.
+    fn write_kvs(
+        &mut self,
+        context: &ReadContext<'_, D::File>,
+        bytes: usize,
+        piece: &mut BytesMut,
+    ) -> Result<bool, Fault> {
+        let (mut left, last_key) = match &mut self.rest {
+            Rest::Keys(left, last_key) => (*left, last_key.take()),
             Rest::Sorted(hits) => {
                 let Some(hit) = hits.next() else { return Ok(true) };
-                put_bytes(KVS, &self.sorted_kv(moment, &hit)?, piece);
+                put_bytes(KVS, &self.sorted_kv(context, &hit)?, piece);
                 return Ok(false);
             }
         };
         let back = self.options.back;
-        let resume = behind.map(|key| if back { key } else { [&key[..], b"\0"].concat() });
+        let resume = last_key.map(|key| if back { key } else { [&key[..], b"\0"].concat() });
         let keys = match (keys_of(&self.request), &resume) {
             (keys, None) => keys,
             (KeyRange::One(key), Some(_)) => KeyRange::Span { from: key, end: key },
@@ -262,34 +268,34 @@ impl<D: Disk> LongRange<D> {
             (KeyRange::Span { end, .. }, Some(from)) => KeyRange::Span { from, end },
         };
         let mut last = None;
-        let mut scan = if back { moment.keys.scan_back(keys) } else { moment.keys.scan(keys) };
+        let mut scan = if back { context.keys.scan_back(keys) } else { context.keys.scan(keys) };
         while left > 0
             && piece.len() < bytes
             && let Some((key, head)) = scan.next()
         {
-            let version = moment.version_at(&head, self.options.at)?;
+            let version = context.version_at(&head, self.options.at)?;
             let Some(version) = version.filter(|version| range::passes(&self.request, version)) else { continue };
             match self.request.keys_only {
                 true => put_bytes(KVS, &range::bare(key, &version).encode(), piece),
-                false => put_bytes(KVS, &moment.read(&version)?.kv(), piece),
+                false => put_bytes(KVS, &context.read(&version)?.kv(), piece),
             }
             left -= 1;
             last = (piece.len() >= bytes).then(|| key.to_vec());
         }
         if left > 0 && last.is_none() {
-            return Err(Fault::corrupt("the keys", 0, "a second walk over a moment finds fewer keys than the first"));
+            return Err(Fault::corrupt("the keys", 0, "the second walk over a view found fewer keys than the first"));
         }
         self.rest = Rest::Keys(left, last);
         Ok(left == 0)
     }
 
-    fn sorted_kv(&self, moment: &Moment<'_, D::File>, hit: &Sorted) -> Result<Bytes, Fault> {
-        let record = found(moment, hit)?;
+    fn sorted_kv(&self, context: &ReadContext<'_, D::File>, hit: &Sorted) -> Result<Bytes, Fault> {
+        let record = read_record(context, hit)?;
         if !self.request.keys_only {
             return Ok(record.kv());
         }
         match self.options.target {
-            // As etcd: whoever compares values has them.
+            // As in etcd, sorting by value reads the records, so the lease is returned too.
             SortTarget::Value => range::without_value(&record.kv()),
             _ => {
                 let version = Version::of_record(record.clone());
@@ -299,15 +305,15 @@ impl<D: Disk> LongRange<D> {
     }
 }
 
-/// The most keys that are held to bring a range into its order.
-fn sorted_max<F>(moment: &Moment<'_, F>, request: &RangeRequest, options: &Options) -> usize {
-    // What existed in the past still has a place in the tree.
-    let keys = moment.keys.count(keys_of(request));
+/// The maximum number of keys held while sorting a range.
+fn sorted_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, options: &Options) -> usize {
+    // Deleted keys are still in the tree, so this also bounds reads at past revisions.
+    let keys = context.keys.count(keys_of(request));
     if options.limit == 0 { keys } else { keys.min(options.limit.saturating_add(1).saturating_mul(2)) }
 }
 
-/// Equal ones stay as they are, in the order of keys, in a descending answer too.
-fn sort<F: DiskFile>(moment: &Moment<'_, F>, options: &Options, hits: &mut [Sorted]) -> Result<(), Fault> {
+/// A stable sort: ties stay in key order, even in a descending response.
+fn sort<F: DiskFile>(context: &ReadContext<'_, F>, options: &Options, hits: &mut [Sorted]) -> Result<(), Fault> {
     let mut fault = None;
     let by_value = options.target == SortTarget::Value;
     let mut compare = |left: &Sorted, right: &Sorted| {
@@ -315,7 +321,7 @@ fn sort<F: DiskFile>(moment: &Moment<'_, F>, options: &Options, hits: &mut [Sort
         if order.is_ne() || !by_value {
             return order;
         }
-        match (found(moment, left), found(moment, right)) {
+        match (read_record(context, left), read_record(context, right)) {
             (Ok(left), Ok(right)) => left.change().kv_fields.value.cmp(right.change().kv_fields.value),
             (Err(error), _) | (_, Err(error)) => {
                 fault = Some(error);
@@ -330,20 +336,20 @@ fn sort<F: DiskFile>(moment: &Moment<'_, F>, options: &Options, hits: &mut [Sort
     fault.map_or(Ok(()), Err)
 }
 
-fn found<F: DiskFile>(moment: &Moment<'_, F>, hit: &Sorted) -> Result<Record, Fault> {
-    let record = match hit.place {
-        Some(place) => Some(moment.record(place, hit.revision)?),
-        None => moment.find(hit.revision)?,
+fn read_record<F: DiskFile>(context: &ReadContext<'_, F>, hit: &Sorted) -> Result<Record, Fault> {
+    let record = match hit.location {
+        Some(location) => Some(context.record(location, hit.revision)?),
+        None => context.find(hit.revision)?,
     };
-    record.ok_or_else(|| Fault::corrupt("the revision log", 0, format!("the record of {:?} is gone", hit.revision)))
+    record.ok_or_else(|| Fault::corrupt("the revision log", 0, format!("the record of {:?} is missing", hit.revision)))
 }
 
 fn keys_of(request: &RangeRequest) -> KeyRange<'_> {
     KeyRange::from_wire(&request.key, &request.range_end)
 }
 
-/// The first eight bytes of a value; a shorter one is continued by zeros.
-fn beginning(value: &[u8]) -> u64 {
+/// The first eight bytes of a value, padded with zeros.
+fn value_prefix(value: &[u8]) -> u64 {
     let mut bytes = [0; 8];
     let count = value.len().min(8);
     bytes[..count].copy_from_slice(&value[..count]);

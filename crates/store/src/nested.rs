@@ -1,8 +1,9 @@
-//! Txns in txns, as deep as they come.
+//! Decodes deeply nested txns.
 //!
-//! The protobuf library reads messages in messages a hundred deep, which is fifty txns. etcd has no bound but that each txn
-//! in another may have fewer operations (`--max-txn-ops`, 128). So what the library finds too deep is taken apart here, one
-//! txn at a time. There is a bound too, because whoever walks a txn does so on the stack, but it lies beyond etcd's.
+//! The protobuf library limits nesting to 100 messages, which is 50 txns. etcd's only limit is that each level allows
+//! fewer operations than its parent (`--max-txn-ops`, 128). A txn that is too deep for the library is therefore decoded
+//! here, one level at a time. The depth is still limited, because txns are processed recursively, but the limit is
+//! above etcd's.
 
 use bytes::Bytes;
 use prost::encoding::{WireType, decode_key, decode_varint, skip_field};
@@ -10,10 +11,10 @@ use prost::{DecodeError, Message};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{RequestOp, TxnRequest};
 
-/// So many txns may lie in each other, the outermost one among them.
+/// The maximum nesting depth, including the outermost txn.
 pub const DEPTH_MAX: usize = 256;
 
-/// Fields of a txn, and the txn among the requests of an operation.
+/// The field numbers of the branches in `TxnRequest`, and of the nested txn in `RequestOp`.
 const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 const NESTED: u32 = 4;
@@ -21,20 +22,20 @@ const NESTED: u32 = 4;
 /// Reads a txn.
 ///
 /// # Errors
-/// As the protobuf library has them, but for depth.
+/// Those of the protobuf library, except that the depth limit is [`DEPTH_MAX`].
 pub fn decode(bytes: Bytes) -> Result<TxnRequest, DecodeError> {
-    TxnRequest::decode(bytes.clone()).or_else(|error| by_hand(&bytes).ok_or(error))
+    TxnRequest::decode(bytes.clone()).or_else(|error| decode_deep(&bytes).ok_or(error))
 }
 
-/// Reads a txn as the library would if it read so deep.
-fn by_hand(bytes: &Bytes) -> Option<TxnRequest> {
+/// Decodes a txn by the library's rules, with the higher depth limit.
+fn decode_deep(bytes: &Bytes) -> Option<TxnRequest> {
     let mut txn = TxnRequest::default();
     merge_txn(&mut txn, bytes, bytes, DEPTH_MAX)?;
     Some(txn)
 }
 
-/// Merges this part of all the bytes into a txn, with at most so many in each other, as the library does: fields that come
-/// again are added or win. None if it is no txn, or is too deep.
+/// Merges `part`, a slice of `all`, into a txn. As in the library, a field that occurs again is appended or replaces
+/// the earlier one. `None` if the bytes are malformed or nested deeper than `depth`.
 fn merge_txn(txn: &mut TxnRequest, all: &Bytes, part: &[u8], depth: usize) -> Option<()> {
     let deeper = depth.checked_sub(1)?;
     for piece in split(part, &[SUCCESS, FAILURE])? {
@@ -50,7 +51,7 @@ fn merge_txn(txn: &mut TxnRequest, all: &Bytes, part: &[u8], depth: usize) -> Op
     Some(())
 }
 
-/// Of two different requests the last wins; two txns of one operation become one.
+/// If an operation has two different requests, the last one wins. Two txns are merged.
 fn merge_operation(operation: &mut RequestOp, all: &Bytes, part: &[u8], depth: usize) -> Option<()> {
     for piece in split(part, &[NESTED])? {
         match (piece, &mut operation.request) {
@@ -67,9 +68,9 @@ fn merge_operation(operation: &mut RequestOp, all: &Bytes, part: &[u8], depth: u
 }
 
 enum Piece<'a> {
-    /// Fields for the library, one behind the other.
+    /// Consecutive fields that the library can decode.
     Flat(&'a [u8]),
-    /// The body of a field that may be too deep for it.
+    /// The body of a field that may be too deep for the library.
     Deep(u32, &'a [u8]),
 }
 
@@ -96,11 +97,11 @@ fn split<'a>(part: &'a [u8], deep: &[u32]) -> Option<Vec<Piece<'a>>> {
     Some(pieces)
 }
 
-/// What stands behind a length.
+/// Consumes a length prefix and the bytes that it covers.
 fn take<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(decode_varint(rest).ok()?).ok()?;
-    let (body, behind) = rest.split_at_checked(length)?;
-    *rest = behind;
+    let (body, tail) = rest.split_at_checked(length)?;
+    *rest = tail;
     Some(body)
 }
 
@@ -113,14 +114,14 @@ mod tests {
         RequestOp { request: Some(request) }
     }
 
-    /// So many in each other, with something at each depth.
+    /// A txn of this depth, with operations at every level.
     fn nested(depth: usize) -> TxnRequest {
         let mut inner = TxnRequest::default();
         for number in 0..depth {
             let put = PutRequest { key: number.to_string().into(), value: "value".into(), ..Default::default() };
-            let beside = vec![operation(Request::RequestPut(put)), RequestOp { request: None }];
+            let siblings = vec![operation(Request::RequestPut(put)), RequestOp { request: None }];
             let mut ops = vec![operation(Request::RequestTxn(inner))];
-            ops.extend(beside);
+            ops.extend(siblings);
             let compare = vec![Compare { key: "a".into(), range_end: "b".into(), ..Default::default() }];
             inner = match number % 2 {
                 0 => TxnRequest { compare, success: ops, failure: Vec::new() },
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_at_every_depth() {
+    fn txns_round_trip_at_every_depth() {
         for depth in (0..60).chain([100, 127, 128, DEPTH_MAX - 1]) {
             let written = nested(depth);
             assert_eq!(decode(written.encode_to_vec().into()), Ok(written), "{depth}");
@@ -143,13 +144,13 @@ mod tests {
     }
 
     #[test]
-    fn deep_and_broken_is_broken() {
+    fn a_malformed_deep_txn_is_an_error() {
         let whole = nested(100).encode_to_vec();
         let inner = whole.len() / 2;
         for end in [1, 2, inner, whole.len() - 1] {
             assert!(decode(Bytes::copy_from_slice(&whole[..end])).is_err(), "{end}");
         }
-        // The innermost is no txn; groups that do not end.
+        // The innermost txn is truncated, has unterminated groups, or has a wrong wire type.
         for innermost in [&b"\x0a\x05x"[..], &[0x23; 300], b"\x10\x01"] {
             assert!(decode(wrapped(innermost.to_vec(), 100).into()).is_err(), "{innermost:x?}");
         }
@@ -161,15 +162,15 @@ mod tests {
         [&out, body].concat()
     }
 
-    /// The bytes of a txn in so many others.
+    /// Wraps an encoded txn in `depth` others.
     fn wrapped(txn: Vec<u8>, depth: usize) -> Vec<u8> {
         (0..depth).fold(txn, |inner, _| field(0x12, &field(0x22, &inner)))
     }
 
-    /// An xorshift: the same oddities in every run.
-    struct Chance(u64);
+    /// A deterministic xorshift generator.
+    struct Rng(u64);
 
-    impl Chance {
+    impl Rng {
         fn below(&mut self, bound: u64) -> u64 {
             self.0 ^= self.0 << 13;
             self.0 ^= self.0 >> 7;
@@ -178,60 +179,60 @@ mod tests {
         }
     }
 
-    /// Fields of a txn (or of an operation) as nobody writes them: again, beside each other, unknown, of a wrong kind.
-    fn odd(chance: &mut Chance, is_txn: bool, depth: u64) -> Vec<u8> {
+    /// An unusual encoding of a txn or an operation, with duplicate, conflicting, unknown or mistyped fields.
+    fn unusual(rng: &mut Rng, is_txn: bool, depth: u64) -> Vec<u8> {
         let mut out = Vec::new();
-        for _ in 0..chance.below(5) {
-            let inner = if depth == 0 { Vec::new() } else { odd(chance, !is_txn, depth - 1) };
-            let key = [b'a' + chance.below(26) as u8];
+        for _ in 0..rng.below(5) {
+            let inner = if depth == 0 { Vec::new() } else { unusual(rng, !is_txn, depth - 1) };
+            let key = [b'a' + rng.below(26) as u8];
             // A compare, or a range, a put or a deletion: its first field is a key or a result, its second may be bytes.
             let leaf = if is_txn { field(0x1a, &key) } else { [field(0x0a, &key), field(0x12, b"v")].concat() };
-            out.extend(match (chance.below(24), is_txn) {
+            out.extend(match (rng.below(24), is_txn) {
                 (0, _) => vec![0x78, 1],
                 (1, _) => vec![0x7b, 0x08, 1, 0x7c],
                 (2, _) => field(0x7a, b"unknown"),
-                (3, _) if chance.below(8) == 0 => vec![0x20, 1],
-                (4, _) if chance.below(8) == 0 => vec![0x12, 9, 0x22],
-                (5, _) if chance.below(8) == 0 => vec![0x23, 0x24],
+                (3, _) if rng.below(8) == 0 => vec![0x20, 1],
+                (4, _) if rng.below(8) == 0 => vec![0x12, 9, 0x22],
+                (5, _) if rng.below(8) == 0 => vec![0x23, 0x24],
                 (..12, true) => field(0x0a, &leaf),
                 (..18, true) => field(0x12, &inner),
                 (_, true) => field(0x1a, &inner),
-                (..10, false) => field([0x0a, 0x12, 0x1a][chance.below(3) as usize], &leaf),
+                (..10, false) => field([0x0a, 0x12, 0x1a][rng.below(3) as usize], &leaf),
                 (_, false) => field(0x22, &inner),
             });
         }
         out
     }
 
-    /// However odd the bytes are, they mean at every depth what the library says they mean where it reads.
+    /// Unusual encodings decode at every depth as the library decodes them at shallow depth.
     #[test]
     fn deep_txns_have_the_rules_of_shallow_ones() {
-        let mut chance = Chance(0x5eed);
+        let mut rng = Rng(0x5eed);
         let (mut read, mut merged) = (0, 0);
         for _ in 0..2_000 {
-            let bytes: Bytes = odd(&mut chance, true, 5).into();
+            let bytes: Bytes = unusual(&mut rng, true, 5).into();
             let library = TxnRequest::decode(bytes.clone()).ok();
-            assert_eq!(by_hand(&bytes), library, "{bytes:x?}");
+            assert_eq!(decode_deep(&bytes), library, "{bytes:x?}");
             let mut deep = decode(wrapped(bytes.to_vec(), 60).into()).ok();
             for _ in 0..60 {
                 deep = deep.and_then(|mut txn| match txn.success.pop()?.request? {
                     Request::RequestTxn(inner) => Some(inner),
-                    other => panic!("a txn was put there, not {other:?}"),
+                    other => panic!("expected a txn, got {other:?}"),
                 });
             }
             assert_eq!(deep, library, "{bytes:x?}");
             read += usize::from(library.is_some());
-            // Written plainly it is shorter: something came twice.
+            // A shorter canonical encoding means that fields were merged or skipped.
             merged += usize::from(library.is_some_and(|txn| txn.encoded_len() < bytes.len()));
         }
-        assert!((1_000..2_000).contains(&read) && merged > 500, "{read} read, {merged} of them written otherwise");
-        // Two txns of one operation are one; of two requests the last wins.
+        assert!((1_000..2_000).contains(&read) && merged > 500, "{read} read, {merged} of them not canonical");
+        // Two txns in one operation are merged. Of two different requests, the last one wins.
         let twice = field(0x12, &[field(0x22, &[0x0a, 0]), field(0x22, &[0x0a, 0])].concat());
-        let txn = by_hand(&twice.into()).expect("a txn");
+        let txn = decode_deep(&twice.into()).expect("a txn");
         let Some(Request::RequestTxn(inner)) = &txn.success[0].request else { panic!("no txn: {txn:?}") };
         assert_eq!(inner.compare.len(), 2);
         let other = field(0x12, &[field(0x22, &[0x0a, 0]), field(0x1a, b"")].concat());
-        let txn = by_hand(&other.into()).expect("a txn");
+        let txn = decode_deep(&other.into()).expect("a txn");
         assert!(matches!(txn.success[0].request, Some(Request::RequestDeleteRange(_))), "{txn:?}");
     }
 

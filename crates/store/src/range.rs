@@ -1,8 +1,8 @@
-//! Answering a range: etcd's options, in etcd's order (`server/etcdserver/txn/range.go`).
+//! Executes a range request, applying the options in etcd's order (`server/etcdserver/txn/range.go`).
 //!
-//! First the keys that lie in the range at the revision asked for, then the revision filters, then the order, then the
-//! limit; values are read last, and only those that are answered. Where nothing but the order of keys is asked for, the
-//! limit ends the walk. The count is of the range and knows neither filters nor limit.
+//! It selects the keys at the requested revision, then filters by revision, sorts and applies the limit. Values are
+//! read last, and only for returned keys. Without filters or sorting, the limit ends the walk early. The count ignores
+//! the filters and the limit.
 
 use std::ops::ControlFlow;
 
@@ -13,81 +13,84 @@ use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
 use crate::fault::Fault;
 use crate::keys::{Head, KeyRange, Keys};
-use crate::moment::{Moment, Version};
+use crate::read_context::{ReadContext, Version};
 use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::key_value::KeyValueRef;
 use crate::reply::{RangePart, RangeReply};
 
-/// A key that belongs to the answer, as far as it is known.
+/// A candidate for the response.
 struct Hit {
     version: Version,
     /// The encoded KeyValue, once it is known.
     kv: Option<Bytes>,
 }
 
-/// What a request asks for, besides its keys and filters.
+/// The options of a request, apart from its keys and filters.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
-    /// The main revision that is looked at.
+    /// The main revision to read at.
     pub(crate) at: i64,
-    /// Keys to be answered; 0: all.
+    /// The maximum number of keys to return; 0 for no limit.
     pub(crate) limit: usize,
     pub(crate) target: SortTarget,
-    /// The order is that of keys.
+    /// Whether the sort target is the key.
     pub(crate) by_key: bool,
     /// Keys are walked backwards.
     pub(crate) back: bool,
     pub(crate) descending: bool,
-    /// Keys that have to be found: one more than the limit, where nothing but the order of keys is asked for.
-    pub(crate) enough: usize,
+    /// The number of keys to fetch: the limit plus one if the walk can end early, otherwise unbounded.
+    pub(crate) fetch_limit: usize,
 }
 
 impl Options {
-    /// Refuses what the moment cannot show.
-    pub(crate) fn of<F>(moment: &Moment<'_, F>, request: &RangeRequest) -> Result<Options, Refusal> {
-        let at = asked_for(moment, request)?;
+    /// Refuses a compacted or future revision.
+    pub(crate) fn of<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> Result<Options, Refusal> {
+        let at = read_revision(context, request)?;
         let target = SortTarget::try_from(request.sort_target).unwrap_or(SortTarget::Key);
         let order = SortOrder::try_from(request.sort_order).unwrap_or(SortOrder::None);
         let limit = usize::try_from(request.limit).unwrap_or(0);
-        // Ascending keys are how they are walked; descending ones are walked backwards.
+        // Key order needs no sorting: descending keys are walked backwards.
         let by_key = target == SortTarget::Key;
         let descending = order == SortOrder::Descend;
-        let cut_early = limit > 0 && !filters(request) && (by_key || order == SortOrder::None);
-        let enough = if cut_early { limit.saturating_add(1) } else { usize::MAX };
-        Ok(Options { at, limit, target, by_key, back: by_key && descending, descending, enough })
+        let ends_early = limit > 0 && !filters(request) && (by_key || order == SortOrder::None);
+        let fetch_limit = if ends_early { limit.saturating_add(1) } else { usize::MAX };
+        Ok(Options { at, limit, target, by_key, back: by_key && descending, descending, fetch_limit })
     }
 
-    /// Whether only the order tells which keys are answered.
-    pub(crate) fn cuts_sorted(&self) -> bool {
-        self.limit > 0 && !self.by_key && self.enough == usize::MAX
+    /// Whether the keys must be sorted before the limit is applied.
+    pub(crate) fn limits_after_sort(&self) -> bool {
+        self.limit > 0 && !self.by_key && self.fetch_limit == usize::MAX
     }
 }
 
-/// Answers a range. The shape of the request has been checked.
-pub(crate) fn range<F: DiskFile>(moment: &Moment<'_, F>, request: &RangeRequest) -> Result<RangeReply, ReadError> {
-    let whole = range_within(moment, request, usize::MAX)?;
-    Ok(whole.unwrap_or_else(|| unreachable!("no answer is longer than that")))
+/// Executes a validated range request.
+pub(crate) fn range<F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    request: &RangeRequest,
+) -> Result<RangeReply, ReadError> {
+    let whole = range_within(context, request, usize::MAX)?;
+    Ok(whole.unwrap_or_else(|| unreachable!("no response exceeds usize::MAX")))
 }
 
-/// Answers a range, unless the answer is longer than about so many bytes, or there is much to look at for it.
+/// Executes a range request. `None` if the response, or the candidates for it, exceed about `bytes_max`.
 pub(crate) fn range_within<F: DiskFile>(
-    moment: &Moment<'_, F>,
+    context: &ReadContext<'_, F>,
     request: &RangeRequest,
     bytes_max: usize,
 ) -> Result<Option<RangeReply>, ReadError> {
-    let revision = moment.revision;
-    let options = Options::of(moment, request)?;
+    let revision = context.revision;
+    let options = Options::of(context, request)?;
     let Options { at, limit, by_key, .. } = options;
     if request.count_only {
-        let count = count(moment, KeyRange::from_wire(&request.key, &request.range_end), at)?;
+        let count = count(context, KeyRange::from_wire(&request.key, &request.range_end), at)?;
         return Ok(Some(RangeReply { revision, count, ..RangeReply::default() }));
     }
-    let Some((mut hits, Walked { count, passed })) = collect(moment, request, &options, bytes_max)? else {
+    let Some((mut hits, Walked { count, passed })) = collect(context, request, &options, bytes_max)? else {
         return Ok(None);
     };
     if !by_key {
-        sort(moment, &mut hits, &options)?;
+        sort(context, &mut hits, &options)?;
     }
     let more = limit > 0 && passed > limit;
     if more {
@@ -97,43 +100,43 @@ pub(crate) fn range_within<F: DiskFile>(
     for hit in hits {
         let kv = match hit.kv {
             Some(kv) => kv,
-            None => moment.read(&hit.version)?.kv(),
+            None => context.read(&hit.version)?.kv(),
         };
         kvs.push(if request.keys_only { without_value(&kv)? } else { kv });
     }
     Ok(Some(RangeReply { revision, kvs, more, count }))
 }
 
-/// The revision that a range is of.
-fn asked_for<F>(moment: &Moment<'_, F>, request: &RangeRequest) -> Result<i64, Refusal> {
+/// The revision to read at.
+fn read_revision<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> Result<i64, Refusal> {
     match request.revision {
-        at if at > moment.revision => Err(Refusal::FutureRev),
-        at if at <= 0 => Ok(moment.revision),
-        at if at < moment.compacted => Err(Refusal::Compacted),
+        at if at > context.revision => Err(Refusal::FutureRev),
+        at if at <= 0 => Ok(context.revision),
+        at if at < context.compacted => Err(Refusal::Compacted),
         at => Ok(at),
     }
 }
 
-/// Keys of a range in their order, from `from` on, until there are `keys_max` of them or they have reached `bytes_max`;
-/// and where the rest begins. Neither order nor filters nor limit of the request are looked at.
+/// Returns keys in key order, starting at `from`, up to `keys_max` or `bytes_max`, and the key to continue at. Ignores
+/// the request's sort order, filters and limit.
 pub(crate) fn part<F: DiskFile>(
-    moment: &Moment<'_, F>,
+    context: &ReadContext<'_, F>,
     request: &RangeRequest,
     from: &[u8],
     keys_max: usize,
     bytes_max: usize,
 ) -> Result<RangePart, ReadError> {
-    let at = asked_for(moment, request)?;
+    let at = read_revision(context, request)?;
     let mut part = RangePart::default();
     let mut bytes = 0;
-    let mut scan = moment.keys.scan(KeyRange::from_wire(from, &request.range_end));
+    let mut scan = context.keys.scan(KeyRange::from_wire(from, &request.range_end));
     while let Some((key, head)) = scan.next() {
         if part.kvs.len() >= keys_max || bytes >= bytes_max {
             part.rest = Some(Bytes::copy_from_slice(key));
             break;
         }
-        let Some(version) = moment.version_at(&head, at)? else { continue };
-        let kv = if request.keys_only { bare(key, &version).encode() } else { moment.read(&version)?.kv() };
+        let Some(version) = context.version_at(&head, at)? else { continue };
+        let kv = if request.keys_only { bare(key, &version).encode() } else { context.read(&version)?.kv() };
         bytes += kv.len();
         part.kvs.push(kv);
     }
@@ -141,19 +144,19 @@ pub(crate) fn part<F: DiskFile>(
 }
 
 /// How many keys of the range existed at main revision `at`.
-pub(crate) fn count<F: DiskFile>(moment: &Moment<'_, F>, keys: KeyRange<'_>, at: i64) -> Result<i64, Fault> {
-    if at == moment.revision {
-        return Ok(moment.keys.count_live(keys) as i64);
+pub(crate) fn count<F: DiskFile>(context: &ReadContext<'_, F>, keys: KeyRange<'_>, at: i64) -> Result<i64, Fault> {
+    if at == context.revision {
+        return Ok(context.keys.count_live(keys) as i64);
     }
     let mut count = 0;
-    let mut scan = moment.keys.scan(keys);
+    let mut scan = context.keys.scan(keys);
     while let Some((_, head)) = scan.next() {
-        count += i64::from(moment.existed_at(&head, at)?);
+        count += i64::from(context.existed_at(&head, at)?);
     }
     Ok(count)
 }
 
-/// The live key of a range that was created last before main revision `before`, and when that was. Reads no record.
+/// The live key in a range with the highest create revision below `before`, and that revision. Reads no record.
 pub(crate) fn created_before(tree: &Keys, keys: KeyRange<'_>, before: i64) -> Option<(Bytes, i64)> {
     let mut newest: Option<(Bytes, i64)> = None;
     let mut scan = tree.scan(keys);
@@ -166,68 +169,68 @@ pub(crate) fn created_before(tree: &Keys, keys: KeyRange<'_>, before: i64) -> Op
     newest
 }
 
-/// What a walk over a range has seen.
+/// The counts from a walk over a range.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Walked {
-    /// Keys of the range at the revision asked for.
+    /// The keys in the range at the requested revision.
     pub(crate) count: i64,
-    /// Those that the filters let through, as far as they had to be found.
+    /// The fetched keys that passed the filters.
     pub(crate) passed: usize,
 }
 
-/// What came of looking at a key.
+/// What to do after visiting a key.
 #[derive(PartialEq, Eq)]
-enum Looked {
-    Further,
-    Enough,
-    BrokenOff,
+enum Step {
+    Continue,
+    Done,
+    Aborted,
 }
 
-/// Shows the keys that have to be found, in the order of the walk, and only counts the rest. None when `found` breaks off.
+/// Calls `found` for each fetched key in walk order, and only counts the rest. `None` if `found` breaks.
 pub(crate) fn walk<F: DiskFile>(
-    moment: &Moment<'_, F>,
+    context: &ReadContext<'_, F>,
     request: &RangeRequest,
     options: &Options,
     mut found: impl FnMut(&[u8], Version) -> Result<ControlFlow<()>, Fault>,
 ) -> Result<Option<Walked>, Fault> {
-    let Options { at, enough, back, .. } = *options;
+    let Options { at, fetch_limit, back, .. } = *options;
     let keys = KeyRange::from_wire(&request.key, &request.range_end);
     let mut walked = Walked::default();
-    let mut look = |key: &[u8], head: &Head| -> Result<Looked, Fault> {
-        if walked.passed == enough {
-            if at == moment.revision {
-                walked.count = moment.keys.count_live(keys) as i64;
-                return Ok(Looked::Enough);
+    let mut visit = |key: &[u8], head: &Head| -> Result<Step, Fault> {
+        if walked.passed == fetch_limit {
+            if at == context.revision {
+                walked.count = context.keys.count_live(keys) as i64;
+                return Ok(Step::Done);
             }
-            walked.count += i64::from(moment.existed_at(head, at)?);
-            return Ok(Looked::Further);
+            walked.count += i64::from(context.existed_at(head, at)?);
+            return Ok(Step::Continue);
         }
-        let Some(version) = moment.version_at(head, at)? else { return Ok(Looked::Further) };
+        let Some(version) = context.version_at(head, at)? else { return Ok(Step::Continue) };
         walked.count += 1;
         if !passes(request, &version) {
-            return Ok(Looked::Further);
+            return Ok(Step::Continue);
         }
         walked.passed += 1;
-        Ok(if found(key, version)?.is_break() { Looked::BrokenOff } else { Looked::Further })
+        Ok(if found(key, version)?.is_break() { Step::Aborted } else { Step::Continue })
     };
     if let KeyRange::One(key) = keys {
-        let looked = moment.keys.get(key).map(|head| look(key, &head)).transpose()?;
-        return Ok((looked != Some(Looked::BrokenOff)).then_some(walked));
+        let step = context.keys.get(key).map(|head| visit(key, &head)).transpose()?;
+        return Ok((step != Some(Step::Aborted)).then_some(walked));
     }
-    let mut scan = if back { moment.keys.scan_back(keys) } else { moment.keys.scan(keys) };
+    let mut scan = if back { context.keys.scan_back(keys) } else { context.keys.scan(keys) };
     while let Some((key, head)) = scan.next() {
-        match look(key, &head)? {
-            Looked::Further => {}
-            Looked::Enough => break,
-            Looked::BrokenOff => return Ok(None),
+        match visit(key, &head)? {
+            Step::Continue => {}
+            Step::Done => break,
+            Step::Aborted => return Ok(None),
         }
     }
     Ok(Some(walked))
 }
 
-/// The keys that may be answered. None when they have more than about so many bytes.
+/// The candidates for the response. `None` if they exceed about `bytes_max`.
 fn collect<F: DiskFile>(
-    moment: &Moment<'_, F>,
+    context: &ReadContext<'_, F>,
     request: &RangeRequest,
     options: &Options,
     bytes_max: usize,
@@ -235,7 +238,7 @@ fn collect<F: DiskFile>(
     let bare = request.keys_only && options.target != SortTarget::Value;
     let mut hits = Vec::new();
     let mut bytes = 0;
-    let walked = walk(moment, request, options, |key, version| {
+    let walked = walk(context, request, options, |key, version| {
         // A key without its value and lease is all in memory: nothing has to be read, as in etcd 3.7.
         let kv = bare.then(|| self::bare(key, &version).encode());
         bytes += size_of::<Hit>() + kv.as_ref().map_or(version.size_bytes(), Bytes::len);
@@ -243,9 +246,9 @@ fn collect<F: DiskFile>(
         if bytes > bytes_max {
             return Ok(ControlFlow::Break(()));
         }
-        // No more is kept than may still be answered.
-        if options.cuts_sorted() && hits.len() / 2 > options.limit {
-            sort(moment, &mut hits, options)?;
+        // Drop the hits that can no longer be within the limit.
+        if options.limits_after_sort() && hits.len() / 2 > options.limit {
+            sort(context, &mut hits, options)?;
             hits.truncate(options.limit);
         }
         Ok(ControlFlow::Continue(()))
@@ -282,9 +285,9 @@ pub(crate) fn passes(request: &RangeRequest, version: &Version) -> bool {
         && within(version.created, request.min_create_revision, request.max_create_revision)
 }
 
-/// Orders by anything but keys; equal ones stay in the order of keys, also when
-/// descending, as with the few hits that etcd's sort treats in a stable way.
-fn sort<F: DiskFile>(moment: &Moment<'_, F>, hits: &mut Vec<Hit>, options: &Options) -> Result<(), Fault> {
+/// Sorts by a target other than the key. Ties stay in key order, even when descending. etcd does the same for small
+/// results, for which its sort is stable.
+fn sort<F: DiskFile>(context: &ReadContext<'_, F>, hits: &mut Vec<Hit>, options: &Options) -> Result<(), Fault> {
     if options.descending {
         hits.reverse();
     }
@@ -296,7 +299,7 @@ fn sort<F: DiskFile>(moment: &Moment<'_, F>, hits: &mut Vec<Hit>, options: &Opti
         SortTarget::Value => {
             let mut valued = Vec::with_capacity(hits.len());
             for hit in hits.drain(..) {
-                let record = moment.read(&hit.version)?;
+                let record = context.read(&hit.version)?;
                 let value = record.share(record.change().kv_fields.value);
                 valued.push((value, Hit { kv: Some(record.kv()), ..hit }));
             }

@@ -3,13 +3,13 @@
 use crate::fault::Fault;
 use crate::refusal::Refusal;
 
-/// Why a read gives no answer.
+/// Why a read failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The request cannot be answered; the client is told.
+    /// The request is refused, and the client gets this error.
     #[error(transparent)]
     Refusal(#[from] Refusal),
-    /// The disk cannot be trusted; the process ends.
+    /// The disk failed or its data is corrupt. The process exits.
     #[error(transparent)]
     Fault(#[from] Fault),
 }

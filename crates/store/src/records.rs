@@ -1,8 +1,8 @@
 //! The rows that etcd's key bucket would hold: every change that no compaction has dropped, in the order of revisions.
 //!
-//! A compaction is logical at once and physical later, and how much later is nobody's business: what it drops is left out
-//! here whether it still lies in the log or not. Below and at the compacted revision only the newest change of each key
-//! stays, and of deletions only one exactly at it (a watcher from there on is owed it).
+//! Compacted records are skipped whether or not a sweep has removed them from the log yet. At or below the compacted
+//! revision only the newest change of each key is kept. A deletion is kept only if it is exactly at that revision,
+//! because a watch that starts there must receive it.
 
 use std::collections::BTreeMap;
 
@@ -11,63 +11,63 @@ use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
 use crate::fault::Fault;
-use crate::moment::{Moment, OwnedMoment};
+use crate::read_context::{OwnedReadContext, ReadContext};
 use crate::revision::Revision;
-use crate::revlog::item::{key_alone, stored};
+use crate::revlog::item::{key_only, stored};
 use crate::revlog::log::Record as Found;
 use crate::revlog::walk::Walk;
 
-/// How much is read at once.
+/// The size of one read.
 const READ_BYTES: usize = 1 << 20;
 
-/// A key whose past took more steps than this to look through is remembered.
-const STEPS_FORGOTTEN: usize = 4;
+/// The result for a key is cached if finding it took more steps than this.
+const UNCACHED_STEPS_MAX: usize = 4;
 
-/// A step back takes as long as reading about so many bytes in a row.
+/// The cost of one step back in a key's history, in bytes of sequential reading.
 const STEP_BYTES: u64 = 256;
 
 /// One row of the key bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Where it stands in history.
+    /// The revision of the change.
     pub revision: Revision,
     /// The key was deleted.
     pub tombstone: bool,
     /// The key.
     pub key: Bytes,
-    /// The encoded `mvccpb.KeyValue`; of a deletion with the key only.
+    /// The encoded `mvccpb.KeyValue`. For a deletion it has only the key.
     pub kv: Bytes,
 }
 
-/// Says which changes at or below a compacted revision are still there.
+/// Decides which changes survive a compaction.
 ///
-/// For that the changes of a key are followed back to the compacted revision, one read for each. `left` is the remaining
-/// budget in bytes. `None` means that it ran out; asking the same question again continues from there.
+/// It follows a key's changes back to the compacted revision, with one read per change. `left` is the remaining budget
+/// in bytes. `None` means that the budget ran out; repeating the call resumes the lookup.
 #[derive(Debug)]
-pub(crate) struct Survival {
+pub(crate) struct CompactionFilter {
     compacted: i64,
     /// The newest change as of `compacted` of keys that have changed often since.
-    known: BTreeMap<Vec<u8>, Option<Revision>>,
-    /// The last question, if it had no answer yet.
-    under_way: Option<LookBack>,
+    cache: BTreeMap<Vec<u8>, Option<Revision>>,
+    /// The lookup that ran out of budget, if any.
+    suspended: Option<HistoryLookup>,
 }
 
-/// Changes of a key, followed back so far.
+/// The progress of following a key's history backwards.
 #[derive(Debug)]
-struct LookBack {
+struct HistoryLookup {
     reached: Option<Revision>,
     steps: usize,
 }
 
-impl Survival {
-    pub(crate) fn new(compacted: i64) -> Survival {
-        Survival { compacted, known: BTreeMap::new(), under_way: None }
+impl CompactionFilter {
+    pub(crate) fn new(compacted: i64) -> CompactionFilter {
+        CompactionFilter { compacted, cache: BTreeMap::new(), suspended: None }
     }
 
-    /// Whether no compaction to `compacted` has dropped this change.
+    /// Whether this change survives a compaction to `compacted`.
     pub(crate) fn survives<F: DiskFile>(
         &mut self,
-        moment: &Moment<'_, F>,
+        context: &ReadContext<'_, F>,
         record: &Found,
         left: &mut u64,
     ) -> Result<Option<bool>, Fault> {
@@ -79,70 +79,70 @@ impl Survival {
         if change.tombstone && main < self.compacted {
             return Ok(Some(false));
         }
-        self.is_newest(moment, key, change.revision, left)
+        self.is_newest(context, key, change.revision, left)
     }
 
     /// Whether this is the newest change of its key as of `compacted`.
     pub(crate) fn is_newest<F: DiskFile>(
         &mut self,
-        moment: &Moment<'_, F>,
+        context: &ReadContext<'_, F>,
         key: &[u8],
         revision: Revision,
         left: &mut u64,
     ) -> Result<Option<bool>, Fault> {
-        if let Some(newest) = self.known.get(key) {
+        if let Some(newest) = self.cache.get(key) {
             return Ok(Some(*newest == Some(revision)));
         }
-        let mut look = match self.under_way.take() {
-            Some(look) => look,
+        let mut lookup = match self.suspended.take() {
+            Some(lookup) => lookup,
             None => {
-                let Some(head) = moment.keys.get(key) else { return Ok(Some(false)) };
+                let Some(head) = context.keys.get(key) else { return Ok(Some(false)) };
                 if head.modified.main <= self.compacted {
                     return Ok(Some(head.modified == revision));
                 }
-                let record = moment.record(head.place, head.modified)?;
+                let record = context.record(head.location, head.modified)?;
                 *left = left.saturating_sub(STEP_BYTES + record.size_bytes() as u64);
-                LookBack { reached: record.change().previous, steps: 1 }
+                HistoryLookup { reached: record.change().previous, steps: 1 }
             }
         };
-        while let Some(later) = look.reached.filter(|reached| reached.main > self.compacted) {
+        while let Some(later) = lookup.reached.filter(|reached| reached.main > self.compacted) {
             if *left == 0 {
-                self.under_way = Some(look);
+                self.suspended = Some(lookup);
                 return Ok(None);
             }
-            let record = moment.find(later)?;
+            let record = context.find(later)?;
             let size = record.as_ref().map_or(0, |record| record.size_bytes() as u64);
             *left = left.saturating_sub(STEP_BYTES + size);
-            look.steps += 1;
-            look.reached = record.and_then(|record| record.change().previous);
+            lookup.steps += 1;
+            lookup.reached = record.and_then(|record| record.change().previous);
         }
-        if look.steps > STEPS_FORGOTTEN {
-            self.known.insert(key.to_vec(), look.reached);
+        if lookup.steps > UNCACHED_STEPS_MAX {
+            self.cache.insert(key.to_vec(), lookup.reached);
         }
-        Ok(Some(look.reached == Some(revision)))
+        Ok(Some(lookup.reached == Some(revision)))
     }
 }
 
-/// Rows in the order of revisions, made by [`View::records`]. Holds its moment.
+/// Rows in revision order, from [`View::records`](crate::View::records). Later changes do not affect the iterator.
 #[derive(Debug)]
 pub struct Records<D: Disk> {
-    moment: OwnedMoment<D::File>,
+    context: OwnedReadContext<D::File>,
     walk: Walk<D::File>,
-    survival: Survival,
+    filter: CompactionFilter,
     done: bool,
 }
 
 impl<D: Disk> Records<D> {
-    pub(crate) fn new(moment: OwnedMoment<D::File>) -> Records<D> {
-        let walk = moment.log.walk_from(Revision::default(), READ_BYTES);
-        let survival = Survival::new(moment.compacted);
-        Records { moment, walk, survival, done: false }
+    pub(crate) fn new(context: OwnedReadContext<D::File>) -> Records<D> {
+        let walk = context.log.walk_from(Revision::default(), READ_BYTES);
+        let filter = CompactionFilter::new(context.compacted);
+        Records { context, walk, filter, done: false }
     }
 
     fn next_record(&mut self) -> Result<Option<Record>, Fault> {
         let mut unbounded = u64::MAX;
         while let Some(found) = self.walk.next_change()? {
-            if self.survival.survives(&self.moment.borrowed(), &found.record, &mut unbounded)? == Some(true) {
+            if self.filter.survives(&self.context.borrowed(), &found.record, &mut unbounded)? == Some(true) {
                 return Ok(Some(row_of(&found.record)));
             }
         }
@@ -150,12 +150,12 @@ impl<D: Disk> Records<D> {
     }
 }
 
-/// What a change of the log is as a row.
+/// Converts a log record to a row.
 pub(crate) fn row_of(found: &Found) -> Record {
     let change = found.change();
     let whole = found.kv();
     let key = key_of(&whole, change.kv_fields.key.len());
-    let length = if change.tombstone { key_alone(&whole).len() } else { stored(&whole).len() };
+    let length = if change.tombstone { key_only(&whole).len() } else { stored(&whole).len() };
     let kv = whole.slice(..length);
     Record { revision: change.revision, tombstone: change.tombstone, key, kv }
 }

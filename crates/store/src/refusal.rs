@@ -1,30 +1,27 @@
-//! Every deterministic "no" of the replicated state, with etcd's gRPC code and
-//! etcd's exact words.
+//! The deterministic errors of the replicated state, with etcd's gRPC codes and exact messages.
 //!
-//! A refusal is an answer: the entry was committed, every member says the same
-//! no at the same place of the log, and nothing changed. Clients match on the
-//! words, so both code and words are contract (etcd `api/v3rpc/rpctypes`).
+//! A refusal is a response: the entry was committed, every member refuses it in the same way, and nothing changes.
+//! Clients match on the message, so both code and message are part of the API (etcd `api/v3rpc/rpctypes`).
 //!
-//! What depends on this member or this moment (no leader, timeouts, too busy,
-//! stopping) is never a refusal, and neither is a damaged disk.
+//! Local or temporary errors (no leader, timeout, overload, shutdown) and disk faults are never refusals.
 
 use std::fmt;
 
 /// gRPC's numbers of the codes a refusal can have.
 pub mod code {
-    /// A status the server never gave a code.
+    /// An error without a specific code.
     pub const UNKNOWN: u8 = 2;
-    /// The request can never be right.
+    /// The request is invalid in any state.
     pub const INVALID_ARGUMENT: u8 = 3;
-    /// The thing asked for does not exist.
+    /// The requested entity does not exist.
     pub const NOT_FOUND: u8 = 5;
-    /// The identity lacks the right.
+    /// The caller lacks the permission.
     pub const PERMISSION_DENIED: u8 = 7;
     /// Quota.
     pub const RESOURCE_EXHAUSTED: u8 = 8;
     /// The state does not allow it now.
     pub const FAILED_PRECONDITION: u8 = 9;
-    /// A revision or duration outside what exists.
+    /// A revision or duration is out of range.
     pub const OUT_OF_RANGE: u8 = 11;
     /// Members disagree about their content.
     pub const DATA_LOSS: u8 = 15;
@@ -34,7 +31,7 @@ pub mod code {
 
 macro_rules! refusals {
     ($($(#[$doc:meta])* $name:ident = $code:ident, $message:literal;)*) => {
-        /// One variant per deterministic "no".
+        /// A deterministic error of a request.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Refusal {
             $($(#[$doc])* $name,)*
@@ -64,20 +61,19 @@ macro_rules! refusals {
 refusals! {
     /// A range, put, delete or compare without a key.
     EmptyKey = INVALID_ARGUMENT, "etcdserver: key is not provided";
-    /// A put that keeps value or lease of a key that does not exist, and also
-    /// an operation of a txn that asks for nothing.
+    /// A put with `ignore_value` or `ignore_lease` on a missing key, or an empty operation in a txn.
     KeyNotFound = INVALID_ARGUMENT, "etcdserver: key not found";
     /// `ignore_value` together with a value.
     ValueProvided = INVALID_ARGUMENT, "etcdserver: value is provided";
     /// `ignore_lease` together with a lease.
     LeaseProvided = INVALID_ARGUMENT, "etcdserver: lease is provided";
-    /// More compares or operations than `--max-txn-ops` leaves.
+    /// More compares or operations than `--max-txn-ops` allows.
     TooManyOps = INVALID_ARGUMENT, "etcdserver: too many operations in txn request";
-    /// Two writes of a branch meet at one key.
+    /// A branch writes the same key twice.
     DuplicateKey = INVALID_ARGUMENT, "etcdserver: duplicate key given in txn request";
     /// A sort order or target with an unknown number.
     InvalidSortOption = INVALID_ARGUMENT, "etcdserver: invalid sort option";
-    /// The revision is below what compaction has left, or is to be compacted again.
+    /// The revision has already been compacted.
     Compacted = OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted";
     /// The revision does not exist yet.
     FutureRev = OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision";
@@ -128,7 +124,7 @@ refusals! {
     /// Wrong user or password.
     AuthFailed = INVALID_ARGUMENT,
         "etcdserver: authentication failed, invalid user ID or password";
-    /// A grant of a permission that says nothing.
+    /// A permission grant without a permission.
     PermissionNotGiven = INVALID_ARGUMENT, "etcdserver: permission not given";
     /// The user's roles do not allow it.
     PermissionDenied = PERMISSION_DENIED, "etcdserver: permission denied";
@@ -165,7 +161,7 @@ impl Refusal {
     /// Whether the code on the wire differs from the one of etcd's own table.
     ///
     /// etcd's server hands these to gRPC as plain text, which gRPC sends as
-    /// UNKNOWN; etcd's Go client finds the table's code again by the words.
+    /// UNKNOWN; etcd's Go client recovers the table's code from the message.
     pub fn is_quirk(self) -> bool {
         self == Refusal::MemberNotEnoughStarted
     }
@@ -185,14 +181,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn words_are_etcds_and_never_shared() {
-        let words: BTreeSet<&str> = Refusal::ALL.iter().map(|r| r.message()).collect();
-        assert_eq!(words.len(), Refusal::ALL.len());
-        assert!(words.iter().all(|text| text.starts_with("etcdserver: ")));
+    fn messages_are_unique_and_have_the_etcd_prefix() {
+        let messages: BTreeSet<&str> = Refusal::ALL.iter().map(|r| r.message()).collect();
+        assert_eq!(messages.len(), Refusal::ALL.len());
+        assert!(messages.iter().all(|text| text.starts_with("etcdserver: ")));
     }
 
     #[test]
-    fn codes_are_numbers_of_grpc() {
+    fn codes_match_grpc() {
         assert_eq!(Refusal::EmptyKey.code(), 3);
         assert_eq!(Refusal::Compacted.code(), 11);
         assert_eq!(Refusal::LeaseNotFound.code(), 5);

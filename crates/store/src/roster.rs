@@ -1,5 +1,5 @@
-//! Who belongs to the cluster: members, ids that never come back, cluster version,
-//! downgrade, and raft's own configuration beside them.
+//! The roster is the replicated cluster state: members, removed ids, cluster version, downgrade and raft's
+//! configuration.
 //!
 //! ```text
 //!   ConfChange entry ── Command::decode ──▶ Command ── Roster::apply ──▶ Change → raft
@@ -7,14 +7,13 @@
 //!                          ▼ a fault: stop                 ▼ Refusal: raft makes no change
 //! ```
 //!
-//! A change is checked again when it is applied, against the roster at that place
-//! of the log, because two changes may have been proposed side by side. The rules
+//! A change is checked again when it is applied, against the roster at that index
+//! of the log, because two changes may have been proposed concurrently. The rules
 //! are etcd's (`RaftCluster.ValidateConfigurationChange`), so that every member of
 //! a mixed cluster refuses the same changes.
 //!
-//! There is one truth: learner or voter, a member is what the last applied change
-//! made it. An update changes peer URLs only. This module never looks at who is
-//! connected; those checks come before the proposal.
+//! Only the last applied change determines whether a member is a learner or a voter. An update changes only peer URLs.
+//! This module never checks connectivity; such checks happen before the proposal.
 
 mod downgrade;
 pub mod identity;
@@ -38,14 +37,14 @@ pub use json::{
 };
 pub use member::Member;
 
-/// What a change of the configuration does, in raft's eyes.
+/// The kind of a raft configuration change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeKind {
     /// A new voter, or a learner that is promoted.
     AddVoter,
     /// A new learner.
     AddLearner,
-    /// Out, and the id never comes back.
+    /// A removal. The id can never be used again.
     Remove,
     /// New peer URLs. Raft's configuration stays as it is.
     Update,
@@ -54,24 +53,24 @@ pub enum ChangeKind {
 /// A change that was accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// What is done.
+    /// The kind of change.
     pub kind: ChangeKind,
-    /// To whom.
+    /// The affected member.
     pub id: MemberId,
 }
 
 /// A change of the configuration as its log entry carries it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// The id of the request that gets the answer.
+    /// The id of the request that gets the response.
     pub request: RequestId,
-    /// What is to be done.
+    /// The kind of change.
     pub kind: ChangeKind,
-    /// To whom.
+    /// The affected member.
     pub id: MemberId,
     /// The member in the entry's JSON; nothing but the id for a removal.
     pub member: Member,
-    /// A learner is to become a voter, nothing is added.
+    /// Whether this promotes a learner rather than adding a member.
     pub promote: bool,
 }
 
@@ -119,7 +118,7 @@ impl Command {
     }
 }
 
-/// The cluster's members and what else is decided about the cluster as a whole.
+/// The cluster's members and other cluster-wide state.
 ///
 /// Small and seldom changed: share it behind an `Arc`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -154,7 +153,7 @@ impl Roster {
         self.members.values()
     }
 
-    /// All members as clients are told.
+    /// All members in the format of the client API.
     pub fn to_wire(&self) -> Vec<etcdserverpb::Member> {
         self.members().map(Into::into).collect()
     }
@@ -164,12 +163,12 @@ impl Roster {
         self.members.get(&id)
     }
 
-    /// Ids that were removed and can never come back, ascending.
+    /// Ids that were removed and can never be reused, ascending.
     pub fn removed(&self) -> impl Iterator<Item = MemberId> + '_ {
         self.removed.iter().copied()
     }
 
-    /// Whether a member was removed for ever.
+    /// Whether a member was removed.
     pub fn is_removed(&self, id: MemberId) -> bool {
         self.removed.contains(&id)
     }
@@ -189,20 +188,21 @@ impl Roster {
         &self.conf_state
     }
 
-    /// Whether enough voters have started, and published a name, for one more to vote. As with etcd the one that is promoted
-    /// counts as started.
+    /// Whether enough voters have started (published a name) to promote a learner. As in etcd, the learner counts as
+    /// started.
+    // RENAME: can_promote_learner
     pub fn can_take_voter(&self) -> bool {
         let (started, voters) = self.started_voters(None);
         started + 1 > voters.div_ceil(2)
     }
 
-    /// Whether enough voters have started for one more that has not. A cluster of one may always grow.
+    /// Whether enough voters have started to add a voter that has not. A cluster of one may always grow.
     pub fn can_add_voter(&self) -> bool {
         let (started, voters) = self.started_voters(None);
         (started == 1 && voters == 1) || started > voters.div_ceil(2)
     }
 
-    /// Whether enough voters have started for the cluster to go on without this one.
+    /// Whether enough voters have started for the cluster to keep a quorum without this one.
     pub fn can_remove_voter(&self, id: MemberId) -> bool {
         let (started, voters) = self.started_voters(Some(id));
         started > voters / 2
@@ -214,7 +214,7 @@ impl Roster {
         (voters().filter(|member| !member.name.is_empty()).count(), voters().count())
     }
 
-    /// What an apply would refuse. Changes nothing.
+    /// Checks whether [`Roster::apply`] would accept a command. Changes nothing.
     pub fn check(&self, command: &Command, learners_max: usize) -> Result<(), Refusal> {
         if self.is_removed(command.id) {
             return Err(Refusal::MemberNotFound);
@@ -249,7 +249,7 @@ impl Roster {
         }
     }
 
-    /// No other member has one of the command's peer URLs, letter by letter.
+    /// Checks that no other member has one of the command's peer URLs, compared as strings.
     fn check_peer_urls(&self, command: &Command) -> Result<(), Refusal> {
         let others = self.members().filter(|member| member.id != command.id);
         let taken: BTreeSet<&String> = others.flat_map(|member| &member.peer_urls).collect();
@@ -287,7 +287,7 @@ impl Roster {
         Ok(Change { kind: *kind, id: *id })
     }
 
-    /// Follows raft's simple changes.
+    /// Mirrors a simple (non-joint) raft configuration change.
     fn reconfigure(&mut self, kind: ChangeKind, id: MemberId) {
         let ConfState { voters, learners, .. } = &mut self.conf_state;
         let leave = |list: &mut Vec<u64>| list.retain(|&other| other != id);
@@ -313,8 +313,7 @@ impl Roster {
         }
     }
 
-    /// Sets what a member says about itself. `false` for an unknown or removed
-    /// member, where it does nothing.
+    /// Sets a member's name and client URLs. Returns false and does nothing for an unknown or removed member.
     pub fn set_attributes(&mut self, id: MemberId, name: String, client_urls: Vec<String>) -> bool {
         match self.members.get_mut(&id) {
             Some(member) => {
@@ -336,7 +335,7 @@ impl Roster {
         self.downgrade = Some(downgrade);
     }
 
-    /// Takes over raft's configuration from a snapshot's metadata.
+    /// Sets raft's configuration from a snapshot's metadata.
     pub fn set_conf_state(&mut self, conf_state: ConfState) {
         self.conf_state = conf_state;
     }

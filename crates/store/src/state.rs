@@ -12,10 +12,10 @@ use crate::roster::Roster;
 /// The revision of a store without changes.
 pub(crate) const FIRST_REVISION: i64 = 1;
 
-/// What `compacted` is as long as nothing was compacted (etcd answers it in HashKV).
+/// The compacted revision before the first compaction. etcd returns it in HashKV.
 pub(crate) const NEVER_COMPACTED: i64 = -1;
 
-/// A moment of the replicated state. Cloning takes constant time.
+/// The replicated state at one applied index. Cloning takes constant time.
 #[derive(Clone, Debug)]
 pub(crate) struct State {
     pub(crate) keys: Keys,
@@ -24,7 +24,7 @@ pub(crate) struct State {
     pub(crate) alarms: Arc<Alarms>,
     /// The main revision of the last change.
     pub(crate) revision: i64,
-    /// What was last compacted to; reads below are refused.
+    /// The compacted revision. Reads below it are refused.
     pub(crate) compacted: i64,
     pub(crate) applied: Index,
     pub(crate) term: Term,
@@ -37,10 +37,10 @@ impl State {
         self.chain.link(self.leases.sum(), self.revision, self.compacted)
     }
 
-    /// Keeps the link after the last entry, to be told to neighbours.
-    pub(crate) fn keep_link(&mut self) -> Link {
+    /// Adds the link after the last entry to the samples that are sent to peers.
+    pub(crate) fn sample_link(&mut self) -> Link {
         let link = self.link();
-        self.chain.keep(self.applied, link);
+        self.chain.sample(self.applied, link);
         link
     }
 

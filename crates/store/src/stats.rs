@@ -1,13 +1,13 @@
 //! The statistics of a store, for metrics and tests.
 
-/// Plain counters since the store was opened, and sizes now.
+/// Counters since the store was opened, and current sizes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Puts, alone and in txns.
     pub puts: u64,
     /// Bytes of their keys and values.
     pub put_bytes: u64,
-    /// Delete ranges, alone and in txns, and keys that went with their lease.
+    /// Delete ranges, alone and in txns, and keys deleted with their lease.
     pub deletes: u64,
     /// Ranges that went through the log, alone and in txns, if they were executed; and compares.
     pub ranges: u64,
@@ -15,7 +15,7 @@ pub struct Stats {
     pub txns: u64,
     /// Compactions.
     pub compactions: u64,
-    /// Changes of keys that compactions have dropped, as far as that is found out.
+    /// Key changes dropped by compactions, as far as they have been counted.
     pub dropped: u64,
     /// Changes of keys (events).
     pub changes: u64,
@@ -27,11 +27,11 @@ pub struct Stats {
     pub frame_bytes: u64,
     /// Segments that a sweep has rewritten.
     pub segments_swept: u64,
-    /// Sweeps that were given up because the disk had no room.
-    pub sweeps_given_up: u64,
-    /// Bytes that sweeps have given back.
+    /// Sweeps aborted for lack of disk space.
+    pub sweeps_aborted: u64,
+    /// Bytes freed by sweeps.
     pub swept_bytes: u64,
-    /// Keys, deleted ones that compaction has not passed included.
+    /// Keys, including tombstones that are not compacted yet.
     pub keys: u64,
     /// Keys that exist.
     pub live_keys: u64,
@@ -41,7 +41,7 @@ pub struct Stats {
     pub segments: u64,
     /// Bytes of the revision log.
     pub size_bytes: u64,
-    /// Bytes of it that somebody can still read.
+    /// Live bytes of the revision log.
     pub size_in_use_bytes: u64,
     /// About how much memory the tree of keys takes.
     pub keys_memory_bytes: u64,

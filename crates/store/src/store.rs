@@ -1,7 +1,7 @@
 //! The one owner of the replicated state.
 //!
-//! It is one value: a state in memory and the log it came from. Opening builds the first from the second, applying moves
-//! both by one frame, installing a snapshot replaces both. Nothing else changes them.
+//! A store consists of the in-memory state and the revision log. Opening rebuilds the state from the log, applying
+//! advances both, and installing a snapshot replaces both. Nothing else changes the replicated state.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use disk::segment::BODY_BYTES_MAX;
 use proto::raftpb::ConfState;
 
 use crate::chain::{self, Chain, Link};
-use crate::compact::Housework;
+use crate::compact::Reclaimer;
 use crate::entry::Entry;
-use crate::fault::{Fault, WaitForRoom};
+use crate::fault::{Fault, WaitForSpace};
 use crate::ids::{Index, Term};
 use crate::revlog::log::is_leased;
 use crate::revlog::{self, Held, Installer, Layout, Writer};
@@ -23,16 +23,16 @@ use crate::state::State;
 use crate::stats::Stats;
 use crate::view::View;
 
-/// What a brief entry adds to the revision log beside its own bytes, at most.
+/// The maximum overhead of a brief entry in the revision log.
 const BRIEF_FRAME_BYTES: u64 = 256;
 
-/// See the module's essay.
+/// The replicated state and its revision log.
 pub struct Store<D: Disk> {
     pub(crate) settings: Settings,
     pub(crate) writer: Writer<D>,
     pub(crate) state: State,
     pub(crate) stats: Stats,
-    pub(crate) housework: Housework<D>,
+    pub(crate) reclaimer: Reclaimer<D>,
 }
 
 impl<D: Disk> Store<D> {
@@ -49,54 +49,54 @@ impl<D: Disk> Store<D> {
         Ok(Store::new(settings, writer, state))
     }
 
-    /// Opens the store in a directory. What a crash has torn off the end is cut: the store is then at an earlier entry,
-    /// never one before what [`Store::sync`] had returned.
+    /// Opens the store in a directory. A tail torn by a crash is truncated. The store is then at an earlier entry, but
+    /// never before the last one that [`Store::sync`] returned.
     pub fn open(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
         let (writer, mut state) = revlog::open(layout(disk, dir, &settings))?;
-        state.keep_link();
+        state.sample_link();
         Ok(Store::new(settings, writer, state))
     }
 
     fn new(settings: Settings, writer: Writer<D>, state: State) -> Store<D> {
-        let housework = Housework::new(state.compacted);
-        Store { settings, writer, state, stats: Stats::default(), housework }
+        let reclaimer = Reclaimer::new(state.compacted);
+        Store { settings, writer, state, stats: Stats::default(), reclaimer }
     }
 
-    /// What to do while the disk is full. Without it a full disk is a fault. Applying goes on when there is room, as if
-    /// nothing had been.
-    pub fn wait_when_full(&mut self, wait: WaitForRoom) {
-        self.writer.room.waits = Some(wait);
+    /// Sets the function to call while the disk is full. Applying resumes when there is free space. Without such a
+    /// function, a full disk is a fault.
+    pub fn wait_when_full(&mut self, wait: WaitForSpace) {
+        self.writer.on_full.wait = Some(wait);
     }
 
-    /// Writes what applying has only staged, for a sync to come. Nobody waits for that: what a crash loses here is in the
-    /// replicated log still, as long as that is not told otherwise by [`Store::durable`].
+    /// Writes the staged frames without syncing. No request waits for this, because the write-ahead log keeps all
+    /// entries after [`Store::durable`].
     pub fn flush(&mut self) -> Result<(), Fault> {
         self.writer.flush()
     }
 
-    /// Whether applying this waits for nothing and takes no longer than a few puts do: no disk is read or written.
+    /// Whether applying these entries does no disk I/O and takes no longer than a few puts.
     pub fn is_brief(&self, entries: &[Entry]) -> bool {
-        // A key with a lease leaves it, and only its record says which it is.
-        let blind = |key: &[u8]| self.state.keys.get(key).is_none_or(|head| !is_leased(head.place));
-        crate::command::are_brief(entries, blind)
+        // Overwriting a leased key must read its record to find the lease to detach it from.
+        let is_blind_write = |key: &[u8]| self.state.keys.get(key).is_none_or(|head| !is_leased(head.location));
+        crate::command::are_brief(entries, is_blind_write)
             && !self.writer.wants_rotation()
             && !self
                 .writer
-                .has_much_staged(entries.iter().map(|entry| entry.data.len() as u64 + BRIEF_FRAME_BYTES).sum())
+                .exceeds_staging_limit(entries.iter().map(|entry| entry.data.len() as u64 + BRIEF_FRAME_BYTES).sum())
     }
 
-    /// Makes all that is applied durable. Returns the last entry that is.
+    /// Makes all applied entries durable. Returns the last one.
     pub fn sync(&mut self) -> Result<Index, Fault> {
         self.writer.sync()
     }
 
-    /// For a sync elsewhere, so that applying need not wait for it: the file, the entry that a sync begun now makes durable,
-    /// and the length to give back to [`Store::note_synced`]. What is older than the file is durable already.
+    /// Prepares a sync on another thread, so that applying need not wait. Returns the file to sync, the last entry that
+    /// the sync makes durable, and the length to pass to [`Store::note_synced`]. Older files are already durable.
     pub fn begin_sync(&mut self) -> Result<(Arc<D::File>, Index, u64), Fault> {
         self.writer.begin_sync()
     }
 
-    /// Takes note of a sync that was done elsewhere, with what [`Store::begin_sync`] gave.
+    /// Records a completed sync, given the values from [`Store::begin_sync`].
     pub fn note_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
         self.writer.note_synced(file, index, len);
     }
@@ -111,7 +111,7 @@ impl<D: Disk> Store<D> {
         (self.state.applied, self.state.term)
     }
 
-    /// This moment, for whoever wants to read.
+    /// An immutable view of the current state.
     pub fn view(&self) -> View<D> {
         View::new(
             self.state.clone(),
@@ -135,88 +135,89 @@ impl<D: Disk> Store<D> {
         self.install_with(image, index, term, conf_state, &[])
     }
 
-    /// [`Store::install`], with what came beside the image: the v2 store of the same moment, in which etcd 3.5 keeps what
-    /// members say of themselves. Whoever has applied the entries up to `index` has the same from them.
+    /// [`Store::install`] with the v2 store that was sent with the image. etcd 3.5 keeps member attributes there. A
+    /// member that applied the entries up to `index` has the same attributes.
     pub fn install_with<S: bolt::ReadAt>(
         &mut self,
         image: S,
         index: Index,
         term: Term,
         conf_state: ConfState,
-        beside: &[u8],
+        snapshot_data: &[u8],
     ) -> Result<(), Fault> {
         let reader = snapshot::Reader::open(image)?;
-        self.replace(reader, |facts, sum| {
-            let state = snapshot::state(facts, index, term, Some(conf_state), beside);
-            let chain = snapshot::chain(&state, sum, beside)?;
+        self.replace(reader, |metadata, sum| {
+            let state = snapshot::state(metadata, index, term, Some(conf_state), snapshot_data);
+            let chain = snapshot::chain(&state, sum, snapshot_data)?;
             Ok((state, chain))
         })
     }
 
-    /// Replaces everything by the rows of an image and the state that `lead` makes of its facts and of what the rows add to
-    /// the hash chain. An error of `lead` leaves the store as it was.
+    /// Replaces everything with the rows of an image and the state that `build_state` returns. `build_state` gets the
+    /// image's metadata and the hash chain contribution of its rows. If it fails, the store is unchanged.
     pub(crate) fn replace<S: bolt::ReadAt>(
         &mut self,
         reader: snapshot::Reader<S>,
-        lead: impl FnOnce(snapshot::Facts, u64) -> Result<(State, Chain), Fault>,
+        build_state: impl FnOnce(snapshot::Metadata, u64) -> Result<(State, Chain), Fault>,
     ) -> Result<(), Fault> {
-        self.writer.give_room_back();
+        self.writer.abort_background();
         let mut installer = Installer::new(&self.writer)?;
         let read = reader.rows(|row| installer.row(&row));
-        let (state, chain) = match read.and_then(|facts| lead(facts, installer.sum())) {
-            Ok(led) => led,
+        let (state, chain) = match read.and_then(|metadata| build_state(metadata, installer.sum())) {
+            Ok(built) => built,
             Err(fault) => {
-                installer.give_up();
+                installer.abort();
                 return Err(fault);
             }
         };
-        self.housework = Housework::new(state.compacted);
+        self.reclaimer = Reclaimer::new(state.compacted);
         let (mut writer, state) = installer.finish(state, chain, &self.writer)?;
-        // What to do on a full disk is said once, also if this one has no room and is tried again.
-        writer.room = std::mem::take(&mut self.writer.room);
+        // Move the policy only after success, so that it survives an installation that ran out of space.
+        writer.on_full = std::mem::take(&mut self.writer.on_full);
         writer.background = std::mem::take(&mut self.writer.background).after_install();
         (self.writer, self.state) = (writer, state);
-        self.state.keep_link();
+        self.state.sample_link();
         Ok(())
     }
 
-    /// Goes on with the hash chain of a neighbour: its base, and its chain after an entry. False, and nothing happens, when
-    /// that entry is long past here, or when all but the keys differs there.
-    pub fn adopt_chain(&mut self, base: u64, index: Index, there: Link) -> bool {
-        self.state.chain.adopt(base, index, there)
+    /// Adopts a peer's hash chain, given its base and its link after `index`. Returns false and changes nothing if
+    /// there is no local sample for `index`, or if the non-key state differs.
+    pub fn adopt_chain(&mut self, base: u64, index: Index, remote: Link) -> bool {
+        self.state.chain.adopt(base, index, remote)
     }
 
-    /// Finds out what compactions have dropped and gives the room back, in steps of about so many bytes read. Returns how
-    /// many bytes of disk were given back. Views taken before are not disturbed.
+    /// Runs one step of reclaiming the space of compacted records, reading about `budget_bytes`. Returns the number of
+    /// bytes freed. Existing views are not affected.
     ///
-    /// What is alive is written aside before the rest goes. Nothing is begun that the disk has no room for, and one that
-    /// finds none all the same is given up.
+    /// Live records are copied before their segments are removed. A rewrite starts only if it fits on the disk, and is
+    /// aborted if it still runs out of space.
     pub fn sweep(&mut self, budget_bytes: u64) -> Result<u64, Fault> {
-        self.housework.sweep(&mut self.writer, &mut self.state, &mut self.stats, budget_bytes)
+        self.reclaimer.sweep(&mut self.writer, &mut self.state, &mut self.stats, budget_bytes)
     }
 
-    /// Whether [`Store::sweep`] has anything to do that it can do. Ask after a compaction, after each step, and now and then:
-    /// while the disk has no room for it, it has not.
+    /// Whether [`Store::sweep`] can make progress. Call it after a compaction, after each step, and periodically,
+    /// because it is false while the disk lacks free space.
     pub fn wants_sweep(&self) -> bool {
-        self.housework.wants_sweep(&self.writer, &self.state)
+        self.reclaimer.wants_sweep(&self.writer, &self.state)
     }
 
-    /// From now on [`Store::sweep`] also rewrites what is mostly alive, until [`Store::end_defragmentation`].
+    /// Makes [`Store::sweep`] also rewrite mostly live segments, until [`Store::end_defragmentation`].
     pub fn begin_defragmentation(&mut self) {
-        self.writer.background.is_thorough = true;
+        self.writer.background.is_defragmenting = true;
     }
 
-    /// [`Store::sweep`] rewrites only what is mostly dead again.
+    /// Limits [`Store::sweep`] to mostly dead segments again.
     pub fn end_defragmentation(&mut self) {
-        self.writer.background.is_thorough = false;
+        self.writer.background.is_defragmenting = false;
     }
 
-    /// What [`Store::sweep`] would give back if the disk had room for what lives beside it.
+    /// The space that [`Store::sweep`] cannot reclaim because the disk is too full for a rewrite.
+    // RENAME: blocked_sweep
     pub fn held(&self) -> Option<Held> {
-        if self.wants_sweep() { None } else { revlog::held(&self.writer) }
+        if self.wants_sweep() { None } else { revlog::blocked(&self.writer) }
     }
 
-    /// What was counted, and how large everything is.
+    /// The counters and current sizes.
     pub fn stats(&self) -> Stats {
         let size_bytes = self.writer.size_bytes();
         Stats {
@@ -226,7 +227,7 @@ impl<D: Disk> Store<D> {
             segments: self.writer.log().segments() as u64,
             size_bytes,
             size_in_use_bytes: self.writer.size_in_use_bytes(),
-            sweeps_given_up: self.writer.background.times_given_up,
+            sweeps_aborted: self.writer.background.aborted_sweeps,
             keys_memory_bytes: self.state.keys.memory_bytes() as u64,
             ..self.stats
         }
@@ -246,7 +247,10 @@ impl<D: Disk> fmt::Debug for Store<D> {
 }
 
 fn layout<D: Disk>(disk: D, dir: &str, settings: &Settings) -> Layout<D> {
-    assert!(settings.frame_bytes as u64 <= BODY_BYTES_MAX / 2, "a frame that is not full has room for one item more");
-    let Settings { segment_bytes, frame_bytes, resident_bytes, sweep_leaves_bytes, .. } = *settings;
-    Layout { disk, dir: dir.to_owned(), segment_bytes, frame_bytes, resident_bytes, sweep_leaves_bytes }
+    assert!(
+        settings.frame_bytes as u64 <= BODY_BYTES_MAX / 2,
+        "a frame that is not full must have space for one more item"
+    );
+    let Settings { segment_bytes, frame_bytes, resident_bytes, sweep_reserve_bytes, .. } = *settings;
+    Layout { disk, dir: dir.to_owned(), segment_bytes, frame_bytes, resident_bytes, sweep_reserve_bytes }
 }

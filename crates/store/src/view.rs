@@ -1,7 +1,7 @@
-//! A moment of the store, for whoever wants to read: immutable, cheap to copy, without locks.
+//! A point-in-time view of the store: immutable, cheap to clone and readable without locks.
 //!
-//! A view holds its own tree, its own list of segments (and the files behind it) and its own part of memory. What is
-//! applied, compacted, swept or installed later does not disturb it, however long it is kept.
+//! A view holds its own key tree, segment list, open files and resident frames. Later applies, compactions, sweeps and
+//! installations do not affect it, however long it is kept.
 
 use std::fmt;
 use std::io;
@@ -13,7 +13,7 @@ use proto::etcdserverpb::{RangeRequest, TxnRequest};
 use proto::raftpb::ConfState;
 
 use crate::alarm::Alarms;
-use crate::chain::{Carried, Link, Report};
+use crate::chain::{Link, Report, SnapshotChain};
 use crate::fault::Fault;
 use crate::hash::{HashKv, KvHash};
 use crate::hashes::{Hashes, Hashing};
@@ -21,7 +21,7 @@ use crate::history::History;
 use crate::ids::{Index, LeaseId, MemberId, Term};
 use crate::keys::KeyRange;
 use crate::lease::Lease;
-use crate::moment::{Moment, OwnedMoment};
+use crate::read_context::{OwnedReadContext, ReadContext};
 use crate::read_error::ReadError;
 use crate::records::Records;
 use crate::refusal::Refusal;
@@ -29,11 +29,11 @@ use crate::reply::{Header, RangePart, RangeReply, TxnReply};
 use crate::revlog::log::Log;
 use crate::roster::{Roster, legacy};
 use crate::settings::Settings;
-use crate::snapshot::{self, Facts};
+use crate::snapshot::{self, Metadata};
 use crate::state::State;
 use crate::{admit, range, txn};
 
-/// An image of a moment whose length is known. Holds its moment.
+/// A planned image of a view, with a known size. Holds the view.
 #[derive(Debug)]
 pub struct ImagePlan<D: Disk> {
     view: View<D>,
@@ -46,18 +46,19 @@ impl<D: Disk> ImagePlan<D> {
         self.plan.size_bytes()
     }
 
-    /// The moment it is of.
+    /// The view that the image is made from.
     pub fn view(&self) -> &View<D> {
         &self.view
     }
 
-    /// What goes beside the image to another member: the version 2 store that etcd expects, and in it, where etcd does not
-    /// look, what the receiver needs to go on with the hash chain.
+    /// The raft snapshot data to send with the image: the v2 store that etcd expects, with the hash chain in an extra
+    /// field that etcd ignores.
+    // RENAME: snapshot_data
     pub fn beside(&self) -> Vec<u8> {
         let chain = &self.view.inner.state.chain;
         let dropped = chain.keys.wrapping_sub(self.plan.sum());
-        let carried = Carried { base: chain.base, dropped, link: self.view.link() };
-        legacy::store_with(self.view.roster(), Some(carried))
+        let sent = SnapshotChain { base: chain.base, dropped, link: self.view.link() };
+        legacy::store_with(self.view.roster(), Some(sent))
     }
 
     /// Writes the image from its first byte to its last.
@@ -66,7 +67,7 @@ impl<D: Disk> ImagePlan<D> {
     }
 }
 
-/// See the module's essay. Cloning is one reference count.
+/// An immutable view of the store. Cloning increments one reference count.
 pub struct View<D: Disk> {
     inner: Arc<Inner<D>>,
 }
@@ -109,17 +110,17 @@ impl<D: Disk> View<D> {
         View { inner: Arc::new(inner) }
     }
 
-    fn owned_moment(&self) -> OwnedMoment<D::File> {
-        OwnedMoment::new(&self.inner.state, self.log())
+    fn owned_context(&self) -> OwnedReadContext<D::File> {
+        OwnedReadContext::new(&self.inner.state, self.log())
     }
 
     pub(crate) fn log(&self) -> &Log<D::File> {
         &self.inner.log
     }
 
-    pub(crate) fn moment(&self) -> Moment<'_, D::File> {
+    pub(crate) fn context(&self) -> ReadContext<'_, D::File> {
         let Inner { state, log, .. } = &*self.inner;
-        Moment { keys: &state.keys, log, batch: None, revision: state.revision, compacted: state.compacted }
+        ReadContext { keys: &state.keys, log, batch: None, revision: state.revision, compacted: state.compacted }
     }
 
     /// The last entry applied.
@@ -137,12 +138,12 @@ impl<D: Disk> View<D> {
         self.inner.state.revision
     }
 
-    /// What was last compacted to; -1 if nothing ever was. Reads below it are refused, reads at it are not.
+    /// The compacted revision, or -1 if there is none. Reads below it are refused, reads at it are not.
     pub fn compacted(&self) -> i64 {
         self.inner.state.compacted
     }
 
-    /// The header of an answer from this moment.
+    /// The response header for this view.
     pub fn header(&self) -> Header {
         Header {
             cluster_id: self.inner.cluster_id,
@@ -152,7 +153,7 @@ impl<D: Disk> View<D> {
         }
     }
 
-    /// The hash chain, as it is told to neighbours.
+    /// The samples of the hash chain that are sent to peers.
     pub fn chain(&self) -> Report {
         self.inner.state.chain.report()
     }
@@ -162,14 +163,13 @@ impl<D: Disk> View<D> {
         self.inner.state.link()
     }
 
-    /// Answers a range, with all its options. Its shape has been checked ([`crate::check::range`]).
+    /// Executes a range request with all its options. The request must have passed [`crate::check::range`].
     pub fn range(&self, request: &RangeRequest) -> Result<RangeReply, ReadError> {
-        range::range(&self.moment(), request)
+        range::range(&self.context(), request)
     }
 
-    /// Some keys of a range, from `from` on, which begins as the request's key and goes on as the last part says. A part
-    /// ends with the key that makes it `bytes_max` long, or after `keys_max` keys. Its shape has been checked; order,
-    /// filters and limit are not looked at.
+    /// Returns a part of a validated range. `from` is the request's key at first, and then the `rest` of the previous
+    /// part. A part ends when it reaches `bytes_max` or `keys_max`. Sort order, filters and limit are ignored.
     pub fn range_part(
         &self,
         request: &RangeRequest,
@@ -177,17 +177,17 @@ impl<D: Disk> View<D> {
         keys_max: usize,
         bytes_max: usize,
     ) -> Result<RangePart, ReadError> {
-        range::part(&self.moment(), request, from, keys_max, bytes_max)
+        range::part(&self.context(), request, from, keys_max, bytes_max)
     }
 
-    /// Answers a range if the answer has no more than about so many bytes. Its shape has been checked.
+    /// Executes a validated range request. `None` if the response would exceed about `bytes_max`.
     pub fn range_within(&self, request: &RangeRequest, bytes_max: usize) -> Result<Option<RangeReply>, ReadError> {
-        range::range_within(&self.moment(), request, bytes_max)
+        range::range_within(&self.context(), request, bytes_max)
     }
 
-    /// Answers a txn that only reads ([`crate::check::is_read_only`]). Its shape has been checked.
+    /// Executes a validated read-only txn ([`crate::check::is_read_only`]).
     pub fn txn(&self, request: &TxnRequest) -> Result<TxnReply, ReadError> {
-        txn::read_only(&self.moment(), request)
+        txn::read_only(&self.context(), request)
     }
 
     /// The encoded KeyValue of a key as it was at a main revision. `None` if it did not exist then, or if that was
@@ -196,7 +196,7 @@ impl<D: Disk> View<D> {
         if revision < self.compacted() {
             return Ok(None);
         }
-        self.moment().kv_at(key, revision)
+        self.context().kv_at(key, revision)
     }
 
     /// How many keys exist in a range.
@@ -204,14 +204,14 @@ impl<D: Disk> View<D> {
         self.inner.state.keys.count_live(keys)
     }
 
-    /// The main revision that created the present life of a key; `None` if it does not exist.
+    /// The create revision of a key; `None` if the key does not exist.
     pub fn created(&self, key: &[u8]) -> Option<i64> {
         let head = self.inner.state.keys.get(key)?;
         (!head.is_tombstone()).then_some(head.created)
     }
 
-    /// The key of a range that was created last before main revision `before`, and when that was. Takes time with the
-    /// number of keys in the range, deleted ones too, and no memory.
+    /// The key in a range with the highest create revision below `before`, and that revision. Takes constant memory,
+    /// and time linear in the number of keys in the range, including tombstones.
     pub fn created_before(&self, keys: KeyRange<'_>, before: i64) -> Option<(Bytes, i64)> {
         range::created_before(&self.inner.state.keys, keys, before)
     }
@@ -222,18 +222,18 @@ impl<D: Disk> View<D> {
         History::new(self.log(), from, upto.min(self.revision()))
     }
 
-    /// The rows etcd's key bucket would hold, in the order of revisions, without what compaction has dropped.
+    /// The rows that etcd's key bucket would hold, in revision order, without compacted ones.
     pub fn records(&self) -> Records<D> {
-        Records::new(self.owned_moment())
+        Records::new(self.owned_context())
     }
 
-    /// HashKV of a main revision (0: of the present), equal on every member that has the same compacted revision.
-    /// A negative one is neither compacted nor the future to etcd: no row is that old, and the hash is that of none.
+    /// HashKV at a main revision (0 for the current one). It is equal on all members with the same compacted revision.
+    /// As in etcd, a negative revision is accepted and gives the hash of no rows.
     ///
-    /// At the revision of one of the last ten compactions since the start it is the hash that this compaction has made.
+    /// For the revision of one of the last ten compactions since startup, it returns the hash of that compaction.
     pub fn hash_kv(&self, revision: i64) -> Result<HashKv, ReadError> {
-        if let Some(kept) = self.inner.hashes.at(revision)? {
-            return Ok(kept);
+        if let Some(cached) = self.inner.hashes.at(revision)? {
+            return Ok(cached);
         }
         let hash_revision = if revision == 0 { self.revision() } else { revision };
         if hash_revision > self.revision() {
@@ -242,30 +242,30 @@ impl<D: Disk> View<D> {
         if hash_revision > 0 && hash_revision < self.compacted() {
             return Err(Refusal::Compacted.into());
         }
-        let hash = Hashing::<D>::new(self.owned_moment(), KvHash::new(hash_revision, self.compacted())).finish()?;
+        let hash = Hashing::<D>::new(self.owned_context(), KvHash::new(hash_revision, self.compacted())).finish()?;
         Ok(HashKv { hash, compact_revision: self.compacted(), hash_revision })
     }
 
-    /// `Maintenance.Hash`: over everything that an image of this moment would hold, but its position.
+    /// `Maintenance.Hash`: the hash of an image of this view, without the applied index and term.
     pub fn hash(&self) -> Result<u32, Fault> {
-        snapshot::hash(&self.facts(), self.records())
+        snapshot::hash(&self.metadata(), self.records())
     }
 
-    /// Tells what an image of this moment would hold, in its order.
+    /// Calls `each` for every bucket and pair that an image of this view would contain, in order.
     pub fn pairs(&self, each: &mut dyn FnMut(snapshot::Pair<'_>)) -> Result<(), Fault> {
-        snapshot::pairs(&self.facts(), self.records(), each)
+        snapshot::pairs(&self.metadata(), self.records(), each)
     }
 
-    /// Prepares an image of this moment: etcd's database file. Reads all rows once; writing it reads them again.
+    /// Prepares an image of this view: etcd's database file. Reads all rows once; writing it reads them again.
     pub fn image(&self) -> Result<ImagePlan<D>, Fault> {
-        let plan = snapshot::Plan::new(self.facts(), self.records())?;
+        let plan = snapshot::Plan::new(self.metadata(), self.records())?;
         Ok(ImagePlan { view: self.clone(), plan })
     }
 
-    fn facts(&self) -> Facts {
+    fn metadata(&self) -> Metadata {
         let State { applied, term, revision, compacted, .. } = self.inner.state;
         let State { leases, roster, alarms, .. } = self.inner.state.clone();
-        Facts { applied, term, revision, compacted, leases, roster, alarms }
+        Metadata { applied, term, revision, compacted, leases, roster, alarms }
     }
 
     /// A lease.
@@ -283,7 +283,7 @@ impl<D: Disk> View<D> {
         self.lease(id).map(|lease| lease.keys().cloned().collect()).unwrap_or_default()
     }
 
-    /// Who belongs to the cluster.
+    /// The cluster's members.
     pub fn roster(&self) -> &Roster {
         &self.inner.state.roster
     }
@@ -309,7 +309,7 @@ impl<D: Disk> View<D> {
         self.inner.size_bytes
     }
 
-    /// Bytes of it that somebody can still read; what is compacted but not accounted for yet still counts.
+    /// Live bytes of the revision log. Compacted records are included until a sweep has counted them.
     pub fn size_in_use_bytes(&self) -> u64 {
         self.inner.size_in_use_bytes
     }

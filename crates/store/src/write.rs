@@ -1,7 +1,7 @@
-//! One revision in the making: the changes of one entry.
+//! Builds one revision: the key changes of one entry.
 //!
-//! Every change goes to three places together: the batch that becomes the frame, the tree of keys, the keys of leases. The
-//! first change takes the next main revision, and each further one the next sub; without a change there is no revision.
+//! Every change updates the batch, the key tree and the key sets of leases. The first change takes the next main
+//! revision, and each further one the next sub revision. An entry without changes creates no revision.
 
 use bytes::Bytes;
 use disk::DiskFile;
@@ -12,8 +12,8 @@ use crate::fault::Fault;
 use crate::ids::LeaseId;
 use crate::keys::{Head, KeyRange, Keys};
 use crate::lease::{Leases, NO_LEASE};
-use crate::moment::Moment;
 use crate::range::range;
+use crate::read_context::ReadContext;
 use crate::read_error::ReadError;
 use crate::reply::key_value::KeyValueRef;
 use crate::reply::{DeleteRangeReply, OpReply, PutReply, RangeReply, TxnReply};
@@ -23,17 +23,17 @@ use crate::state::State;
 use crate::stats::Stats;
 use crate::txn::{Operation, Plan};
 
-/// See the module's essay.
+/// The write transaction of one entry.
 #[derive(Debug)]
 pub(crate) struct Write<'a, F> {
     state: &'a mut State,
     log: &'a Log<F>,
     batch: &'a mut Batch,
     stats: &'a mut Stats,
-    /// How many changes there were.
+    /// The number of changes so far.
     changes: u32,
-    /// The keys before the first change, in a txn that may ask for them. A copy is not free: what it shares is copied on
-    /// the next change.
+    /// The keys before the first change. Set only in a txn that may need them, because a clone makes the next change
+    /// copy its path.
     before: Option<Keys>,
 }
 
@@ -47,9 +47,9 @@ impl<'a, F: DiskFile> Write<'a, F> {
         Write { state, log, batch, stats, changes: 0, before: None }
     }
 
-    /// What is to be seen now, the changes so far included.
-    pub(crate) fn moment(&self) -> Moment<'_, F> {
-        Moment {
+    /// The current state, including the changes so far.
+    pub(crate) fn context(&self) -> ReadContext<'_, F> {
+        ReadContext {
             keys: &self.state.keys,
             log: self.log,
             batch: Some(self.batch),
@@ -62,12 +62,12 @@ impl<'a, F: DiskFile> Write<'a, F> {
         &self.state.leases
     }
 
-    /// The main revision as an operation under way sees it.
+    /// The main revision that the current operation sees.
     fn revision(&self) -> i64 {
         self.state.revision + i64::from(self.changes > 0)
     }
 
-    /// Ends the revision; returns the store's.
+    /// Ends the write and returns the store's revision.
     pub(crate) fn end(self) -> i64 {
         let revision = self.revision();
         self.state.revision = revision;
@@ -81,20 +81,20 @@ impl<'a, F: DiskFile> Write<'a, F> {
         Revision { main: self.state.revision + 1, sub }
     }
 
-    /// Puts a key that has been checked. Returns the pair before, if it is asked for and an answer is wanted.
-    pub(crate) fn put(&mut self, request: &PutRequest, wants: bool) -> Result<Option<Bytes>, Fault> {
+    /// Executes a validated put. Returns the previous KeyValue if `prev_kv` is set and a response is wanted.
+    pub(crate) fn put(&mut self, request: &PutRequest, wants_response: bool) -> Result<Option<Bytes>, Fault> {
         self.stats.puts += 1;
         let old = self.state.keys.get(&request.key);
         let live = old.filter(|head| !head.is_tombstone());
-        let keeps = request.ignore_value || request.ignore_lease;
-        let old_leased = live.is_some_and(|head| is_leased(head.place));
+        let reuses_previous = request.ignore_value || request.ignore_lease;
+        let old_leased = live.is_some_and(|head| is_leased(head.location));
         let record = match live {
-            Some(head) if keeps || old_leased || (request.prev_kv && wants) => {
-                Some(self.moment().record(head.place, head.modified)?)
+            Some(head) if reuses_previous || old_leased || (request.prev_kv && wants_response) => {
+                Some(self.context().record(head.location, head.modified)?)
             }
-            // A put that keeps something of a key which this very txn has deleted keeps it from before the txn. (etcd's
-            // checks let this through too, and then it stops.)
-            None if keeps => self.record_before(&request.key)?,
+            // If this txn has deleted the key, `ignore_value` and `ignore_lease` use its state before the txn. (etcd's
+            // checks accept this case too, and etcd then exits.)
+            None if reuses_previous => self.record_before(&request.key)?,
             _ => None,
         };
         let old_fields = record.as_ref().map(|record| record.change().kv_fields).unwrap_or_default();
@@ -112,30 +112,30 @@ impl<'a, F: DiskFile> Write<'a, F> {
             value,
             lease,
         };
-        let place = self.batch.change(false, revision, old.map(|head| head.modified), &kv);
-        let head = Head { modified: revision, created: kv.create_revision, version: kv.version, place };
+        let location = self.batch.change(false, revision, old.map(|head| head.modified), &kv);
+        let head = Head { modified: revision, created: kv.create_revision, version: kv.version, location };
         self.state.keys.insert(&request.key, head);
-        self.rehang(&request.key, old_lease, lease);
-        Ok(record.filter(|_| request.prev_kv && wants && live.is_some()).map(|record| record.kv()))
+        self.reattach(&request.key, old_lease, lease);
+        Ok(record.filter(|_| request.prev_kv && wants_response && live.is_some()).map(|record| record.kv()))
     }
 
     /// The record of a key as it was before the first change.
     fn record_before(&self, key: &[u8]) -> Result<Option<crate::revlog::log::Record>, Fault> {
         let head = self.before.as_ref().and_then(|keys| keys.get(key)).filter(|head| !head.is_tombstone());
-        head.map(|head| self.moment().record(head.place, head.modified)).transpose()
+        head.map(|head| self.context().record(head.location, head.modified)).transpose()
     }
 
-    fn rehang(&mut self, key: &[u8], old: LeaseId, new: LeaseId) {
+    fn reattach(&mut self, key: &[u8], old: LeaseId, new: LeaseId) {
         if old != NO_LEASE || new != NO_LEASE {
-            self.state.leases.rehang(key, old, new);
+            self.state.leases.reattach(key, old, new);
         }
     }
 
-    /// Deletes a range. Returns how many keys were there and, if wanted, what they were.
+    /// Deletes a range. Returns the number of deleted keys and, if wanted, their previous KeyValues.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
-        wants: bool,
+        wants_response: bool,
     ) -> Result<(i64, Vec<Bytes>), Fault> {
         self.stats.deletes += 1;
         let mut keys: Vec<(Bytes, Head)> = Vec::new();
@@ -154,9 +154,9 @@ impl<'a, F: DiskFile> Write<'a, F> {
         }
         keys.retain(|(_, head)| !head.is_tombstone());
         let mut prev_kvs = Vec::new();
-        if request.prev_kv && wants {
+        if request.prev_kv && wants_response {
             for (_, head) in &keys {
-                prev_kvs.push(self.moment().record(head.place, head.modified)?.kv());
+                prev_kvs.push(self.context().record(head.location, head.modified)?.kv());
             }
         }
         for (key, head) in &keys {
@@ -174,29 +174,29 @@ impl<'a, F: DiskFile> Write<'a, F> {
     }
 
     fn delete_head(&mut self, key: &[u8], old: &Head) -> Result<(), Fault> {
-        if is_leased(old.place) {
-            let lease = self.moment().record(old.place, old.modified)?.change().kv_fields.lease;
-            self.rehang(key, lease, NO_LEASE);
+        if is_leased(old.location) {
+            let lease = self.context().record(old.location, old.modified)?.change().kv_fields.lease;
+            self.reattach(key, lease, NO_LEASE);
         }
         let revision = self.next();
         let kv = KeyValueRef { key, mod_revision: revision.main, ..KeyValueRef::default() };
-        let place = self.batch.change(true, revision, Some(old.modified), &kv);
-        self.state.keys.insert(key, Head { modified: revision, created: 0, version: 0, place });
+        let location = self.batch.change(true, revision, Some(old.modified), &kv);
+        self.state.keys.insert(key, Head { modified: revision, created: 0, version: 0, location });
         Ok(())
     }
 
-    /// Carries out a txn that has been checked. Without a wish for an answer its ranges are not read.
-    pub(crate) fn carry_out(&mut self, plan: &Plan<'_>, wants: bool) -> Result<Vec<OpReply>, Fault> {
-        if self.before.is_none() && plan.keeps() {
+    /// Executes a validated txn. Its ranges are skipped if no response is wanted.
+    pub(crate) fn execute(&mut self, plan: &Plan<'_>, wants_response: bool) -> Result<Vec<OpReply>, Fault> {
+        if self.before.is_none() && plan.reuses_previous() {
             self.before = Some(self.state.keys.clone());
         }
         let mut responses = Vec::with_capacity(plan.operations.len());
         for operation in &plan.operations {
             responses.push(match operation {
-                Operation::Range(request) if wants => {
+                Operation::Range(request) if wants_response => {
                     self.stats.ranges += 1;
-                    let answer = range(&self.moment(), request);
-                    OpReply::Range(match answer {
+                    let response = range(&self.context(), request);
+                    OpReply::Range(match response {
                         Ok(reply) => reply,
                         Err(ReadError::Fault(fault)) => return Err(fault),
                         Err(ReadError::Refusal(refusal)) => {
@@ -208,15 +208,15 @@ impl<'a, F: DiskFile> Write<'a, F> {
                     OpReply::Range(RangeReply { revision: self.revision(), ..RangeReply::default() })
                 }
                 Operation::Put(request) => {
-                    let prev_kv = self.put(request, wants)?;
+                    let prev_kv = self.put(request, wants_response)?;
                     OpReply::Put(PutReply { revision: self.revision(), prev_kv })
                 }
                 Operation::DeleteRange(request) => {
-                    let (deleted, prev_kvs) = self.delete_range(request, wants)?;
+                    let (deleted, prev_kvs) = self.delete_range(request, wants_response)?;
                     OpReply::DeleteRange(DeleteRangeReply { revision: self.revision(), deleted, prev_kvs })
                 }
                 Operation::Txn(nested) => {
-                    let responses = self.carry_out(nested, wants)?;
+                    let responses = self.execute(nested, wants_response)?;
                     OpReply::Txn(TxnReply { revision: 0, succeeded: nested.succeeded, responses })
                 }
             });

@@ -1,12 +1,12 @@
-//! We and the real etcd: its image we read, our image it serves, and its log makes the same store of us.
+//! Tests against the real etcd: each side reads the other's images, and applying etcd's log gives the same state.
 //!
 //! Needs the binaries `etcd`, `etcdctl` and `etcdutl` in the directory that the environment variable `QUORATE_ETCD_BIN`
 //! names. Everything listens on loopback and lives in a directory of its own.
 
 #![allow(clippy::disallowed_methods, reason = "the files are those of another process")]
 
-#[path = "../../bolt/tests/ended/mod.rs"]
-mod ended;
+#[path = "../../bolt/tests/child/mod.rs"]
+mod child;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,14 +17,14 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use bolt::Image;
+use child::wait_for_exit;
 use disk::{SimDisk, SimFaults};
-use ended::end_of;
 use prost::Message;
 use proto::{raftpb, walpb};
 use serde_json::{Value, json};
 use store::hash::KvHash;
 use store::roster::Member;
-use store::snapshot::{Facts, Plan, Reader, hash};
+use store::snapshot::{Metadata, Plan, Reader, hash};
 use store::{Entry, EntryKind, Record, Settings, Store};
 
 /// Where the binaries are.
@@ -36,7 +36,7 @@ fn binary(name: &str) -> PathBuf {
     path
 }
 
-/// A directory that goes away.
+/// A temporary directory, removed on drop.
 struct Directory(PathBuf);
 
 impl Directory {
@@ -83,7 +83,7 @@ impl Etcd {
             .args(["--name", "m", "--data-dir", data, "--initial-cluster", &format!("m={peer}")])
             .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            // Commands have seconds, and a sync may take longer on a disk with much to write.
+            // Commands time out after a few seconds, and a sync can take longer on a busy disk.
             .arg("--unsafe-no-fsync")
             .stdout(Stdio::null())
             .stderr(log)
@@ -115,21 +115,21 @@ impl Etcd {
 
     /// Hash, and the compacted revision it was made with.
     fn hash_kv(&self, revision: i64) -> (u32, i64) {
-        let answer = self.json(&["endpoint", "hashkv", "--rev", &revision.to_string()]);
-        let hash = &answer[0]["HashKV"];
+        let response = self.json(&["endpoint", "hashkv", "--rev", &revision.to_string()]);
+        let hash = &response[0]["HashKV"];
         let compacted = hash["compact_revision"].as_i64().unwrap_or(0);
         (hash["hash"].as_u64().unwrap() as u32, compacted)
     }
 
-    /// Asks the JSON gateway, for what etcdctl cannot say.
+    /// Calls the JSON gateway, for requests that etcdctl cannot send.
     fn post(&self, path: &str, body: &str) -> Value {
         let mut stream = TcpStream::connect(self.client.trim_start_matches("http://")).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         let length = body.len();
         write!(stream, "POST /v3/{path} HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (_, body) = answer.split_once("\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let (_, body) = response.split_once("\r\n\r\n").unwrap();
         serde_json::from_str(body).unwrap()
     }
 
@@ -145,7 +145,7 @@ impl Etcd {
 
 fn output(command: &mut Command) -> Output {
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    end_of(child, &format!("{command:?}"))
+    wait_for_exit(child, &format!("{command:?}"))
 }
 
 fn run(command: &mut Command) -> String {
@@ -155,7 +155,7 @@ fn run(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// What etcd's tool says about an image.
+/// The output of `etcdutl snapshot status`.
 fn status(file: &str) -> Value {
     let status = run(Command::new(binary("etcdutl")).args(["snapshot", "status", file, "-w", "json"]));
     serde_json::from_str(&status).unwrap()
@@ -170,30 +170,30 @@ fn write_history(etcd: &Etcd) -> String {
         for key in 0..8 {
             etcd.ctl(&["put", &format!("key{key}"), &format!("value {round}")]);
         }
-        etcd.ctl(&["put", "hangs", &round.to_string(), "--lease", &lease]);
+        etcd.ctl(&["put", "leased", &round.to_string(), "--lease", &lease]);
         etcd.ctl(&["del", "key2", "key5"]);
     }
     etcd.ctl(&["put", "large", &"x".repeat(100_000)]);
-    etcd.ctl(&["put", "fell off", "1", "--lease", &lease]);
-    etcd.ctl(&["put", "fell off", "2"]);
+    etcd.ctl(&["put", "detached", "1", "--lease", &lease]);
+    etcd.ctl(&["put", "detached", "2"]);
     etcd.ctl(&["compact", "30", "--physical"]);
     etcd.ctl(&["alarm", "list"]);
     lease
 }
 
-fn read(bytes: &[u8]) -> (Facts, Vec<Record>) {
+fn read(bytes: &[u8]) -> (Metadata, Vec<Record>) {
     let mut rows = Vec::new();
-    let facts = Reader::open(bytes).unwrap().rows(|row| {
+    let metadata = Reader::open(bytes).unwrap().rows(|row| {
         rows.push(row);
         Ok(())
     });
-    (facts.unwrap(), rows)
+    (metadata.unwrap(), rows)
 }
 
-fn hash_kv(facts: &Facts, rows: &[Record], revision: i64) -> u32 {
+fn hash_kv(metadata: &Metadata, rows: &[Record], revision: i64) -> u32 {
     let until = rows.iter().filter(|row| row.revision.main <= revision);
     let newest: BTreeMap<_, _> = until.map(|row| (&row.key, row.revision)).collect();
-    let mut hash = KvHash::new(revision, facts.compacted);
+    let mut hash = KvHash::new(revision, metadata.compacted);
     for row in rows {
         let is_newest = newest.get(&row.key) == Some(&row.revision);
         hash.add(row.revision, row.tombstone, &row.kv, is_newest);
@@ -201,15 +201,15 @@ fn hash_kv(facts: &Facts, rows: &[Record], revision: i64) -> u32 {
     hash.finish()
 }
 
-fn image(facts: &Facts, rows: &[Record]) -> Vec<u8> {
-    let fed = || rows.iter().cloned().map(Ok);
-    let plan = Plan::new(facts.clone(), fed()).unwrap();
+fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
+    let stream = || rows.iter().cloned().map(Ok);
+    let plan = Plan::new(metadata.clone(), stream()).unwrap();
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
         Ok(())
     };
-    plan.write(fed(), &mut sink).unwrap();
+    plan.write(stream(), &mut sink).unwrap();
     bytes
 }
 
@@ -236,7 +236,7 @@ fn pairs(bytes: &[u8]) -> BTreeMap<Vec<u8>, Pairs> {
 }
 
 #[test]
-fn images_go_both_ways() {
+fn images_are_compatible_in_both_directions() {
     let directory = Directory::new("both-ways");
     let peer = format!("http://127.0.0.1:{}", free_port());
     let first = Etcd::start(&directory.path("first"), &peer);
@@ -244,34 +244,34 @@ fn images_go_both_ways() {
     let saved = directory.path("saved.db");
     first.ctl(&["snapshot", "save", &saved]);
 
-    // In: what etcd wrote we read, and we hash it as it does.
+    // Import: we read etcd's image and compute the same hashes.
     let theirs = status(&saved);
     let saved = fs::read(&saved).unwrap();
-    let (facts, rows) = read(&saved);
-    let current = facts.revision;
+    let (metadata, rows) = read(&saved);
+    let current = metadata.revision;
     assert!(current > 60);
     for revision in 31..=current {
-        let ours = (hash_kv(&facts, &rows, revision), facts.compacted);
+        let ours = (hash_kv(&metadata, &rows, revision), metadata.compacted);
         assert_eq!(ours, first.hash_kv(revision), "at revision {revision}");
     }
     let id = i64::from_str_radix(&lease, 16).unwrap();
-    let hanging: Vec<_> = facts.leases.get(id).unwrap().keys().cloned().collect();
-    assert_eq!(hanging, ["hangs"]);
-    assert_eq!((facts.leases.len(), facts.roster.members().len()), (2, 1));
+    let attached: Vec<_> = metadata.leases.get(id).unwrap().keys().cloned().collect();
+    assert_eq!(attached, ["leased"]);
+    assert_eq!((metadata.leases.len(), metadata.roster.members().len()), (2, 1));
 
-    // The same with a whole store, which keeps it, and writes the same image again.
+    // A store installs the image, restarts and writes the same pairs.
     let disk = SimDisk::new(1, SimFaults::default());
     let mut store = Store::create(disk.clone(), "store", Settings::default()).unwrap();
-    store.install(&saved[..], facts.applied, facts.term, facts.roster.conf_state().clone()).unwrap();
+    store.install(&saved[..], metadata.applied, metadata.term, metadata.roster.conf_state().clone()).unwrap();
     drop(store);
     let store = Store::open(disk, "store", Settings::default()).unwrap();
     for revision in 31..=current {
-        assert_eq!(store.view().hash_kv(revision).unwrap().hash, hash_kv(&facts, &rows, revision));
+        assert_eq!(store.view().hash_kv(revision).unwrap().hash, hash_kv(&metadata, &rows, revision));
     }
     assert_eq!(pairs(&image_of(&store)), pairs(&saved));
 
-    // Out: we write the same pairs, and etcd restores and serves them.
-    let ours = image(&facts, &rows);
+    // Export: we write the same pairs, and etcd restores and serves them.
+    let ours = image(&metadata, &rows);
     assert_eq!(pairs(&ours), pairs(&saved));
     let file = directory.path("ours.db");
     fs::write(&file, &ours).unwrap();
@@ -280,7 +280,7 @@ fn images_go_both_ways() {
     assert_eq!(status["totalSize"].as_u64(), Some(ours.len() as u64));
     assert_eq!(status["hash"], theirs["hash"]);
     assert_eq!(status["totalKey"], theirs["totalKey"]);
-    assert_eq!(first.hash(), hash(&facts, rows.iter().cloned().map(Ok)).unwrap());
+    assert_eq!(first.hash(), hash(&metadata, rows.iter().cloned().map(Ok)).unwrap());
 
     let restored = directory.path("restored");
     run(Command::new(binary("etcdutl"))
@@ -291,8 +291,8 @@ fn images_go_both_ways() {
     let second = Etcd::start(&restored, &peer);
     assert_eq!(second.keys(), keys);
     assert_eq!(second.hash_kv(current), hash);
-    let hanging = second.json(&["lease", "timetolive", &lease, "--keys"]);
-    assert_eq!(hanging["keys"].as_array().map(Vec::len), Some(1));
+    let attached = second.json(&["lease", "timetolive", &lease, "--keys"]);
+    assert_eq!(attached["keys"].as_array().map(Vec::len), Some(1));
     second.ctl(&["put", "goes", "on"]);
     assert_eq!(second.ctl(&["get", "goes", "--print-value-only"]).trim(), "on");
 }
@@ -370,12 +370,12 @@ fn write_every_command(etcd: &Etcd) {
     }
     etcd.post("lease/revoke", r#"{"ID":8}"#);
     etcd.post("lease/revoke", r#"{"ID":8}"#);
-    // etcd drops a configuration change silently while it still works on the one before, so something comes between.
+    // etcd silently drops a configuration change while the previous one is pending, so a put separates them.
     let change = |what: &str, body: String| {
         etcd.post("kv/put", &format!(r#"{{"key":"{d}"}}"#));
         etcd.post(&format!("cluster/member/{what}"), &body)
     };
-    // An id is made of the URLs and the second it is made in: the same URLs would be the removed member again.
+    // An id is derived from the URLs and the current second, so the same URLs could repeat the removed member's id.
     let learner = |port| format!(r#"{{"peerURLs":["http://127.0.0.1:{port}"],"isLearner":true}}"#);
     let added = change("add", learner(1));
     let id = added["member"]["ID"].as_str().expect("a learner was added").to_owned();
@@ -404,7 +404,7 @@ fn write_every_command(etcd: &Etcd) {
 }
 
 #[test]
-fn the_log_of_etcd_makes_the_same_store() {
+fn applying_the_log_of_etcd_gives_the_same_state() {
     let directory = Directory::new("same-store");
     let data = directory.path("etcd");
     let etcd = Etcd::start(&data, &format!("http://127.0.0.1:{}", free_port()));
@@ -424,13 +424,13 @@ fn the_log_of_etcd_makes_the_same_store() {
     let hash = view.hash_kv(revision).unwrap();
     assert_eq!((hash.hash, hash.compact_revision), etcd.hash_kv(revision));
 
-    // Its own words about its members, in the order of the ids.
+    // etcd's member list, sorted by id.
     let mut members = etcd.post("cluster/member/list", "{}")["members"].as_array().unwrap().clone();
     members.sort_by_key(|member| member["ID"].as_str().unwrap().parse::<u64>().unwrap());
     let ours: Vec<Value> = view.roster().members().map(listed).collect();
     assert_eq!(ours, members);
 
-    // The database of 3.5 misses updates of members, which it keeps in a second store; and its position runs on.
+    // The database of 3.5 lacks member updates, which are in its v2 store, and its applied index may be ahead.
     let comparable = |image: &[u8]| {
         let mut buckets = pairs(image);
         let meta = buckets.get_mut(&b"meta"[..]).unwrap();

@@ -1,7 +1,7 @@
-//! A table of branches and what etcd says to them.
+//! Txn branches and etcd's responses to them.
 //!
-//! Every row but those about sorting was put to etcd 3.5.1 as the `success` and as
-//! the `failure` of `POST /v3/kv/txn`; both times it answered as written here.
+//! Every case except those about sorting was sent to etcd 3.5.1 with `POST /v3/kv/txn`, once as `success` and once as
+//! `failure`. Both responses were as written here.
 
 use proto::etcdserverpb::Compare;
 
@@ -49,13 +49,13 @@ fn branch(ops: Vec<RequestOp>, expected: Result<(), Refusal>) {
     assert_eq!(txn(&otherwise, 128), expected);
 }
 
-const TWICE: Result<(), Refusal> = Err(Refusal::DuplicateKey);
+const DUPLICATE: Result<(), Refusal> = Err(Refusal::DuplicateKey);
 
 #[test]
 fn a_branch_writes_a_key_once() {
-    branch(vec![set("a"), set("a")], TWICE);
-    branch(vec![set("a"), del("a", "")], TWICE);
-    branch(vec![del("a", "c"), set("b")], TWICE);
+    branch(vec![set("a"), set("a")], DUPLICATE);
+    branch(vec![set("a"), del("a", "")], DUPLICATE);
+    branch(vec![del("a", "c"), set("b")], DUPLICATE);
     branch(vec![del("a", "b"), set("b")], Ok(()));
     branch(vec![del("a", "c"), del("b", "d")], Ok(()));
     branch(vec![get("a"), set("a"), get("a")], Ok(()));
@@ -66,29 +66,29 @@ fn a_branch_writes_a_key_once() {
 }
 
 #[test]
-fn nested_txns_count_with_both_branches() {
+fn both_branches_of_a_nested_txn_are_checked() {
     branch(vec![nested(vec![set("a")], vec![set("a")])], Ok(()));
-    branch(vec![set("a"), nested(vec![set("a")], vec![])], TWICE);
-    branch(vec![set("a"), nested(vec![], vec![set("a")])], TWICE);
-    branch(vec![nested(vec![set("a")], vec![]), nested(vec![set("a")], vec![])], TWICE);
-    branch(vec![nested(vec![set("a")], vec![]), nested(vec![], vec![set("a")])], TWICE);
-    branch(vec![set("a"), nested(vec![nested(vec![set("a")], vec![])], vec![])], TWICE);
-    branch(vec![nested(vec![del("a", "")], vec![]), set("a")], TWICE);
-    branch(vec![nested(vec![set("a")], vec![]), del("a", "")], TWICE);
+    branch(vec![set("a"), nested(vec![set("a")], vec![])], DUPLICATE);
+    branch(vec![set("a"), nested(vec![], vec![set("a")])], DUPLICATE);
+    branch(vec![nested(vec![set("a")], vec![]), nested(vec![set("a")], vec![])], DUPLICATE);
+    branch(vec![nested(vec![set("a")], vec![]), nested(vec![], vec![set("a")])], DUPLICATE);
+    branch(vec![set("a"), nested(vec![nested(vec![set("a")], vec![])], vec![])], DUPLICATE);
+    branch(vec![nested(vec![del("a", "")], vec![]), set("a")], DUPLICATE);
+    branch(vec![nested(vec![set("a")], vec![]), del("a", "")], DUPLICATE);
     branch(vec![nested(vec![set("a")], vec![del("a", "")])], Ok(()));
-    branch(vec![nested(vec![del("a", "")], vec![]), nested(vec![set("a")], vec![])], TWICE);
-    // The order that is not looked at.
+    branch(vec![nested(vec![del("a", "")], vec![]), nested(vec![set("a")], vec![])], DUPLICATE);
+    // etcd does not detect the conflict in this order.
     branch(vec![nested(vec![set("a")], vec![]), nested(vec![del("a", "")], vec![])], Ok(()));
 }
 
 #[test]
-fn the_branches_of_the_outer_txn_are_apart() {
+fn the_branches_of_the_outer_txn_are_independent() {
     let both = TxnRequest { compare: vec![], success: vec![set("a")], failure: vec![set("a")] };
     assert_eq!(txn(&both, 128), Ok(()));
 }
 
 #[test]
-fn operations_must_be_whole_and_not_too_many() {
+fn operations_must_be_complete_and_within_the_limit() {
     let too_many = Err(Refusal::TooManyOps);
     branch(vec![RequestOp { request: None }], Err(Refusal::KeyNotFound));
     branch(vec![set("")], Err(Refusal::EmptyKey));
@@ -100,7 +100,7 @@ fn operations_must_be_whole_and_not_too_many() {
     branch(with(sets(126), nested(vec![set("z"), set("y")], vec![])), too_many);
     let compares = TxnRequest { compare: vec![Compare::default()], ..Default::default() };
     assert_eq!(txn(&compares, 128), Err(Refusal::EmptyKey));
-    assert_eq!(txn(&compares, 0), too_many, "counting comes first");
+    assert_eq!(txn(&compares, 0), too_many, "the count is checked first");
 }
 
 #[test]
@@ -120,8 +120,8 @@ fn single_requests() {
 }
 
 #[test]
-fn many_deletes_are_one_set() {
-    // Deletes that meet, swallow and stand apart, against a set of single keys.
+fn delete_ranges_are_merged() {
+    // Adjacent, overlapping and disjoint deletes, checked key by key.
     let spans = [(10, 20), (15, 30), (40, 50), (50, 55), (5, 60), (70, 70), (80, 75), (90, 91)];
     let name = |number: i32| format!("{number:03}").into_bytes();
     for count in 0..=spans.len() {

@@ -1,4 +1,4 @@
-//! Numbers seen in etcd 3.5.1, for a history that everyone can repeat:
+//! Hashes observed in etcd 3.5.1 for this history:
 //!
 //! ```text
 //! curl localhost:2379/v3/lease/grant -d '{"ID":77,"TTL":600}'
@@ -62,7 +62,7 @@ impl Rows {
         until.map(|row| (row.key.clone(), row.revision)).collect()
     }
 
-    /// Drops what etcd 3.7 does: a delete at the revision itself stays.
+    /// Drops the same rows as etcd 3.7: a delete at the revision itself is kept.
     fn compact(&mut self, at: i64) {
         let newest = self.newest(at);
         self.rows.retain(|row| {
@@ -82,7 +82,7 @@ impl Rows {
     }
 
     #[track_caller]
-    fn seen(&self, hashes: &[(i64, u32)]) {
+    fn assert_hashes(&self, hashes: &[(i64, u32)]) {
         for &(revision, hash) in hashes {
             assert_eq!(self.hash(revision), hash, "revision {revision}, compacted {}", self.compacted);
         }
@@ -102,34 +102,34 @@ fn a_history_hashes_as_in_etcd() {
     rows.put((8, 0), "b", "6", 0);
     rows.delete((9, 0), "d");
     rows.delete((9, 1), "e");
-    rows.seen(&[(1, 1084519789), (2, 2587454935), (3, 2143169314), (4, 3086679940), (5, 1416966122)]);
-    rows.seen(&[(6, 475812695), (7, 1481006477), (8, 2011865904), (9, 872676344)]);
+    rows.assert_hashes(&[(1, 1084519789), (2, 2587454935), (3, 2143169314), (4, 3086679940), (5, 1416966122)]);
+    rows.assert_hashes(&[(6, 475812695), (7, 1481006477), (8, 2011865904), (9, 872676344)]);
 
     rows.compact(5);
     let compacted_at_5 = [(6, 2583243264), (7, 3590859194), (8, 533223637), (9, 3487939115)];
-    rows.seen(&compacted_at_5);
+    rows.assert_hashes(&compacted_at_5);
 
     // A row below the compacted revision counts until it is overwritten.
     rows.put((10, 0), "a", "7", 0);
-    rows.seen(&compacted_at_5);
-    rows.seen(&[(10, 2865186253)]);
+    rows.assert_hashes(&compacted_at_5);
+    rows.assert_hashes(&[(10, 2865186253)]);
 
     // Compaction at a revision that consists of deletes.
     rows.compact(9);
-    rows.seen(&[(10, 1028298495)]);
+    rows.assert_hashes(&[(10, 1028298495)]);
 
-    // Nothing lives: what is left below the compacted revision counts after all.
+    // No key is live, so the remaining rows below the compacted revision are hashed.
     rows.delete((11, 0), "a");
     rows.delete((11, 1), "b");
     rows.delete((11, 2), "c");
-    rows.seen(&[(10, 1028298495), (11, 4044182256)]);
+    rows.assert_hashes(&[(10, 1028298495), (11, 4044182256)]);
     rows.compact(10);
-    rows.seen(&[(11, 2499911931)]);
+    rows.assert_hashes(&[(11, 2499911931)]);
     rows.put((12, 0), "z", "1", 0);
-    rows.seen(&[(11, 2499911931), (12, 270466146)]);
+    rows.assert_hashes(&[(11, 2499911931), (12, 270466146)]);
     rows.delete((13, 0), "z");
     rows.compact(12);
-    rows.seen(&[(13, 2660710121)]);
+    rows.assert_hashes(&[(13, 2660710121)]);
 }
 
 #[test]

@@ -8,12 +8,12 @@
 //!
 //! All strings of a block begin with `prefix`, which is stored once; `ends[i]` is where suffix `i` ends, counted from
 //! the beginning of suffix 0. The ends are two bytes wide unless the suffixes together exceed what two bytes can count.
-//! `starts[i]` is the beginning of suffix `i` as a number that sorts as the suffix does: a search counts the smaller
-//! ones in one sweep over neighbouring memory, and seldom needs to look at more than one suffix.
+//! `starts[i]` holds the first bytes of suffix `i` as a number with the same sort order. A search counts the smaller
+//! ones in one pass over contiguous memory, and rarely needs to compare more than one suffix.
 //!
 //! A block is shared, never changed: a leaf whose heads change keeps its block, so copying the leaf for a view copies
 //! no key. Adding or removing a string makes a new block of exactly the right size. Leaves keep their keys in a
-//! block, branches their separators. A block knows nothing of what its strings mean.
+//! block, branches their separators. A block does not interpret its strings.
 
 use std::{
     cmp::{Ordering, min},
@@ -34,7 +34,7 @@ pub(super) struct Block {
     wide: bool,
 }
 
-/// A string in two pieces: what a block holds as prefix and suffix, without gluing them together.
+/// A string as prefix and suffix, without concatenating them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Parts<'a>(pub(super) &'a [u8], pub(super) &'a [u8]);
 
@@ -61,7 +61,7 @@ impl Parts<'_> {
         }
     }
 
-    /// How many bytes the two strings have in common at their beginning.
+    /// The length of the common prefix.
     fn common(&self, other: &Parts<'_>) -> usize {
         self.iter().zip(other.iter()).take_while(|(a, b)| a == b).count()
     }
@@ -84,7 +84,7 @@ impl Block {
         let (Some(first), Some(last)) = (strings.first(), strings.last()) else {
             return Block::new();
         };
-        // In a sorted list, what the first and the last have in common all have in common.
+        // In a sorted list, the common prefix of the first and the last string is common to all.
         let prefix_len = first.common(last);
         let suffixes: usize = strings.iter().map(|string| string.len() - prefix_len).sum();
         let wide = suffixes > usize::from(u16::MAX);
@@ -127,7 +127,7 @@ impl Block {
         self.bytes.len()
     }
 
-    /// What all strings begin with.
+    /// The common prefix of all strings.
     pub(super) fn prefix(&self) -> &[u8] {
         &self.bytes[..self.prefix_len as usize]
     }
@@ -161,7 +161,7 @@ impl Block {
             low += u32::from(other < start);
             high += u32::from(other <= start);
         }
-        // Only those that start alike are left to tell apart.
+        // Binary search among the suffixes with an equal start.
         let suffixes = self.suffixes();
         let (mut low, mut high) = (low as usize, high as usize);
         while low < high {
@@ -230,26 +230,26 @@ impl Block {
         self.prefix_len as usize * self.len() + self.suffixes().len()
     }
 
-    /// Replaces the strings in `gone` by at most one with the same prefix; ends keep their width.
-    fn spliced(&self, gone: Range<usize>, suffix: Option<&[u8]>) -> Block {
-        let span = self.span(gone.clone());
+    /// Replaces the strings in `replaced` by at most one with the same prefix; ends keep their width.
+    fn spliced(&self, replaced: Range<usize>, suffix: Option<&[u8]>) -> Block {
+        let span = self.span(replaced.clone());
         let (before, after) = (&self.suffixes()[..span.start], &self.suffixes()[span.end..]);
-        let count = self.len() - gone.len() + usize::from(suffix.is_some());
+        let count = self.len() - replaced.len() + usize::from(suffix.is_some());
         let suffix = suffix.map(|suffix| (suffix, span.start + suffix.len()));
         let shift = suffix.map_or(span.start, |(_, end)| end);
 
         let mut bytes = Vec::with_capacity(self.bytes.len() + START_LEN + 4 + shift - span.start);
         bytes.extend_from_slice(self.prefix());
-        bytes.extend_from_slice(&self.starts()[..gone.start * START_LEN]);
+        bytes.extend_from_slice(&self.starts()[..replaced.start * START_LEN]);
         if let Some((suffix, _)) = suffix {
             push_start(&mut bytes, suffix);
         }
-        bytes.extend_from_slice(&self.starts()[gone.end * START_LEN..]);
-        bytes.extend_from_slice(&self.ends()[..gone.start * self.end_len()]);
+        bytes.extend_from_slice(&self.starts()[replaced.end * START_LEN..]);
+        bytes.extend_from_slice(&self.ends()[..replaced.start * self.end_len()]);
         if let Some((_, end)) = suffix {
             push_end(&mut bytes, end, self.wide);
         }
-        for at in gone.end..self.len() {
+        for at in replaced.end..self.len() {
             push_end(&mut bytes, self.end(at) - span.end + shift, self.wide);
         }
         bytes.extend_from_slice(before);
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn the_common_beginning_is_stored_once() {
+    fn the_common_prefix_is_stored_once() {
         let block = pack(&[b"/a/b", b"/a/c", b"/a/cc"]);
         assert_eq!(block.prefix(), b"/a/");
         assert_eq!(block.suffix(2), b"cc");
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_separator_is_the_shortest_that_parts_its_neighbours() {
+    fn a_separator_is_the_shortest_string_between_its_neighbours() {
         let cases: [(&[u8], &[u8], &[u8]); 4] =
             [(b"/apple", b"/banana", b"/b"), (b"a", b"a\0\0", b"a\0"), (b"", b"x", b"x"), (b"ab", b"ac", b"ac")];
         for (below, above, separator) in cases {

@@ -10,18 +10,18 @@ use super::{
     tree::{BRANCH_CHILDREN_MAX, Branch, Child, Edge},
 };
 
-/// Some room is left, so that the first new keys do not split every leaf.
+/// Some space is left, so that the first new keys do not split every leaf.
 const LEAF_KEYS: usize = LEAF_KEYS_MAX / 8 * 7;
 const LEAF_KEY_BYTES: usize = LEAF_KEY_BYTES_MAX / 8 * 7;
 const BRANCH_CHILDREN: usize = BRANCH_CHILDREN_MAX / 8 * 7;
 
 /// Gathers keys into leaves, then leaves into branches.
 pub(super) struct Builder {
-    /// The keys of the leaf in the making, one after another, and where each ends.
+    /// The concatenated keys of the current leaf, and the end offset of each.
     keys: Vec<u8>,
     ends: Vec<usize>,
     heads: Vec<Head>,
-    /// Finished leaves, each with the separator that parts it from the next (the last has none).
+    /// Finished leaves, each with the separator between it and the next (the last has none).
     leaves: Vec<(Vec<u8>, Child)>,
 }
 
@@ -58,7 +58,7 @@ impl Builder {
         self.ends.last().map(|end| &self.keys[before..*end])
     }
 
-    /// Closes the leaf in the making; `separator` stands between it and the next one.
+    /// Closes the current leaf. `separator` separates it from the next one.
     fn finish_leaf(&mut self, separator: Vec<u8>) {
         let mut start = 0;
         let mut strings = Vec::with_capacity(self.ends.len());
@@ -89,7 +89,7 @@ fn level_above(children: Vec<(Vec<u8>, Child)>) -> Vec<(Vec<u8>, Child)> {
             separators.push(separator);
             edges.push(Edge::new(child));
         }
-        // The last separator parts this branch from the next and belongs to the level above.
+        // The last separator is between this branch and the next and belongs to the level above.
         let outer = separators.last_mut().map(mem::take).unwrap_or_default();
         separators.pop();
         let strings: Vec<Parts<'_>> = separators.iter().map(|string| Parts(string, b"")).collect();

@@ -1,4 +1,4 @@
-//! What must hold of the tree at any time. For tests: it reads everything.
+//! The invariants of the tree. For tests only, because the check visits every node.
 
 use super::{
     Keys,
@@ -13,7 +13,7 @@ impl Keys {
     #[doc(hidden)]
     pub fn check(&self) {
         if let Child::Branch(root) = &self.root {
-            assert!(root.edges.len() >= 2, "a root with one child is its child");
+            assert!(root.edges.len() >= 2, "a root branch has at least two children");
         }
         let mut last = None;
         let (_, tally) = check(&self.root, &mut last);
@@ -21,7 +21,7 @@ impl Keys {
     }
 }
 
-/// Checks a subtree; `last` is the greatest key so far. Returns the depth and the numbers, counted anew.
+/// Checks a subtree; `last` is the greatest key so far. Returns the depth and the recomputed tally.
 fn check(child: &Child, last: &mut Option<Vec<u8>>) -> (usize, Tally) {
     match child {
         Child::Leaf(leaf) => (0, check_leaf(leaf, last)),
@@ -30,7 +30,7 @@ fn check(child: &Child, last: &mut Option<Vec<u8>>) -> (usize, Tally) {
 }
 
 fn check_leaf(leaf: &Leaf, last: &mut Option<Vec<u8>>) -> Tally {
-    assert!(leaf.keys.len() <= LEAF_KEYS_MAX, "a leaf is split in time");
+    assert!(leaf.keys.len() <= LEAF_KEYS_MAX, "a leaf is within its size limit");
     assert!(leaf.heads.count().is_none_or(|count| count == leaf.keys.len()), "each key has one head");
     for key in leaf.keys.iter().map(Parts::to_vec) {
         assert!(last.as_ref().is_none_or(|last| *last < key), "keys ascend");
@@ -44,7 +44,7 @@ fn check_leaf(leaf: &Leaf, last: &mut Option<Vec<u8>>) -> Tally {
 
 fn check_branch(branch: &Branch, last: &mut Option<Vec<u8>>) -> (usize, Tally) {
     assert!(!branch.edges.is_empty(), "a branch has a child");
-    assert!(branch.edges.len() <= BRANCH_CHILDREN_MAX, "a branch is split in time");
+    assert!(branch.edges.len() <= BRANCH_CHILDREN_MAX, "a branch is within its size limit");
     assert_eq!(branch.separators.len() + 1, branch.edges.len());
     let mut depths = Vec::new();
     let mut sum = Tally::default();
@@ -56,7 +56,7 @@ fn check_branch(branch: &Branch, last: &mut Option<Vec<u8>>) -> (usize, Tally) {
             assert!(last < low, "a separator is above the keys before it");
         }
         let (depth, tally) = check(&edge.child, last);
-        assert_eq!(edge.tally, tally, "an edge knows what is below");
+        assert_eq!(edge.tally, tally, "the tally of an edge matches its subtree");
         assert!(low.is_none_or(|low| branch.first_key(at) >= low), "a separator is not above the keys after it");
         assert!(high.is_none_or(|high| last.as_ref().is_some_and(|last| *last < high)));
         depths.push(depth);

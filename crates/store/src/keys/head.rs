@@ -1,10 +1,10 @@
-//! What memory knows of a key. Values, leases and older revisions are on disk; this is how to get there.
+//! The in-memory metadata of a key. Values, leases and older revisions are on disk and are reached from here.
 
 use crate::revision::Revision;
 
-/// Where the encoded `mvccpb.KeyValue` of one revision of one key lies in the revision log.
+/// The location in the revision log of one revision of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Place {
+pub struct Location {
     /// The number of the segment.
     pub segment: u32,
     /// The offset of the encoded record from the beginning of the segment, in bytes.
@@ -13,17 +13,17 @@ pub struct Place {
     pub size_bytes: u32,
 }
 
-/// What memory knows of a key: where its newest record lies and the numbers that filters need.
+/// The in-memory metadata of a key: the location of its newest record, and the fields that filters need.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Head {
     /// The revision of the newest change (`mod_revision` and its position in the transaction).
     pub modified: Revision,
-    /// The main revision that created the present life of the key (`create_revision`); 0 for a tombstone.
+    /// The main revision that last created the key (`create_revision`); 0 for a tombstone.
     pub created: i64,
-    /// How many times the key was put in its present life (`version`); 0 for a tombstone.
+    /// How many times the key was put since it was created (`version`); 0 for a tombstone.
     pub version: i64,
-    /// Where the newest record lies.
-    pub place: Place,
+    /// The location of the newest record.
+    pub location: Location,
 }
 
 impl Head {

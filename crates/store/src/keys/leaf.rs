@@ -1,8 +1,8 @@
 //! A leaf: some neighbouring keys and their heads.
 //!
-//! Keys and heads lie apart. A changed head is a write into the records at a computed offset; if a view still holds
-//! the leaf, the copy made first is one memcpy of the records, while the keys stay shared. Only a new or a removed
-//! key makes a new key block.
+//! Keys and heads are stored separately. A changed head is a write into the records at a computed offset; if a view
+//! still holds the leaf, the copy made first is one memcpy of the records, while the keys stay shared. Only a new or a
+//! removed key makes a new key block.
 
 use super::{
     block::Block,
@@ -12,13 +12,13 @@ use super::{
 };
 use std::{ops::Range, sync::Arc};
 
-/// A leaf with more keys than this is split. Measured with `benches/keys.rs`: smaller leaves make
-/// the tree deeper and cost more memory for each key, larger ones make a new key and a copy for a view dearer.
+/// A leaf with more keys than this is split. Measured with `benches/keys.rs`: smaller leaves make the tree deeper and
+/// use more memory per key. Larger ones make inserts and copy-on-write more expensive.
 pub(super) const LEAF_KEYS_MAX: usize = 64;
 /// A leaf whose keys, without what they have in common, take more bytes than this is split, unless it has only one key.
 /// It bounds the work of an insert when keys are long.
 pub(super) const LEAF_KEY_BYTES_MAX: usize = 16 * 1024;
-/// A leaf with fewer keys than this looks for a neighbour to join.
+/// A leaf with fewer keys than this is merged with a neighbour if possible.
 const LEAF_KEYS_MIN: usize = LEAF_KEYS_MAX / 4;
 
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ impl Leaf {
         }
     }
 
-    /// Sets the head of `key`. Splits when there is too much in one leaf: `self` keeps the lower part.
+    /// Sets the head of `key`. Splits when the leaf is too large: `self` keeps the lower part.
     pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<LeafSplit>) {
         let count = self.keys.len();
         match self.keys.search(key) {
@@ -95,7 +95,8 @@ impl Leaf {
         self.keys.len() < LEAF_KEYS_MIN
     }
 
-    /// Whether the two may become one. Leaves a quarter of the room free, so that the next insert does not split again.
+    /// Whether the two leaves may be merged. A quarter of the capacity stays free, so that the next insert does not
+    /// split again.
     pub(super) fn may_join(&self, next: &Leaf) -> bool {
         self.keys.len() + next.keys.len() <= LEAF_KEYS_MAX / 4 * 3
             && self.keys.full_bytes() + next.keys.full_bytes() <= LEAF_KEY_BYTES_MAX / 4 * 3

@@ -1,21 +1,21 @@
-//! Every key, in order, with what memory knows of it: an ordered map from key bytes to [`Head`].
+//! The in-memory key index: an ordered map from key bytes to [`Head`].
 //!
-//! It is a copy-on-write B+tree. A copy of [`Keys`] is one atomic increment and stays as it was for ever: that is how
-//! a view is taken after each batch. The owner goes on changing its own copy; what no view shares is changed in place,
-//! what a view shares is copied once, along one path.
+//! It is a copy-on-write B+tree. Cloning [`Keys`] costs one atomic increment, and later changes do not affect the
+//! clone. This is how a view is taken after each batch. Unshared nodes are changed in place. Shared nodes are copied
+//! once, along the changed path.
 //!
 //! ```text
 //!   Keys ──▶ Branch ──▶ Branch ──▶ Leaf ──┬──▶ Block    keys: common prefix once, then suffixes; shared, immutable
 //!                                         └──▶ Records  heads: fixed width within a leaf, changed in place
 //! ```
 //!
-//! What makes it small: no allocation for a key, keys lose their common beginning, columns are as wide as their
-//! numbers need. What makes it fast: changing a head copies neither keys nor pointers to them. Every pointer carries
-//! the numbers of what is below, so counting a range reads one path for each end of it.
+//! To save memory, keys have no allocation of their own, common prefixes are stored once, and columns are only as wide
+//! as their values need. Changing a head copies neither keys nor pointers to them. Every pointer carries the counts of
+//! its subtree, so counting a range reads one path for each end.
 //!
-//! It must never hold a value, know a lease, or read a disk; and nothing in here locks or waits.
+//! This module must never hold values or leases, read the disk, lock or wait.
 //!
-//! Room: removing keys joins sparse neighbours and gives emptied leaves back, so the tree shrinks as it grew.
+//! Removing keys merges sparse neighbours and frees empty leaves, so the tree shrinks again.
 
 mod block;
 mod bulk;
@@ -30,14 +30,14 @@ mod tree;
 
 use std::sync::Arc;
 
-pub use head::{Head, Place};
+pub use head::{Head, Location};
 pub use range::KeyRange;
 pub use scan::Scan;
 
 use leaf::Leaf;
 use tree::{Branch, Child, Edge, Split};
 
-/// An ordered map from keys to heads. Cloning takes an immutable moment of it in constant time.
+/// An ordered map from keys to heads. Cloning takes a snapshot in constant time.
 #[derive(Clone, Debug)]
 pub struct Keys {
     root: Child,
@@ -73,7 +73,7 @@ impl Keys {
         self.root.leaf_of(key).get(key)
     }
 
-    /// Sets the head of `key` and returns the one before.
+    /// Sets the head of `key` and returns the previous one.
     pub fn insert(&mut self, key: &[u8], head: Head) -> Option<Head> {
         let (old, split) = self.root.insert(key, &head);
         if let Some(Split { separator, right }) = split {
@@ -85,9 +85,9 @@ impl Keys {
         old
     }
 
-    /// Forgets `key` altogether (compaction has passed its tombstone) and returns its head.
+    /// Removes `key` and returns its head. Used once its tombstone is compacted.
     pub fn remove(&mut self, key: &[u8]) -> Option<Head> {
-        // Looking first keeps a miss from copying the path.
+        // Look the key up first, so that a miss does not copy the path.
         self.get(key)?;
         let old = self.root.remove(key);
         while let Child::Branch(branch) = &self.root
@@ -146,7 +146,7 @@ impl Keys {
         Scan::new(&self.root, range, true)
     }
 
-    /// About how much memory the map uses, in bytes; what it shares with other moments counts in each.
+    /// The estimated memory use in bytes, including memory shared with clones.
     pub fn memory_bytes(&self) -> usize {
         self.root.tally().bytes
     }

@@ -1,13 +1,13 @@
-//! Which keys a request speaks of: etcd's `key` and `range_end` conventions, resolved once.
+//! The key range of a request: etcd's `key` and `range_end` conventions, resolved once.
 //!
-//! Everything behind the wire uses [`KeyRange`], so no other place may interpret an empty or a `"\0"` range end.
+//! All internal code uses [`KeyRange`]. No other code may interpret an empty or `"\0"` range end.
 
-/// A set of neighbouring keys.
+/// A contiguous set of keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyRange<'a> {
     /// Exactly this key.
     One(&'a [u8]),
-    /// Every key in `[from, end)`. Holds nothing when `end <= from`; that is no error.
+    /// Every key in `[from, end)`. Empty if `end <= from`, which is not an error.
     Span {
         /// The lowest key that belongs to the range.
         from: &'a [u8],
@@ -19,7 +19,7 @@ pub enum KeyRange<'a> {
 }
 
 impl<'a> KeyRange<'a> {
-    /// Every key there is.
+    /// All keys.
     pub const ALL: KeyRange<'static> = KeyRange::From(b"");
 
     /// Resolves the wire form (`RangeRequest`, `DeleteRangeRequest`, `Compare`, `WatchCreateRequest`):

@@ -13,11 +13,11 @@
 //! wider one; columns are not narrowed again, since that would rewrite leaves back and forth.
 //!
 //! A column is read and written as one masked eight-byte word, which is why the buffer ends with eight bytes of
-//! padding. This module knows nothing of keys.
+//! padding. This module does not handle keys.
 
 use std::ops::Range;
 
-use super::head::{Head, Place};
+use super::head::{Head, Location};
 use crate::revision::Revision;
 
 /// Columns of a record, in this order: main, sub, created, version, segment, offset, size.
@@ -33,15 +33,15 @@ const MASKS: [u64; 9] =
 type Row = [u64; COLUMNS];
 
 fn row_of(head: &Head) -> Row {
-    // Signed numbers keep their bits: a negative one (which etcd never writes) takes eight bytes and comes back whole.
+    // Signed numbers keep their bits: a negative one (which etcd never writes) takes eight bytes and round-trips.
     [
         head.modified.main as u64,
         u64::from(head.modified.sub),
         head.created as u64,
         head.version as u64,
-        u64::from(head.place.segment),
-        head.place.offset,
-        u64::from(head.place.size_bytes),
+        u64::from(head.location.segment),
+        head.location.offset,
+        u64::from(head.location.size_bytes),
     ]
 }
 
@@ -51,7 +51,7 @@ fn head_of(row: Row) -> Head {
         modified: Revision { main: main as i64, sub: sub as u32 },
         created: created as i64,
         version: version as i64,
-        place: Place { segment: segment as u32, offset, size_bytes: size_bytes as u32 },
+        location: Location { segment: segment as u32, offset, size_bytes: size_bytes as u32 },
     }
 }
 
@@ -126,7 +126,7 @@ impl Records {
     pub(super) fn replace(&mut self, at: usize, head: &Head, count: usize) -> Head {
         let old = self.get(at);
         let row = row_of(head);
-        self.make_room(&row, count);
+        self.widen_for(&row, count);
         self.write(at, &row);
         old
     }
@@ -134,10 +134,10 @@ impl Records {
     /// Puts a record before the one at `at`. `count` is the number of records before the call.
     pub(super) fn insert(&mut self, at: usize, head: &Head, count: usize) {
         let row = row_of(head);
-        self.make_room(&row, count);
+        self.widen_for(&row, count);
         let stride = self.stride();
         let end = self.bytes.len();
-        assert_eq!(end, count * stride + PADDING, "records and keys of a leaf are the same in number");
+        assert_eq!(end, count * stride + PADDING, "a leaf has one record per key");
         self.bytes.reserve_exact(stride);
         self.bytes.resize(end + stride, 0);
         self.bytes.copy_within(at * stride..end, (at + 1) * stride);
@@ -195,7 +195,7 @@ impl Records {
     }
 
     /// Widens the columns, if they must be, so that `row` fits.
-    fn make_room(&mut self, row: &Row, count: usize) {
+    fn widen_for(&mut self, row: &Row, count: usize) {
         if self.shape.holds(row) {
             return;
         }
@@ -230,7 +230,7 @@ impl Records {
         for (column, number) in row.iter().enumerate() {
             let start = usize::from(self.shape.starts[column]);
             let mask = MASKS[usize::from(self.shape.widths[column])];
-            // What follows the column in the word belongs to its neighbours and stays.
+            // Preserve the rest of the word, which belongs to the following columns.
             let mixed = (word(&record[start..]) & !mask) | (number & mask);
             record[start..start + 8].copy_from_slice(&mixed.to_le_bytes());
         }
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn every_width_comes_back_whole_and_columns_widen_under_way() {
+    fn every_width_round_trips_as_columns_widen() {
         let mut records = Records::new();
         let mut expected = Vec::new();
         for bits in 0..=64u32 {

@@ -1,8 +1,8 @@
-//! Walking over a range of keys, up or down.
+//! Iterates over a range of keys, in either direction.
 //!
-//! A scan borrows the tree, so it sees one moment only. It holds the way down (a branch and a position for each level)
-//! and a window of the present leaf; where the range begins and ends is searched once for each leaf, not compared for
-//! each key.
+//! A scan borrows the tree, so the tree cannot change under it. It holds the path from the root (a branch and a
+//! position per level) and a window of the current leaf. The bounds of the range are searched once per leaf, not
+//! compared for each key.
 
 use std::ops::Range;
 
@@ -14,20 +14,20 @@ use super::{
 
 /// A walk over a range of keys; made by [`Keys::scan`](super::Keys::scan) and [`Keys::scan_back`](super::Keys::scan_back).
 ///
-/// Not an `Iterator`: a key lies in the tree in two pieces and is put together in a buffer of the scan, which the next
-/// step overwrites.
+/// This is not an `Iterator`, because each key is assembled from prefix and suffix in a buffer that the next step
+/// overwrites.
 #[derive(Debug)]
 pub struct Scan<'a> {
     range: KeyRange<'a>,
     back: bool,
-    /// Branches above the present leaf and which of their children the walk is in.
-    way: Vec<(&'a Branch, usize)>,
+    /// The branches above the current leaf, each with the index of the child taken.
+    path: Vec<(&'a Branch, usize)>,
     leaf: &'a Leaf,
     /// Positions of the leaf that are in the range and not yet visited.
     window: Range<usize>,
-    /// Whether the range may go on in the next leaf.
+    /// Whether the range may continue in the next leaf.
     more: bool,
-    /// The present key; begins with the prefix of the leaf.
+    /// The current key; begins with the prefix of the leaf.
     key: Vec<u8>,
     prefix_len: usize,
     leaves: usize,
@@ -35,8 +35,8 @@ pub struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     pub(super) fn new(root: &'a Child, range: KeyRange<'a>, back: bool) -> Scan<'a> {
-        let mut way = Vec::new();
-        let leaf = descend(root, &mut way, |branch| match range {
+        let mut path = Vec::new();
+        let leaf = descend(root, &mut path, |branch| match range {
             KeyRange::One(key) => branch.route(key),
             KeyRange::From(_) if back => branch.edges.len() - 1,
             KeyRange::From(from) => branch.route(from),
@@ -44,7 +44,7 @@ impl<'a> Scan<'a> {
             KeyRange::Span { from, .. } => branch.route(from),
         });
         let mut scan =
-            Scan { range, back, way, leaf, window: 0..0, more: false, key: Vec::new(), prefix_len: 0, leaves: 0 };
+            Scan { range, back, path, leaf, window: 0..0, more: false, key: Vec::new(), prefix_len: 0, leaves: 0 };
         if !range.is_empty() {
             scan.enter(leaf);
         }
@@ -72,7 +72,7 @@ impl<'a> Scan<'a> {
         Some((&self.key, self.leaf.heads.get(at)))
     }
 
-    /// How many leaves it has looked at: what the walk has cost.
+    /// The number of leaves visited, as a measure of cost.
     pub fn leaves(&self) -> usize {
         self.leaves
     }
@@ -95,16 +95,16 @@ impl<'a> Scan<'a> {
 
     fn next_leaf(&mut self) -> Option<&'a Leaf> {
         loop {
-            let (branch, at) = self.way.pop()?;
+            let (branch, at) = self.path.pop()?;
             let next = if self.back { at.checked_sub(1) } else { Some(at + 1) };
             if let Some(next) = next
                 && let Some(edge) = branch.edges.get(next)
             {
-                self.way.push((branch, next));
+                self.path.push((branch, next));
                 let back = self.back;
                 return Some(descend(
                     &edge.child,
-                    &mut self.way,
+                    &mut self.path,
                     |branch| {
                         if back { branch.edges.len() - 1 } else { 0 }
                     },
@@ -114,15 +114,15 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Goes down to a leaf by the child that `choose` names, and notes the way.
-fn descend<'a>(from: &'a Child, way: &mut Vec<(&'a Branch, usize)>, choose: impl Fn(&Branch) -> usize) -> &'a Leaf {
+/// Descends to a leaf through the children that `choose` selects, and records the path.
+fn descend<'a>(from: &'a Child, path: &mut Vec<(&'a Branch, usize)>, choose: impl Fn(&Branch) -> usize) -> &'a Leaf {
     let mut child = from;
     loop {
         match child {
             Child::Leaf(leaf) => return leaf,
             Child::Branch(branch) => {
                 let at = choose(branch);
-                way.push((branch, at));
+                path.push((branch, at));
                 child = &branch.edges[at].child;
             }
         }

@@ -1,12 +1,12 @@
-//! What a subtree holds, in numbers that add up.
+//! Additive statistics of a subtree.
 
 use std::ops::{AddAssign, SubAssign};
 
-/// What an allocation costs beyond the bytes asked for: the allocator's header and rounding, and the two counters that
-/// most of ours begin with. Only for the estimate of [`Keys::memory_bytes`].
+/// The overhead of an allocation: the allocator's header and rounding, and the two counters of an `Arc`. Used only for
+/// the estimate of [`Keys::memory_bytes`](super::Keys::memory_bytes).
 pub(super) const ALLOCATION_BYTES: usize = 24;
 
-/// The numbers of a subtree, kept beside each pointer to it so that counting a range need not enter it.
+/// The totals of a subtree. They are stored with the pointer to it, so that counting a range need not descend.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Tally {
     /// Keys, tombstones included.

@@ -1,4 +1,4 @@
-//! Branches and the way down through them.
+//! The inner nodes of the tree.
 //!
 //! ```text
 //!                separators   "g"      "p"
@@ -8,9 +8,9 @@
 //!                       keys < g  g ≤ keys < p  p ≤ keys
 //! ```
 //!
-//! All leaves lie at the same depth. Every change goes down by `Arc::make_mut`: what no view holds is changed in
-//! place, what a view holds is copied first, and the view never sees the difference. Separators are shared between
-//! the copies; copying a branch costs one atomic increment for each child, which is why branches are narrow.
+//! All leaves are at the same depth. Every change descends with `Arc::make_mut`: unshared nodes are changed in place,
+//! and nodes shared with a view are copied first. The copies share their separators. Copying a branch costs one atomic
+//! increment per child, which is why branches are narrow.
 
 use std::sync::Arc;
 
@@ -22,9 +22,10 @@ use super::{
 };
 
 /// A branch with more children than this is split. Measured with `benches/keys.rs`: wider branches make reading a little
-/// faster, but after a view each changed path copies one, and the reference counts of its children are memory far apart.
+/// faster, but after a view each changed path copies one, and the reference counts of its children are scattered in
+/// memory.
 pub(super) const BRANCH_CHILDREN_MAX: usize = 16;
-/// A branch with fewer children than this looks for a neighbour to join.
+/// A branch with fewer children than this is merged with a neighbour if possible.
 const BRANCH_CHILDREN_MIN: usize = BRANCH_CHILDREN_MAX / 4;
 
 /// A subtree, shared with every view that was taken since it last changed.
@@ -34,7 +35,7 @@ pub(super) enum Child {
     Branch(Arc<Branch>),
 }
 
-/// The upper part of a subtree that became too large, and the key that parts the two.
+/// The upper part of a subtree that became too large, and the key that separates the two.
 #[derive(Debug)]
 pub(super) struct Split {
     pub(super) separator: Vec<u8>,
@@ -70,7 +71,7 @@ impl Child {
         }
     }
 
-    /// The one leaf where `key` is, if it is anywhere.
+    /// The only leaf that can contain `key`.
     pub(super) fn leaf_of(&self, key: &[u8]) -> &Leaf {
         let mut child = self;
         loop {
@@ -130,7 +131,7 @@ impl Child {
 impl Branch {
     /// Builds a branch over children of equal depth; `separators` has one string fewer.
     pub(super) fn from_parts(separators: Block, edges: Vec<Edge>) -> Branch {
-        assert_eq!(separators.len() + 1, edges.len(), "a separator stands between each two children");
+        assert_eq!(separators.len() + 1, edges.len(), "there is one separator between adjacent children");
         let mut sum = Tally::default();
         for edge in &edges {
             sum += edge.tally;
@@ -177,7 +178,7 @@ impl Branch {
         old
     }
 
-    /// Brings the numbers of child `at` up to date.
+    /// Updates the tally of child `at`.
     fn recount(&mut self, at: usize) {
         let edge = &mut self.edges[at];
         let now = edge.child.tally();
@@ -194,7 +195,7 @@ impl Branch {
         }
     }
 
-    /// Makes children `at` and `at + 1` one, if there is room. Says whether it did.
+    /// Merges children `at` and `at + 1` if they fit in one node. Returns whether it did.
     fn join(&mut self, at: usize) -> bool {
         let joined = match (&self.edges[at].child, &self.edges[at + 1].child) {
             (Child::Leaf(low), Child::Leaf(high)) if low.may_join(high) => Child::Leaf(Arc::new(low.joined(high))),
@@ -220,7 +221,7 @@ impl Branch {
         self.edges.len() + next.edges.len() <= BRANCH_CHILDREN_MAX / 4 * 3
     }
 
-    /// The children of both; `above[at]`, in the branch above, is what parted them.
+    /// Merges two branches. `above[at]` is their separator in the parent.
     fn joined(&self, above: &Block, at: usize, next: &Branch) -> Branch {
         let separators = self.separators.joined(Some(above.get(at)), &next.separators);
         let mut edges = Vec::with_capacity(self.edges.len() + next.edges.len());
@@ -229,7 +230,7 @@ impl Branch {
         Branch::from_parts(separators, edges)
     }
 
-    /// Gives the upper children away; `inserted` is the newest child.
+    /// Splits off the upper children. `inserted` is the index of the newest child.
     fn split(&mut self, inserted: usize) -> Split {
         let count = self.edges.len();
         // As in a leaf: growth at the upper end should leave full branches behind.

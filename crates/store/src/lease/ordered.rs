@@ -1,6 +1,6 @@
 //! An ordered map whose clone is O(1): a B-tree of shared pages, copied on write.
 //!
-//! A page is changed in place while nobody else holds it. After a clone, the
+//! A page is changed in place while it is not shared. After a clone, the
 //! first change below a page copies the pages on its path and no others, so a
 //! View per batch costs a few small copies however large the map is.
 //!
@@ -10,15 +10,14 @@
 //!         [3 8 9] [40 41 60] [77 90]        is only a hint: smaller keys go there too
 //! ```
 //!
-//! Nothing here knows leases. It must never hand out a reference that allows
-//! changing a key.
+//! The map is independent of leases. It must never return a mutable reference to a key.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
 
-/// Rows of a leaf, children of an inner page.
+/// The maximum number of rows in a leaf, or of children in an inner page.
 const PAGE_ROWS_MAX: usize = 32;
-/// A page with fewer is merged into a neighbour that has room.
+/// A page with fewer rows is merged into a neighbour that has space.
 const PAGE_ROWS_MIN: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -36,7 +35,7 @@ impl<K, V> Page<K, V> {
     }
 }
 
-/// See the module's essay.
+/// A copy-on-write ordered map.
 #[derive(Clone, Debug)]
 pub struct Ordered<K, V> {
     root: Option<Arc<Page<K, V>>>,
@@ -166,7 +165,7 @@ fn first_key<K, V>(page: &Page<K, V>) -> &K {
     }
 }
 
-/// The upper half of rows that have become too many.
+/// Splits off the upper half if there are too many rows.
 fn split_off<T>(rows: &mut Vec<T>) -> Option<Vec<T>> {
     (rows.len() > PAGE_ROWS_MAX).then(|| rows.split_off(rows.len() / 2))
 }
@@ -215,7 +214,7 @@ fn remove_below<K: Ord + Clone + Borrow<Q>, V: Clone, Q: Ord + ?Sized>(
     }
 }
 
-/// Puts a small child together with a neighbour, if one has room for it.
+/// Merges a small child with a neighbour, if they fit in one page.
 fn merge_near<K: Ord + Clone, V: Clone>(children: &mut Vec<(K, Arc<Page<K, V>>)>, at: usize) {
     let fits = |left: usize| {
         left + 1 < children.len() && children[left].1.rows() + children[left + 1].1.rows() <= PAGE_ROWS_MAX
@@ -253,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn agrees_with_a_plain_map_and_clones_stand_still() {
+    fn agrees_with_a_plain_map_and_clones_do_not_change() {
         let mut map = Ordered::default();
         let mut model = BTreeMap::new();
         let mut kept = Vec::new();

@@ -1,7 +1,7 @@
 //! `mvccpb.KeyValue` as it is stored: read in place, written once.
 //!
 //! The bytes are a contract. They go unchanged to clients, into snapshots and into
-//! HashKV, which must be equal on every member of a cluster that etcd shares. So
+//! HashKV, which must be equal on every member of a mixed cluster with etcd. So
 //! they are exactly what gogo-protobuf writes: fields in the order of their
 //! numbers, each once, zeros and empty bytes left out. [`KeyValueRef::encode`] is
 //! the only writer there should be.
@@ -11,21 +11,21 @@ use prost::encoding::{WireType, decode_key, decode_varint, skip_field};
 
 use super::wire::{delimited_len, put_bytes, put_scalar, scalar_len};
 
-/// The bytes are no KeyValue.
+/// The bytes are not a valid KeyValue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bytes are not an encoded mvccpb.KeyValue")]
 pub struct Malformed;
 
-/// A key with its history, borrowed from where it is stored.
+/// A KeyValue that borrows its key and value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyValueRef<'a> {
     /// Never empty in the store.
     pub key: &'a [u8],
-    /// Main revision of the put that began this life of the key.
+    /// Main revision of the put that last created the key.
     pub create_revision: i64,
     /// Main revision of this put or delete.
     pub mod_revision: i64,
-    /// 1 for the first put of a life.
+    /// 1 for the put that creates the key.
     pub version: i64,
     /// What the client stored.
     pub value: &'a [u8],
@@ -89,7 +89,7 @@ impl<'a> KeyValueRef<'a> {
     }
 }
 
-/// What a range with `keys_only` answers for a KeyValue that it had to read: all but the value.
+/// Removes the value from an encoded KeyValue, for a range with `keys_only`.
 ///
 /// Without a value the bytes are shared, otherwise copied.
 pub fn without_value(kv: &Bytes) -> Result<Bytes, Malformed> {
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_and_reads_what_protobuf_does() {
+    fn encoding_matches_protobuf() {
         let full = sample();
         let bare = KeyValueRef { key: b"k", ..Default::default() };
         for kv in [full, bare, KeyValueRef { value: b"", ..full }, KeyValueRef { lease: 0, ..full }] {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_said_and_never_a_panic() {
+    fn malformed_input_is_an_error_not_a_panic() {
         let bytes = sample().encode();
         for cut in 1..bytes.len() {
             // A cut between two fields reads as a shorter message.

@@ -1,16 +1,15 @@
-//! What an applied command or a read answers, and its bytes on the wire.
+//! The responses of commands and reads, and their wire encoding.
 //!
 //! A reply holds KeyValues as the encoded bytes they are stored as, and copies
 //! them into the response message: nothing is decoded to be encoded again. A reply
 //! is measured first, so one allocation holds it.
 //!
-//! Headers. The edge knows cluster, member and term; the reply knows the revision
-//! that belongs to the answer. [`Reply::encode`] joins them, and where a reply has
-//! no revision of its own (0) the edge's stands. Inside a txn the header of an
-//! operation carries the revision only, and that of a nested txn is there but empty
-//! (etcd `server/etcdserver/txn`). Replies of the Cluster service have no revision.
+//! The edge supplies the cluster, member and term of the header, and the reply supplies the revision. [`Reply::encode`]
+//! combines them, and uses the edge's revision if the reply's is 0. Inside a txn, the header of an operation has only
+//! the revision, and that of a nested txn is present but empty (etcd `server/etcdserver/txn`). Replies of the Cluster
+//! service have no revision.
 //!
-//! This module never decides what is answered.
+//! This module never decides the content of a response.
 
 pub mod key_value;
 pub(crate) mod wire;
@@ -23,14 +22,14 @@ use crate::alarm::Alarm;
 use crate::ids::{LeaseId, MemberId};
 use wire::{delimited_len, put_bytes, put_delimited, put_scalar, scalar_len};
 
-/// `etcdserverpb.ResponseHeader`: who answers, and when.
+/// `etcdserverpb.ResponseHeader`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Header {
-    /// The cluster of the answering member.
+    /// The cluster of the responding member.
     pub cluster_id: u64,
-    /// The answering member.
+    /// The responding member.
     pub member_id: MemberId,
-    /// Main revision of the store when answered.
+    /// The main revision of the store at the time of the response.
     pub revision: i64,
     /// The member's current term.
     pub raft_term: u64,
@@ -74,22 +73,22 @@ impl Header {
 /// `RangeResponse`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeReply {
-    /// The store's revision when read, also for a read of the past.
+    /// The store's current revision, even for a read at a past revision.
     pub revision: i64,
     /// Encoded KeyValues, in the order asked for.
     pub kvs: Vec<Bytes>,
-    /// The limit has cut the answer.
+    /// Whether the limit truncated the result.
     pub more: bool,
-    /// Live keys in the range, whatever limit and filters left out.
+    /// The number of live keys in the range, ignoring the limit and filters.
     pub count: i64,
 }
 
-/// Some of what a range answers, in the order of keys.
+/// A part of a range result, in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangePart {
     /// Encoded KeyValues.
     pub kvs: Vec<Bytes>,
-    /// The key with which the rest begins, if there may be one.
+    /// The key to continue at, if more keys may follow.
     pub rest: Option<Bytes>,
 }
 
@@ -124,16 +123,16 @@ pub struct TxnReply {
     pub responses: Vec<OpReply>,
 }
 
-/// `ResponseOp`: the answer of one operation of a txn.
+/// `ResponseOp`: the response of one operation of a txn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OpReply {
-    /// Answer of a range.
+    /// The response to a range.
     Range(RangeReply),
-    /// Answer of a put.
+    /// The response to a put.
     Put(PutReply),
-    /// Answer of a delete.
+    /// The response to a delete.
     DeleteRange(DeleteRangeReply),
-    /// Answer of a nested txn.
+    /// The response to a nested txn.
     Txn(TxnReply),
 }
 
@@ -174,14 +173,14 @@ pub struct MemberAddReply {
 }
 
 /// `MemberRemoveResponse`, `MemberUpdateResponse`, `MemberPromoteResponse` and
-/// `MemberListResponse`, which are written alike.
+/// `MemberListResponse`, which have the same encoding.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MembersReply {
     /// All members afterwards.
     pub members: Vec<etcdserverpb::Member>,
 }
 
-/// The answer of a command that was applied and not refused.
+/// The response to a command that was applied and not refused.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// A range that went through the log.
@@ -206,7 +205,7 @@ pub enum Reply {
     MemberAdd(MemberAddReply),
     /// Members otherwise changed.
     Members(MembersReply),
-    /// A command that answers nobody outside, such as a cluster version.
+    /// A command without a client response, such as setting the cluster version.
     Done,
 }
 
@@ -255,8 +254,7 @@ impl Reply {
     }
 }
 
-/// The three public ways to write a message, on top of how its body is measured
-/// and written under a header that is final.
+/// Defines the three public encoding methods from `body_len` and `put_body`, which take the final header.
 macro_rules! messages {
     ($($reply:ident: $revision:expr;)*) => {$(
         impl $reply {

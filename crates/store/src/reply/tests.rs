@@ -32,7 +32,7 @@ fn kv(name: &str) -> (Bytes, mvccpb::KeyValue) {
 }
 
 #[track_caller]
-fn same(reply: Reply, message: impl Message) {
+fn assert_same(reply: Reply, message: impl Message) {
     let bytes = reply.encode(&HEADER);
     assert_eq!(bytes, message.encode_to_vec());
     assert_eq!(bytes.len(), reply.encoded_len(&HEADER));
@@ -45,26 +45,29 @@ fn ranges() {
     let (b, b_message) = kv("b");
     let reply = RangeReply { revision: 12, kvs: vec![a, b], more: true, count: 400 };
     let kvs = vec![a_message, b_message];
-    same(Reply::Range(reply), pb::RangeResponse { header: header(12), kvs, more: true, count: 400 });
-    same(Reply::Range(RangeReply::default()), pb::RangeResponse { header: header(1000), ..Default::default() });
+    assert_same(Reply::Range(reply), pb::RangeResponse { header: header(12), kvs, more: true, count: 400 });
+    assert_same(Reply::Range(RangeReply::default()), pb::RangeResponse { header: header(1000), ..Default::default() });
 }
 
 #[test]
 fn puts_and_deletes() {
     let (a, a_message) = kv("a");
-    same(
+    assert_same(
         Reply::Put(PutReply { revision: 12, prev_kv: Some(a.clone()) }),
         pb::PutResponse { header: header(12), prev_kv: Some(a_message.clone()) },
     );
-    same(Reply::Put(PutReply { revision: 12, prev_kv: None }), pb::PutResponse { header: header(12), prev_kv: None });
-    same(
+    assert_same(
+        Reply::Put(PutReply { revision: 12, prev_kv: None }),
+        pb::PutResponse { header: header(12), prev_kv: None },
+    );
+    assert_same(
         Reply::DeleteRange(DeleteRangeReply { revision: 12, deleted: 2, prev_kvs: vec![a; 2] }),
         pb::DeleteRangeResponse { header: header(12), deleted: 2, prev_kvs: vec![a_message.clone(), a_message] },
     );
 }
 
 #[test]
-fn txns_nest_and_say_only_revisions_inside() {
+fn headers_inside_a_txn_have_only_a_revision() {
     use pb::response_op::Response;
     let (a, a_message) = kv("a");
     let inner = TxnReply {
@@ -109,16 +112,16 @@ fn txns_nest_and_say_only_revisions_inside() {
             op(Response::ResponseDeleteRange(delete)),
         ],
     };
-    same(Reply::Txn(reply), message);
+    assert_same(Reply::Txn(reply), message);
 }
 
 #[test]
 fn plain_replies_leases_and_alarms() {
     let plain = PlainReply { revision: 12 };
-    same(Reply::Compact(plain), pb::CompactionResponse { header: header(12) });
-    same(Reply::LeaseRevoke(plain), pb::LeaseRevokeResponse { header: header(12) });
-    same(Reply::LeaseCheckpoint(PlainReply::default()), pb::LeaseCheckpointResponse { header: header(1000) });
-    same(
+    assert_same(Reply::Compact(plain), pb::CompactionResponse { header: header(12) });
+    assert_same(Reply::LeaseRevoke(plain), pb::LeaseRevokeResponse { header: header(12) });
+    assert_same(Reply::LeaseCheckpoint(PlainReply::default()), pb::LeaseCheckpointResponse { header: header(1000) });
+    assert_same(
         Reply::LeaseGrant(LeaseGrantReply { revision: 12, id: -7, ttl_seconds: 60 }),
         pb::LeaseGrantResponse { header: header(12), id: -7, ttl: 60, error: String::new() },
     );
@@ -128,7 +131,10 @@ fn plain_replies_leases_and_alarms() {
         pb::AlarmMember { member_id: 0, alarm: pb::AlarmType::Corrupt.into() },
         pb::AlarmMember { member_id: u64::MAX, alarm: pb::AlarmType::Nospace.into() },
     ];
-    same(Reply::Alarm(AlarmReply { revision: 12, alarms }), pb::AlarmResponse { header: header(12), alarms: messages });
+    assert_same(
+        Reply::Alarm(AlarmReply { revision: 12, alarms }),
+        pb::AlarmResponse { header: header(12), alarms: messages },
+    );
 }
 
 #[test]
@@ -141,11 +147,11 @@ fn replies_about_members_have_no_revision() {
         is_learner: true,
     };
     let members = vec![pb::Member::default(), member.clone()];
-    same(
+    assert_same(
         Reply::MemberAdd(MemberAddReply { member: member.clone(), members: members.clone() }),
         pb::MemberAddResponse { header: header(0), member: Some(member), members: members.clone() },
     );
-    same(
+    assert_same(
         Reply::Members(MembersReply { members: members.clone() }),
         pb::MemberListResponse { header: header(0), members },
     );

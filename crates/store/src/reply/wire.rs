@@ -1,4 +1,4 @@
-//! The few pieces of protobuf that replies are written with.
+//! The protobuf primitives used to encode replies.
 //!
 //! Every function comes as a pair, length and writing, so that a whole reply is
 //! measured first and written into one allocation. Scalars that are zero are left
@@ -37,13 +37,13 @@ pub(crate) fn delimited_len(field: u32, body: usize) -> usize {
     encoded_len_varint(tag(field, DELIMITED)) + encoded_len_varint(body as u64) + body
 }
 
-/// Writes all of such a field but its body, which the caller writes next.
+/// Writes the tag and length of a length-delimited field. The caller writes the body next.
 pub(crate) fn put_delimited(field: u32, body: usize, out: &mut impl BufMut) {
     encode_varint(tag(field, DELIMITED), out);
     encode_varint(body as u64, out);
 }
 
-/// Writes such a field whose body is at hand.
+/// Writes a complete length-delimited field.
 pub(crate) fn put_bytes(field: u32, body: &[u8], out: &mut impl BufMut) {
     put_delimited(field, body.len(), out);
     out.put_slice(body);

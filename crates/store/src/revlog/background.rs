@@ -1,29 +1,29 @@
-//! Work beside applying that takes room on the disk. It is given up when applying needs that room.
+//! Background work that uses disk space. It is aborted when applying needs that space.
 
 use std::fmt;
 
 use disk::Disk;
 
-use super::rewrite::{GaveUp, Sweep};
+use super::rewrite::{Backoff, Sweep};
 use crate::hashes::Hashes;
 
-/// See the module's essay.
+/// The state of the rewrite and of the compaction hashes.
 pub(crate) struct Background<D: Disk> {
-    /// A rewriting under way.
+    /// The rewrite in progress.
     pub(crate) sweep: Option<Box<Sweep<D>>>,
-    /// The last rewriting found no room.
-    pub(crate) gave_up: Option<GaveUp>,
-    /// How many rewritings were given up for lack of space.
-    pub(crate) times_given_up: u64,
-    /// Segments with few dead records are rewritten too: an operator has asked for the room.
-    pub(crate) is_thorough: bool,
+    /// Set if the last rewrite ran out of space.
+    pub(crate) backoff: Option<Backoff>,
+    /// The number of rewrites aborted for lack of space.
+    pub(crate) aborted_sweeps: u64,
+    /// Whether an operator has requested defragmentation. Segments with few dead records are then rewritten too.
+    pub(crate) is_defragmenting: bool,
     /// Unfinished hashes keep deleted files open, so their space is not freed.
     pub(crate) hashes: Hashes<D>,
 }
 
 impl<D: Disk> Default for Background<D> {
     fn default() -> Background<D> {
-        Background { sweep: None, gave_up: None, times_given_up: 0, is_thorough: false, hashes: Hashes::default() }
+        Background { sweep: None, backoff: None, aborted_sweeps: 0, is_defragmenting: false, hashes: Hashes::default() }
     }
 }
 
@@ -34,14 +34,14 @@ impl<D: Disk> fmt::Debug for Background<D> {
 }
 
 impl<D: Disk> Background<D> {
-    /// What still holds when another log has taken the place of this one: the hashes of former compactions, and counters.
+    /// The state that survives installing a snapshot: everything except the rewrite and its backoff.
     pub(crate) fn after_install(self) -> Background<D> {
-        Background { sweep: None, gave_up: None, ..self }
+        Background { sweep: None, backoff: None, ..self }
     }
 
-    /// A rewriting found no room: what is there stays as it is.
-    pub(crate) fn no_room(&mut self, gave_up: GaveUp) {
-        self.gave_up = Some(gave_up);
-        self.times_given_up += 1;
+    /// Records that a rewrite was aborted for lack of space.
+    pub(crate) fn note_aborted(&mut self, backoff: Backoff) {
+        self.backoff = Some(backoff);
+        self.aborted_sweeps += 1;
     }
 }

@@ -1,7 +1,8 @@
-//! The items that are not changes of keys: how leases, roster and alarms are written, and read back.
+//! Encodes and replays the items other than key changes: leases, roster, alarms and the hash chain.
 //!
-//! A segment begins with all of them (a checkpoint), so that replaying needs older segments for their keys only. After
-//! that a lease is written when it changes; the roster and the alarms, which are small and seldom change, as a whole.
+//! A segment starts with a checkpoint of all of them, so replay needs older segments only for their keys. After that, a
+//! lease is written when it changes. The roster and the alarms are small and rarely change, so they are written in
+//! full.
 
 use bytes::{Buf, BufMut, BytesMut};
 
@@ -14,7 +15,7 @@ use crate::lease::Leases;
 use crate::state::State;
 use std::sync::Arc;
 
-/// Writes everything that is not a key. `base` is the first segment of the log that still counts.
+/// Writes all state except the keys. `base` is the first valid segment of the log.
 pub(crate) fn encode_state(out: &mut BytesMut, state: &State, base: u64) {
     encode_item(out, ItemKind::Base, |out| put_varint(out, base));
     encode_item(out, ItemKind::Chain, |out| put_chain(out, &state.chain));
@@ -41,10 +42,10 @@ pub(crate) fn put_chain(out: &mut BytesMut, chain: &Chain) {
     out.put_u64_le(chain.offset);
 }
 
-/// Base and offset, if this version has made them.
+/// Decodes base and offset. `None` for another chain version.
 pub(super) fn take_chain(mut body: &[u8]) -> Option<(u64, u64)> {
-    let whole = body.len() == 17 && body.get_u8() == chain::VERSION;
-    whole.then(|| (body.get_u64_le(), body.get_u64_le()))
+    let is_valid = body.len() == 17 && body.get_u8() == chain::VERSION;
+    is_valid.then(|| (body.get_u64_le(), body.get_u64_le()))
 }
 
 /// The body of [`ItemKind::LeaseRevoked`].
@@ -60,9 +61,9 @@ pub(crate) fn put_alarms(out: &mut BytesMut, alarms: &Alarms) {
     }
 }
 
-/// Takes an item that is not a change of a key over into `state`; says what is wrong with one that cannot be.
+/// Applies an item other than a key change to `state`. The error describes a malformed item.
 pub(crate) fn replay_item(state: &mut State, item: &Item<'_>) -> Result<(), String> {
-    let told = match item.kind {
+    let replayed = match item.kind {
         ItemKind::Lease => replay_lease(&mut state.leases, item.body),
         ItemKind::LeaseRevoked => replay_lease_revoked(&mut state.leases, item.body),
         ItemKind::Alarms => take_alarms(item.body).map(|alarms| state.alarms = Arc::new(alarms)),
@@ -75,14 +76,14 @@ pub(crate) fn replay_item(state: &mut State, item: &Item<'_>) -> Result<(), Stri
             Some(())
         }
     };
-    told.ok_or_else(|| format!("an item of kind {:?} cannot be read", item.kind))
+    replayed.ok_or_else(|| format!("an item of kind {:?} cannot be read", item.kind))
 }
 
 fn replay_lease(leases: &mut Leases, mut body: &[u8]) -> Option<()> {
     let id = take_id(&mut body)?;
     let ttl_seconds = take_varint(&mut body)? as i64;
     let remaining_seconds = take_varint(&mut body)? as i64;
-    // A checkpoint of a lease that is there leaves its keys alone.
+    // A checkpoint of an existing lease keeps its keys.
     if leases.checkpoint(id, remaining_seconds).is_none() {
         leases.restore(id, ttl_seconds, remaining_seconds);
     }
@@ -118,7 +119,7 @@ mod tests {
     use proto::raftpb::ConfState;
 
     #[test]
-    fn everything_that_is_no_key_comes_back() {
+    fn a_checkpoint_round_trips() {
         let mut state = State::new();
         state.leases.restore(7, 60, 0);
         state.leases.restore(-9, 9_000_000_000, 31);
@@ -139,19 +140,19 @@ mod tests {
 
         let mut out = BytesMut::new();
         encode_state(&mut out, &state, 5);
-        let mut again = State::new();
+        let mut decoded = State::new();
         let mut rest = &out[..];
         while let Some(item) = Item::decode_unchecked(rest) {
-            replay_item(&mut again, &item).expect("an item that can be read");
+            replay_item(&mut decoded, &item).expect("an item that can be read");
             rest = &rest[item.size..];
         }
         assert!(rest.is_empty());
-        assert_eq!(again.roster, state.roster);
-        assert_eq!(again.alarms, state.alarms);
+        assert_eq!(decoded.roster, state.roster);
+        assert_eq!(decoded.alarms, state.alarms);
         let leases = |state: &State| -> Vec<(i64, i64, i64)> {
             state.leases.iter().map(|(id, lease)| (id, lease.ttl_seconds(), lease.remaining_seconds())).collect()
         };
-        assert_eq!(leases(&again), leases(&state));
-        assert_eq!(leases(&again).len(), 2);
+        assert_eq!(leases(&decoded), leases(&state));
+        assert_eq!(leases(&decoded).len(), 2);
     }
 }

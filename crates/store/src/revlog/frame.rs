@@ -8,10 +8,10 @@ use crate::fault::Fault;
 pub(crate) const FRAME_CHANGES: u8 = 1;
 /// A checkpoint; the first frame of a segment that was written by applying.
 pub(crate) const FRAME_CHECKPOINT: u8 = 2;
-/// The first frame of a segment that cannot be the end of a log: a part of an installed snapshot, or what a sweep left.
+/// A frame in a segment that cannot end a log: a part of an installed snapshot, or the output of a sweep.
 pub(crate) const FRAME_PART: u8 = 3;
 
-/// A frame of changes whose batch goes on in the next frame of this segment.
+/// A frame of changes whose batch continues in the next frame of this segment.
 pub(crate) const FRAME_UNFINISHED: u8 = 4;
 
 /// Appends one frame; returns where its body begins.

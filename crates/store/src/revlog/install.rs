@@ -1,8 +1,8 @@
 //! Replacing a log by a snapshot.
 //!
-//! The new log is written behind the old one: parts with all rows, each durable, then a segment with a checkpoint which
-//! says that the log begins at the first part. Before that checkpoint is durable the parts are nothing (an open removes
-//! them); after it the old segments are nothing. There is no moment in between.
+//! The new log is written after the old one: first durable parts with all rows, then a segment whose checkpoint names
+//! the first part as the start of the log. The switch is atomic. Until that checkpoint is durable, opening the log
+//! removes the parts. Afterwards it removes the old segments.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
 use crate::state::State;
 
-/// A new log in the making.
+/// Writes the new log.
 #[derive(Debug)]
 pub(crate) struct Installer<D: Disk> {
     layout: Layout<D>,
@@ -35,10 +35,10 @@ pub(crate) struct Installer<D: Disk> {
 }
 
 impl<D: Disk> Installer<D> {
-    /// Begins a new log behind the one of `writer`.
+    /// Starts a new log after that of `writer`.
     pub(crate) fn new(writer: &Writer<D>) -> Result<Installer<D>, Fault> {
         let layout = writer.layout.clone();
-        clear_behind(&layout, writer.active.last)?;
+        remove_after(&layout, writer.active.last)?;
         let name = Name::of(writer.active.last + 1);
         let next_id = writer.next_id;
         let part = Part::create(&layout.disk, name.path(&layout.dir), name.last, 0, next_id, None)?;
@@ -68,13 +68,13 @@ impl<D: Disk> Installer<D> {
             false => KeyValueRef::decode(kv).map_err(|error| Fault::Image(error.to_string()))?,
         };
         let previous: Option<Revision> = self.keys.get(key).map(|head| head.modified);
-        let place = self.part.change(tombstone, revision, previous, &fields)?;
+        let location = self.part.change(tombstone, revision, previous, &fields)?;
         let (created, version) = (fields.create_revision, fields.version);
-        self.keys.insert(key, Head { modified: revision, created, version, place });
+        self.keys.insert(key, Head { modified: revision, created, version, location });
         Ok(())
     }
 
-    /// What the rows so far add to the hash chain.
+    /// The contribution of the rows so far to the hash chain.
     pub(crate) fn sum(&self) -> u64 {
         self.sealed.iter().fold(self.part.sum(), |sum, segment| sum.wrapping_add(segment.sum))
     }
@@ -82,7 +82,7 @@ impl<D: Disk> Installer<D> {
     fn next_part(&mut self) -> Result<(), Fault> {
         let name = Name::of(self.name.last + 1);
         let path = name.path(&self.layout.dir);
-        // The chain of a part is only known when it is finished, and its successor must name it.
+        // The next part starts from this part's final checksum, which is known only after closing it.
         let begin = |chain| Part::create(&self.layout.disk, path, name.last, chain, self.next_id, None);
         let chain = self.part.close()?;
         let next = begin(chain)?;
@@ -94,8 +94,8 @@ impl<D: Disk> Installer<D> {
         Ok(())
     }
 
-    /// Makes the new log count, and removes the old one. `state` has everything but the keys; `chain` is what came with the
-    /// rows about the hash chain.
+    /// Commits the new log and removes the old one. `state` has everything except the keys and the hash chain, which is
+    /// `chain`.
     pub(crate) fn finish(self, mut state: State, chain: Chain, old: &Writer<D>) -> Result<(Writer<D>, State), Fault> {
         let Installer { layout, base, part, name, mut names, mut sealed, next_id, keys } = self;
         let last = part.finish()?;
@@ -104,25 +104,25 @@ impl<D: Disk> Installer<D> {
         names.push(name);
         state.keys = keys;
         state.chain = chain;
-        let writer = Writer::behind(layout, base, name.last + 1, chain_seed, next_id, names, sealed, &state)?;
+        let writer = Writer::after_sealed(layout, base, name.last + 1, chain_seed, next_id, names, sealed, &state)?;
         old.remove_files()?;
         Ok((writer, state))
     }
 
-    /// Takes everything back, as far as possible: the old log goes on.
-    pub(crate) fn give_up(self) {
+    /// Removes the new files, best effort. The old log stays in use.
+    pub(crate) fn abort(self) {
         let Installer { layout, part, name, names, .. } = self;
         drop(part);
         for name in names.into_iter().chain([name]) {
-            // What stays is removed when the log is opened.
+            // Leftover files are removed when the log is opened.
             let _ = remove(&layout, &name.file());
         }
     }
 }
 
-/// Removes what an installation that found no room has left behind the log's last segment; the newest first, as that
-/// alone could make it count.
-fn clear_behind<D: Disk>(layout: &Layout<D>, last: u64) -> Result<(), Fault> {
+/// Removes the segments after `last`, left by an installation that ran out of space. The newest is removed first,
+/// because only it can hold the checkpoint that would commit the others.
+fn remove_after<D: Disk>(layout: &Layout<D>, last: u64) -> Result<(), Fault> {
     let files = layout.disk.list(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
     let mut left: Vec<(u64, String)> = files
         .into_iter()

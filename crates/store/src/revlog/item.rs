@@ -1,4 +1,4 @@
-//! The bytes of one item of the revision log. Computes only.
+//! The encoding of the items of the revision log. Does no I/O.
 //!
 //! A frame's body is a prelude and items; an item is a change of a key or of anything else that is replicated.
 //!
@@ -8,17 +8,17 @@
 //!            └──────┴─────────┴──────┴──────────┴───────────┴──────┴──────┴─ ─  size is of the whole body
 //!   item     ┌───────┬──────────────────┬──────┐
 //!            │ check │ size ·16 + kind  │ body │                            u32 LE, u32 LE; size is of the whole item,
-//!            └───────┴──────────────────┴──────┘                            check is CRC-32C of all that follows it, tied
-//!                                                                           to the place where it lies
+//!            └───────┴──────────────────┴──────┘                            check is CRC-32C of all that follows it, bound
+//!                                                                           to the item's location
 //!   change   ┌─────┬──────────┬────────────────┬───────────────────────┐
 //!   of a key │ sub │ previous │ [previous sub] │ encoded KeyValue      │    varints; previous is 0, or 1 + how far back
-//!            └─────┴──────────┴────────────────┴───────────────────────┘    the main revision of the change before is
+//!            └─────┴──────────┴────────────────┴───────────────────────┘    the main revision of the previous change is
 //! ```
 //!
-//! The KeyValue of a put is the wire's, with every field; of a deletion it is key and mod_revision, which is what a
-//! delete event carries. An item has a check of its own, beside the frame's, so that one record can be read and trusted
-//! without its frame. The check holds at one place of one segment only: a disk may read what lies elsewhere, which is whole
-//! and not what was asked for. While a body is made its items are not tied to a place; whoever seals it does that.
+//! The KeyValue of a put is in wire format, with all fields. That of a deletion has key and mod_revision, like a delete
+//! event. Each item has a checksum in addition to the frame's, so that one record can be verified without its frame.
+//! The checksum is valid only at one offset of one segment, which detects misdirected reads of otherwise intact data.
+//! Items are bound to their locations when their body is sealed.
 
 use bytes::{BufMut, BytesMut};
 
@@ -31,7 +31,7 @@ pub(crate) const ITEM_HEADER_BYTES: usize = 8;
 /// The longest item, in bytes.
 const ITEM_BYTES_MAX: usize = (1 << 28) - 1;
 
-/// What an item is about.
+/// The type of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum ItemKind {
@@ -39,19 +39,19 @@ pub(crate) enum ItemKind {
     Put = 1,
     /// A key was deleted.
     Delete = 2,
-    /// A lease came to be: id, ttl, remaining.
+    /// A lease was granted or checkpointed: id, ttl, remaining.
     Lease = 3,
-    /// A lease ended: id.
+    /// A lease was revoked: id.
     LeaseRevoked = 4,
     /// The whole roster, because something in it changed.
     Roster = 5,
     /// All active alarms, because one changed.
     Alarms = 6,
-    /// In a rewritten segment: the chain value the segments before the rewriting ended with.
+    /// In a rewritten segment: the final checksum of the segments that it replaces.
     Origin = 7,
-    /// In a checkpoint: the first segment that counts; what is older was replaced by a snapshot.
+    /// In a checkpoint: the first valid segment. Older ones were replaced by a snapshot.
     Base = 8,
-    /// What the records that a sweep has left out of this segment add to the hash chain.
+    /// The hash chain contribution of the records that a sweep has dropped from this segment.
     Dropped = 9,
     /// Where the hash chain starts: version, base, offset.
     Chain = 10,
@@ -65,12 +65,12 @@ impl ItemKind {
             .find(|kind| *kind as u32 == number)
     }
 
-    pub(crate) fn is_change_of_key(self) -> bool {
+    pub(crate) fn is_key_change(self) -> bool {
         matches!(self, ItemKind::Put | ItemKind::Delete)
     }
 }
 
-/// What stands at the beginning of every frame: where the store was after it.
+/// The start of every frame body: the store's position after the frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Prelude {
     pub(crate) applied: u64,
@@ -88,8 +88,8 @@ impl Prelude {
         let mut out = [0; PRELUDE_BYTES];
         let numbers = [self.applied, self.term, self.revision as u64, self.compacted as u64];
         out[..4].copy_from_slice(&(body_bytes as u32).to_le_bytes());
-        for (place, number) in out[4..].chunks_exact_mut(8).zip(numbers) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (slot, number) in out[4..].chunks_exact_mut(8).zip(numbers) {
+            slot.copy_from_slice(&number.to_le_bytes());
         }
         out
     }
@@ -99,8 +99,8 @@ impl Prelude {
         let bytes: &[u8; PRELUDE_BYTES] = bytes.first_chunk()?;
         let size = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
         let mut numbers = [0; 4];
-        for (number, place) in numbers.iter_mut().zip(bytes[4..].chunks_exact(8)) {
-            *number = u64::from_le_bytes(*place.first_chunk()?);
+        for (number, slot) in numbers.iter_mut().zip(bytes[4..].chunks_exact(8)) {
+            *number = u64::from_le_bytes(*slot.first_chunk()?);
         }
         let [applied, term, revision, compacted] = numbers;
         let prelude = Prelude { applied, term, revision: revision as i64, compacted: compacted as i64 };
@@ -117,43 +117,43 @@ pub(crate) struct Item<'a> {
     pub(crate) body: &'a [u8],
 }
 
-/// The size in bytes that the item at the beginning of `bytes` claims, if its header is there and makes sense.
+/// The size stored in the item header at the start of `bytes`. `None` if the header is incomplete or invalid.
 pub(crate) fn item_size(bytes: &[u8]) -> Option<usize> {
     let word = u32::from_le_bytes(*bytes.get(4..)?.first_chunk()?);
     let size = (word >> 4) as usize;
     (size >= ITEM_HEADER_BYTES).then_some(size)
 }
 
-/// Where an item lies, as a number that its check is tied to. Two places of one segment never have the same.
-fn place_number(salt: u32, offset: u64) -> u32 {
+/// The value that binds a checksum to a location. It is unique for each offset within a segment.
+fn location_mask(salt: u32, offset: u64) -> u32 {
     salt ^ (offset as u32).wrapping_mul(0x9e37_79b1)
 }
 
-/// Ties the items of a body that will lie at `offset` of the segment with this salt to their places. Once.
-pub(crate) fn tie_items(body: &mut [u8], salt: u32, offset: u64) {
+/// Binds the checksums in a body to their locations, given the segment's salt and the body's offset. Call it only once.
+pub(crate) fn bind_items(body: &mut [u8], salt: u32, offset: u64) {
     let mut at = PRELUDE_BYTES;
     while at < body.len() {
-        let Some(size) = item_size(&body[at..]) else { unreachable!("a body of our own consists of items") };
-        for (byte, number) in body[at..at + 4].iter_mut().zip(place_number(salt, offset + at as u64).to_le_bytes()) {
+        let Some(size) = item_size(&body[at..]) else { unreachable!("an encoded body consists of valid items") };
+        for (byte, number) in body[at..at + 4].iter_mut().zip(location_mask(salt, offset + at as u64).to_le_bytes()) {
             *byte ^= number;
         }
         at += size;
     }
 }
 
-/// Makes the check of an item that lay somewhere one that is not tied to a place yet.
-pub(crate) fn untie_item(item: &mut [u8]) {
-    let check = crc32c::crc32c(&item[4..]);
-    item[..4].copy_from_slice(&check.to_le_bytes());
+/// Recomputes an item's checksum without a location, so that the item can be moved.
+pub(crate) fn unbind_item(item: &mut [u8]) {
+    let checksum = crc32c::crc32c(&item[4..]);
+    item[..4].copy_from_slice(&checksum.to_le_bytes());
 }
 
 impl<'a> Item<'a> {
     /// The item at the beginning of `bytes`, which were read at `offset` of the segment with this salt. `None` when it is
-    /// cut, unknown, does not match its check, or belongs elsewhere.
+    /// truncated, of an unknown kind, fails its checksum, or belongs at another location.
     pub(crate) fn decode(bytes: &'a [u8], salt: u32, offset: u64) -> Option<Item<'a>> {
         let item = Item::decode_unchecked(bytes)?;
-        let check = u32::from_le_bytes(*bytes.first_chunk()?) ^ place_number(salt, offset);
-        (check == crc32c::crc32c(&bytes[4..item.size])).then_some(item)
+        let checksum = u32::from_le_bytes(*bytes.first_chunk()?) ^ location_mask(salt, offset);
+        (checksum == crc32c::crc32c(&bytes[4..item.size])).then_some(item)
     }
 
     /// The same for bytes that were verified already or never left this process.
@@ -166,7 +166,7 @@ impl<'a> Item<'a> {
 
     /// The item as a change of a key.
     pub(crate) fn change(&self) -> Option<Change<'a>> {
-        if !self.kind.is_change_of_key() {
+        if !self.kind.is_key_change() {
             return None;
         }
         let mut rest = self.body;
@@ -190,7 +190,7 @@ impl<'a> Item<'a> {
 /// The most bytes before the KeyValue of a change: the header and three varints.
 pub(crate) const CHANGE_START_BYTES_MAX: usize = ITEM_HEADER_BYTES + 5 + 10 + 5;
 
-/// Where the KeyValue begins in a change of a key, from the beginning of its item alone.
+/// The offset of the KeyValue in a key change. Needs only the start of the item.
 pub(crate) fn kv_start(item: &[u8]) -> Option<usize> {
     let mut rest = item.get(ITEM_HEADER_BYTES..)?;
     take_varint(&mut rest)?;
@@ -200,14 +200,14 @@ pub(crate) fn kv_start(item: &[u8]) -> Option<usize> {
     Some(item.len() - rest.len())
 }
 
-/// The revision of a change of a key, without looking at the rest of it. `None` where that is not told as a writer tells it.
+/// The revision of a key change, without decoding the rest. `None` if the encoding is not canonical.
 pub(crate) fn revision_of(item: &[u8]) -> Option<Revision> {
     let mut rest = item.get(ITEM_HEADER_BYTES..)?;
     let sub = u32::try_from(take_varint(&mut rest)?).ok()?;
     if take_varint(&mut rest)? > 0 {
         take_varint(&mut rest)?;
     }
-    // In the KeyValue: the key, the revision of creation, the revision of the change; each is left out where it is nothing.
+    // The KeyValue starts with key, create_revision and mod_revision. Empty and zero fields are omitted.
     if rest.first() == Some(&0x0a) {
         rest = &rest[1..];
         take_bytes(&mut rest)?;
@@ -220,12 +220,12 @@ pub(crate) fn revision_of(item: &[u8]) -> Option<Revision> {
     Some(Revision { main: take_varint(&mut rest)? as i64, sub })
 }
 
-/// A change of one key, as its item tells it.
+/// A decoded key change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Change<'a> {
     pub(crate) tombstone: bool,
     pub(crate) revision: Revision,
-    /// The change of the same key before this one, if there was any (of an earlier life too).
+    /// The previous change of the same key, if any, even across a deletion.
     pub(crate) previous: Option<Revision>,
     pub(crate) kv_fields: KeyValueRef<'a>,
     /// The encoded KeyValue.
@@ -234,8 +234,8 @@ pub(crate) struct Change<'a> {
     pub(crate) kv_start: usize,
 }
 
-/// The beginning of a delete event's encoded KeyValue that holds the key alone, as etcd's key bucket stores deletions.
-pub(crate) fn key_alone(kv: &[u8]) -> &[u8] {
+/// The prefix of a deletion's encoded KeyValue that holds only the key. This is how etcd's key bucket stores deletions.
+pub(crate) fn key_only(kv: &[u8]) -> &[u8] {
     let mut rest = kv;
     if take_varint(&mut rest) == Some(0x0a) && take_bytes(&mut rest).is_some() {
         return &kv[..kv.len() - rest.len()];
@@ -245,7 +245,7 @@ pub(crate) fn key_alone(kv: &[u8]) -> &[u8] {
 }
 
 /// The bytes of a put's KeyValue that etcd's key bucket holds: all of them, or none in the row without a key that `etcdutl
-/// snapshot restore --bump-revision` writes. (Here an item must say its revision.)
+/// snapshot restore --bump-revision` writes. (In this log, even that row stores its revision.)
 pub(crate) fn stored(kv: &[u8]) -> &[u8] {
     if kv.first() == Some(&0x0a) { kv } else { &[] }
 }
@@ -259,8 +259,8 @@ pub(crate) fn encode_item(out: &mut BytesMut, kind: ItemKind, body: impl FnOnce(
     assert!(size <= ITEM_BYTES_MAX, "an item of the revision log is too long");
     let word = (size as u32) << 4 | kind as u32;
     out[start + 4..start + 8].copy_from_slice(&word.to_le_bytes());
-    let check = crc32c::crc32c(&out[start + 4..]);
-    out[start..start + 4].copy_from_slice(&check.to_le_bytes());
+    let checksum = crc32c::crc32c(&out[start + 4..]);
+    out[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
     (start, size)
 }
 
@@ -280,7 +280,7 @@ pub(crate) fn encode_change(
         match previous {
             None => put_varint(out, 0),
             Some(previous) => {
-                assert!(previous < revision, "a change comes after the one before it");
+                assert!(previous < revision, "a change has a higher revision than the previous one");
                 put_varint(out, (revision.main - previous.main) as u64 + 1);
                 put_varint(out, u64::from(previous.sub));
             }
@@ -304,7 +304,7 @@ pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
     for (at, byte) in bytes.iter().take(10).enumerate() {
         number |= u64::from(byte & 0x7f) << (7 * at);
         if byte & 0x80 == 0 {
-            // The tenth byte has room for one bit only.
+            // The tenth byte holds one bit only.
             if at == 9 && *byte > 1 {
                 return None;
             }
@@ -333,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_comes_back_and_knows_when_it_is_damaged() {
+    fn a_change_round_trips_and_corruption_is_detected() {
         let revision = Revision { main: 70_000, sub: 3 };
         for previous in [None, Some(Revision { main: 70_000, sub: 1 }), Some(Revision { main: 2, sub: 900 })] {
             let pair =
@@ -345,12 +345,12 @@ mod tests {
             let (offset, body_at) = (4_000 + start as u64, 4_000 + start as u64 - PRELUDE_BYTES as u64);
             let mut body = vec![0; PRELUDE_BYTES];
             body.extend_from_slice(&out[start..]);
-            tie_items(&mut body, 7, body_at);
+            bind_items(&mut body, 7, body_at);
             out.truncate(start);
             out.extend_from_slice(&body[PRELUDE_BYTES..]);
             let item = Item::decode(&out[start..], 7, offset).expect("an item");
-            assert!(Item::decode(&out[start..], 7, offset + 512).is_none(), "it does not lie there");
-            assert!(Item::decode(&out[start..], 8, offset).is_none(), "nor in that segment");
+            assert!(Item::decode(&out[start..], 7, offset + 512).is_none(), "wrong offset");
+            assert!(Item::decode(&out[start..], 8, offset).is_none(), "wrong segment");
             let change = item.change().expect("a change");
             assert_eq!((change.revision, change.previous, change.tombstone), (revision, previous, false));
             assert_eq!(revision_of(&out[start..]), Some(revision));
@@ -368,14 +368,14 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_begins_with_its_key_alone() {
+    fn a_deletion_starts_with_its_key() {
         let kv = KeyValueRef { key: b"gone", mod_revision: 9, ..KeyValueRef::default() }.encode();
         let alone = KeyValueRef { key: b"gone", ..KeyValueRef::default() }.encode();
-        assert_eq!(key_alone(&kv), alone);
+        assert_eq!(key_only(&kv), alone);
     }
 
     #[test]
-    fn varints_end_where_they_must() {
+    fn varints_round_trip_and_invalid_ones_are_rejected() {
         for number in [0, 1, 127, 128, 16_383, 16_384, u64::MAX >> 1, u64::MAX] {
             let mut out = Vec::new();
             put_varint(&mut out, number);

@@ -15,26 +15,26 @@ pub(crate) struct Layout<D> {
     pub(crate) segment_bytes: u64,
     /// A frame that has reached this length is followed by another one.
     pub(crate) frame_bytes: usize,
-    /// How much of the newest stays in memory.
+    /// The size of the log's tail that is kept in memory.
     pub(crate) resident_bytes: usize,
-    /// So much of the disk's room is left to what clients write.
-    pub(crate) sweep_leaves_bytes: u64,
+    /// The free space that sweeps leave for client writes.
+    pub(crate) sweep_reserve_bytes: u64,
 }
 
 impl<D: Disk> Layout<D> {
-    /// How many bytes are free on the disk, if it says.
+    /// The free space on the disk, if known.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         self.disk.free_bytes(&self.dir).ok().flatten()
     }
 }
 
-/// Whether there is a log in the directory. What a creation that did not finish has left is none.
+/// Whether the directory contains a log. The files of an interrupted creation are not a log.
 pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
-    let said = |error| Fault::disk(dir, error);
-    if !disk.exists(dir).map_err(said)? {
+    let disk_fault = |error| Fault::disk(dir, error);
+    if !disk.exists(dir).map_err(disk_fault)? {
         return Ok(false);
     }
-    for name in disk.list(dir).map_err(said)?.iter().rev().filter_map(|file| Name::parse(file)) {
+    for name in disk.list(dir).map_err(disk_fault)?.iter().rev().filter_map(|file| Name::parse(file)) {
         let mut reader = SegmentReader::open(disk, &name.path(dir), Standing::Last)?;
         if reader.next()?.is_some_and(|frame| frame.kind == FRAME_CHECKPOINT) {
             return Ok(true);
@@ -43,7 +43,7 @@ pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
     Ok(false)
 }
 
-/// Removes what a creation that did not finish has left.
+/// Removes the files of an interrupted creation.
 pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
     let Layout { disk, dir, .. } = layout;
     if exists(disk, dir)? {

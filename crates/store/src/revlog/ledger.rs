@@ -1,17 +1,17 @@
-//! How many bytes the log has, and how many of them a sweep could give back.
+//! Space accounting: the size of the log, and how much of it a sweep could reclaim.
 //!
-//! In a sealed segment only records that somebody can still read are worth their room. Frames around them, checkpoints,
-//! leases and rosters counted while the segment was the last one; now they are room to be given back, like dead records.
+//! In a sealed segment only readable records are live. Frame headers, checkpoints, leases and rosters are needed only
+//! while the segment is the last one. After that they are reclaimable, like dead records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::segment::Segment;
 
-/// Kept up to date as things happen, so that asking costs nothing.
+/// Byte counts, updated incrementally so that reading them is cheap.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// Bytes of records nobody can read any more, by the id of their segment.
+    /// The bytes of dead records, by segment id.
     dead: BTreeMap<u32, u64>,
     sealed_bytes: u64,
     reclaimable_bytes: u64,
@@ -24,7 +24,7 @@ impl Ledger {
         ledger
     }
 
-    /// Counts anew, after segments have been replaced. Forgets the dead of those that are gone.
+    /// Recomputes the totals after segments have been replaced.
     pub(super) fn recount<F>(&mut self, sealed: &[Arc<Segment<F>>]) {
         self.sealed_bytes = 0;
         self.reclaimable_bytes = self.dead.values().sum();
@@ -33,25 +33,25 @@ impl Ledger {
         }
     }
 
-    /// A segment is no longer written to.
+    /// Adds a segment that has been sealed.
     pub(super) fn seal<F>(&mut self, segment: &Segment<F>) {
-        assert!(segment.record_bytes <= segment.len, "records lie in their segment");
+        assert!(segment.record_bytes <= segment.len, "the records fit in their segment");
         self.sealed_bytes += segment.len;
         self.reclaimable_bytes += segment.len - segment.record_bytes;
     }
 
-    /// A record is dead.
+    /// Counts a dead record.
     pub(super) fn note_dead(&mut self, segment: u32, bytes: u64) {
         *self.dead.entry(segment).or_default() += bytes;
         self.reclaimable_bytes += bytes;
     }
 
-    /// A segment is gone.
+    /// Drops the count of a removed segment.
     pub(super) fn forget(&mut self, segment: u32) {
         self.dead.remove(&segment);
     }
 
-    /// Bytes of a sealed segment that are worth their room.
+    /// The bytes of live records in a sealed segment.
     pub(super) fn live_bytes<F>(&self, segment: &Segment<F>) -> u64 {
         segment.record_bytes.saturating_sub(self.dead.get(&segment.id).copied().unwrap_or(0))
     }
@@ -61,7 +61,7 @@ impl Ledger {
         self.sealed_bytes
     }
 
-    /// Bytes that are not worth their room.
+    /// The bytes that sweeps could free.
     pub(super) fn reclaimable_bytes(&self) -> u64 {
         self.reclaimable_bytes
     }

@@ -8,27 +8,27 @@ use disk::DiskFile;
 use super::item::{Change, Item};
 use super::resident::Resident;
 use super::segment::Segment;
-use crate::keys::Place;
+use crate::keys::Location;
 
-/// Set in [`Place::offset`] when the record attaches its key to a lease, so that nobody reads a record only to learn that
-/// there is none. Offsets are below 4 GiB.
+/// Set in [`Location::offset`] if the record attaches its key to a lease. This saves a read for keys without a lease.
+/// Offsets are below 4 GiB.
 const LEASED: u64 = 1 << 32;
 
-/// The place of an item; `leased` when it attaches its key to a lease.
-pub(crate) fn place_of(segment: u32, offset: u64, size: usize, leased: bool) -> Place {
+/// The location of an item; `leased` when it attaches its key to a lease.
+pub(crate) fn location_of(segment: u32, offset: u64, size: usize, leased: bool) -> Location {
     assert!(offset < LEASED, "a segment is shorter than 4 GiB");
     let offset = if leased { offset | LEASED } else { offset };
-    Place { segment, offset, size_bytes: size as u32 }
+    Location { segment, offset, size_bytes: size as u32 }
 }
 
-/// Whether the record at `place` attaches its key to a lease.
-pub(crate) fn is_leased(place: Place) -> bool {
-    place.offset & LEASED != 0
+/// Whether the record at `location` attaches its key to a lease.
+pub(crate) fn is_leased(location: Location) -> bool {
+    location.offset & LEASED != 0
 }
 
-/// Where the record at `place` begins in its segment.
-pub(crate) fn offset_of(place: Place) -> u64 {
-    place.offset & !LEASED
+/// Where the record at `location` begins in its segment.
+pub(crate) fn offset_of(location: Location) -> u64 {
+    location.offset & !LEASED
 }
 
 /// The verified item of a change of a key.
@@ -51,7 +51,7 @@ impl Record {
     pub(crate) fn change(&self) -> Change<'_> {
         match self.decode() {
             Some(change) => change,
-            None => unreachable!("a record was decoded when it was made"),
+            None => unreachable!("a record is validated on construction"),
         }
     }
 
@@ -60,7 +60,7 @@ impl Record {
         self.item.slice(self.change().kv_start..)
     }
 
-    /// The part of the record that `part` borrows from it.
+    /// Converts `part`, a slice of this record, to `Bytes` without copying.
     pub(crate) fn share(&self, part: &[u8]) -> Bytes {
         if part.is_empty() { Bytes::new() } else { self.item.slice_ref(part) }
     }
@@ -76,12 +76,12 @@ impl Record {
     }
 }
 
-/// Cloning is cheap, and a clone stays as it was.
+/// The readable state of the log. Cloning is cheap, and later changes do not affect a clone.
 #[derive(Debug)]
 pub(crate) struct Log<F> {
     /// Segments that are no longer written to, in the order of their revisions.
     pub(crate) sealed: Arc<Vec<Arc<Segment<F>>>>,
-    /// The one that is.
+    /// The segment being written.
     pub(crate) active: Segment<F>,
     pub(crate) resident: Resident,
 }
@@ -93,7 +93,7 @@ impl<F> Clone for Log<F> {
 }
 
 impl<F: DiskFile> Log<F> {
-    /// The segments in the order of their revisions.
+    /// The segment at this position, in revision order.
     pub(crate) fn segment(&self, at: usize) -> Option<&Segment<F>> {
         if at == self.sealed.len() { Some(&self.active) } else { self.sealed.get(at).map(Arc::as_ref) }
     }
@@ -107,7 +107,7 @@ impl<F: DiskFile> Log<F> {
         if self.active.id == id {
             return Some(&self.active);
         }
-        // Newest first: what is read again is mostly young.
+        // Search the newest first, because most reads are of recent records.
         self.sealed.iter().rev().find(|segment| segment.id == id).map(Arc::as_ref)
     }
 }

@@ -1,25 +1,25 @@
-//! The revision log: where every change of a key lies, and the only thing on disk.
+//! The revision log. It holds every key change and is the store's only data on disk.
 //!
 //! ```text
-//!   segment    ┌────────────┬───────┬───────┬─ ─        checkpoint: leases, roster, alarms, where the store is
-//!              │ checkpoint │ batch │ batch │ …         batch: where the store is after it, then its changes
+//!   segment    ┌────────────┬───────┬───────┬─ ─        checkpoint: leases, roster, alarms, the store's position
+//!              │ checkpoint │ batch │ batch │ …         batch: the store's position after it, then its changes
 //!              └────────────┴───────┴───────┴─ ─
 //!   log        sealed ─ sealed ─ sealed ─ active        revisions ascend through the whole log
 //! ```
 //!
-//! The bytes are drawn in `item`; frames, segments and what a crash may do to them are the crate `disk`'s.
+//! `item` documents the byte layout. The crate `disk` handles frames, segments and torn writes.
 //!
-//! Memory against walking: in memory are one place per key (the tree of keys), one mark per 4 KiB of each segment, and the
-//! newest bodies. Everything else is found by walking: from a mark to a record, and from a record to the one before it of
-//! the same key, by its revision. A read of the present is one look; a read of the past of a key costs one step for every
-//! later change of that key. etcd keeps every revision of every key in memory instead.
+//! Memory holds one location per key (the key tree), one index mark per 4 KiB of each segment, and the newest frame
+//! bodies. Everything else is found by walking: from a mark to a record, and from a record to the key's previous
+//! revision. Reading the current value is one lookup. Reading an older one costs a step for every later change of that
+//! key. etcd instead indexes every revision of every key in memory.
 //!
-//! This module must never decide what is applied. It stores, finds, verifies.
+//! This module only stores, finds and verifies records. It must never decide what is applied.
 
+mod append_list;
 mod background;
 mod checkpoint;
 mod frame;
-mod growing;
 mod install;
 pub(crate) mod item;
 mod layout;
@@ -44,5 +44,5 @@ pub(crate) use replay::open;
 pub(crate) use rewrite::Sweep;
 pub(crate) use roster_item::put_roster;
 pub use sweep::Held;
-pub(crate) use sweep::{Begun, held};
+pub(crate) use sweep::{SweepStart, blocked};
 pub(crate) use writer::Writer;

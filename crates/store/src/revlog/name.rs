@@ -2,21 +2,21 @@
 //!
 //! ```text
 //!   0000000000000003-0000000000000003-00000000.rev     segment 3 as it was written
-//!   0000000000000003-0000000000000007-00000002.rev     what a sweep left of 3 to 7, at its second attempt on them
+//!   0000000000000003-0000000000000007-00000002.rev     segments 3 to 7, rewritten by a sweep for the second time
 //!   ….tmp                                              a sweep that did not finish; removed at start
 //! ```
 //!
-//! A file whose range lies in that of another one with a higher generation has been replaced and is only waiting to be
+//! A file whose range is within that of another with a higher generation has been replaced and is only waiting to be
 //! removed.
 
-/// What the name of a segment's file says.
+/// The parsed file name of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
-    /// The first sequence number it stands for.
+    /// The first sequence number it covers.
     pub(crate) first: u64,
     /// The last one.
     pub(crate) last: u64,
-    /// 0 as written; a sweep makes one more than the highest generation it replaces.
+    /// 0 for an original segment. A sweep uses the highest generation that it replaces, plus one.
     pub(crate) generation: u32,
 }
 
@@ -48,7 +48,7 @@ impl Name {
         if dir.is_empty() { self.file() } else { format!("{dir}/{}", self.file()) }
     }
 
-    /// Whether `other` has taken the place of this one.
+    /// Whether `other` has replaced this segment.
     pub(crate) fn is_replaced_by(&self, other: &Name) -> bool {
         other.first <= self.first && self.last <= other.last && other.generation > self.generation
     }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_come_back_and_nothing_else_is_one() {
+    fn names_round_trip_and_other_files_are_rejected() {
         let name = Name { first: 3, last: 0x1f, generation: 2 };
         assert_eq!(name.file(), "0000000000000003-000000000000001f-00000002.rev");
         assert_eq!(Name::parse(&name.file()), Some(name));

@@ -1,7 +1,7 @@
-//! A segment that is written as a whole: what a sweep leaves of others, or a part of an installed snapshot.
+//! A segment that is written in one go: the output of a sweep, or a part of an installed snapshot.
 //!
-//! It holds changes of keys and nothing else, in frames of about [`FRAME_BYTES`]. It does not count before whoever writes it
-//! has made it count: a sweep by giving it its name, a snapshot by the checkpoint behind its last part.
+//! It holds only key changes, in frames of about [`FRAME_BYTES`]. It joins the log only when it is committed: a sweep
+//! renames it, and an installation writes a checkpoint after its last part.
 
 use std::sync::Arc;
 
@@ -9,35 +9,35 @@ use bytes::{BufMut, BytesMut};
 use disk::segment::FRAME_HEADER_BYTES;
 use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
 
+use super::append_list::AppendList;
 use super::frame::{FRAME_PART, append};
-use super::growing::Growing;
 use super::item::{
-    Change, ItemKind, PRELUDE_BYTES, Prelude, encode_change, encode_item, put_varint, tie_items, untie_item,
+    Change, ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item, put_varint, unbind_item,
 };
-use super::log::place_of;
+use super::log::location_of;
 use super::segment::{Mark, Segment, note};
 use crate::chain;
 use crate::fault::Fault;
-use crate::keys::Place;
+use crate::keys::Location;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
 
-/// A frame that has become so long is written.
+/// The size at which a frame is written.
 const FRAME_BYTES: usize = 256 << 10;
 
 /// How much may be written before it is synced.
 const SYNC_BYTES: u64 = 2 << 20;
 
-/// What a rewritten segment says of those it stands for.
+/// Information in a rewritten segment about the segments that it replaces.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
-    /// The chain value that the last of them ended with: what their successor starts from.
+    /// The final checksum of the last replaced segment, which the next segment starts from.
     pub(super) chain: u32,
-    /// Nothing that a compaction to this revision drops is left in it.
+    /// The segment contains no record that a compaction to this revision drops.
     pub(super) cleaned: i64,
 }
 
-/// See the module's essay.
+/// The writer of such a segment.
 #[derive(Debug)]
 pub(super) struct Part<D: Disk> {
     segment: SegmentWriter<D::File>,
@@ -47,13 +47,13 @@ pub(super) struct Part<D: Disk> {
     salt: u32,
     origin: Option<Origin>,
     body: BytesMut,
-    /// Revisions, where their items begin in the body, and how long they are.
-    waiting: Vec<(Revision, usize, usize)>,
+    /// The revision, offset and size of each record in `body`.
+    buffered: Vec<(Revision, usize, usize)>,
     record_bytes: u64,
-    /// What its records add to the hash chain, and what was left out.
+    /// The hash chain contribution of its records, including dropped ones.
     sum: u64,
     span: Option<(Revision, Revision)>,
-    marks: Growing<Mark>,
+    marks: AppendList<Mark>,
 }
 
 impl<D: Disk> Part<D> {
@@ -76,11 +76,11 @@ impl<D: Disk> Part<D> {
             salt: header.salt(),
             origin,
             body: BytesMut::new(),
-            waiting: Vec::new(),
+            buffered: Vec::new(),
             record_bytes: 0,
             sum: 0,
             span: None,
-            marks: Growing::new(),
+            marks: AppendList::new(),
         };
         part.begin_body();
         if let Some(Origin { chain, cleaned }) = origin {
@@ -97,45 +97,45 @@ impl<D: Disk> Part<D> {
         self.segment.len() + self.body.len() as u64
     }
 
-    /// Adds a change of a key. Returns its place.
+    /// Adds a change of a key. Returns its location.
     pub(super) fn change(
         &mut self,
         tombstone: bool,
         revision: Revision,
         previous: Option<Revision>,
         kv: &KeyValueRef<'_>,
-    ) -> Result<Place, Fault> {
+    ) -> Result<Location, Fault> {
         let offset = self.segment.len() + FRAME_HEADER_BYTES;
         let (start, size, kv_start) = encode_change(&mut self.body, tombstone, revision, previous, kv);
         self.sum = self.sum.wrapping_add(chain::change(tombstone, revision, &self.body[kv_start..]));
-        self.waiting.push((revision, start, size));
+        self.buffered.push((revision, start, size));
         self.flush_if(FRAME_BYTES)?;
-        Ok(place_of(self.id, offset + start as u64, size, kv.lease != 0))
+        Ok(location_of(self.id, offset + start as u64, size, kv.lease != 0))
     }
 
-    /// What the records so far add to the hash chain.
+    /// The contribution of the records so far to the hash chain.
     pub(super) fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// Says what the records that were left out add to the hash chain. Once, and behind all that were not.
+    /// Stores the hash chain contribution of the dropped records. Call it once, after the last record.
     pub(super) fn dropped(&mut self, sum: u64) {
         encode_item(&mut self.body, ItemKind::Dropped, |out| out.put_u64_le(sum));
         self.sum = self.sum.wrapping_add(sum);
     }
 
-    /// Adds the item of a change as it was written before.
+    /// Copies the encoded item of a change.
     pub(super) fn copy(&mut self, change: &Change<'_>, item: &[u8]) -> Result<(), Fault> {
         let revision = change.revision;
         self.sum = self.sum.wrapping_add(chain::change(change.tombstone, revision, change.kv));
-        self.waiting.push((revision, self.body.len(), item.len()));
+        self.buffered.push((revision, self.body.len(), item.len()));
         let start = self.body.len();
         self.body.extend_from_slice(item);
-        untie_item(&mut self.body[start..]);
+        unbind_item(&mut self.body[start..]);
         self.flush_if(FRAME_BYTES)
     }
 
-    /// Makes what was written durable if it has become much, so that the end has little left to wait for.
+    /// Syncs if [`SYNC_BYTES`] are unsynced, to keep the final sync short.
     pub(super) fn sync_some(&mut self) -> Result<(), Fault> {
         if self.segment.len() - self.segment.synced() < SYNC_BYTES {
             return Ok(());
@@ -143,7 +143,7 @@ impl<D: Disk> Part<D> {
         self.segment.sync().map_err(|error| Fault::disk(&self.path, error))
     }
 
-    /// Writes what is left and makes it durable. Returns the chain value it ends with.
+    /// Writes the buffered records and syncs. Returns the final checksum.
     pub(super) fn close(&mut self) -> Result<u32, Fault> {
         if self.body.len() > PRELUDE_BYTES || self.segment.is_empty() {
             self.flush()?;
@@ -152,7 +152,7 @@ impl<D: Disk> Part<D> {
         Ok(self.segment.chain())
     }
 
-    /// Closes it and gives it to the readers. The name is the caller's.
+    /// Closes the part and returns it as a readable segment. The caller renames the file if needed.
     pub(super) fn finish(mut self) -> Result<Segment<D::File>, Fault> {
         self.close()?;
         Ok(Segment {
@@ -187,13 +187,13 @@ impl<D: Disk> Part<D> {
     }
 
     fn flush(&mut self) -> Result<(), Fault> {
-        // Where the store is, is not said here; a part is no moment of it.
+        // A part does not correspond to a position of the store, so its prelude is zero.
         let prelude = Prelude { applied: 0, term: 0, revision: 0, compacted: 0 }.encode(self.body.len());
         self.body[..PRELUDE_BYTES].copy_from_slice(&prelude);
-        tie_items(&mut self.body, self.salt, self.segment.len() + FRAME_HEADER_BYTES);
+        bind_items(&mut self.body, self.salt, self.segment.len() + FRAME_HEADER_BYTES);
         let offset = append(&mut self.segment, &self.path, FRAME_PART, &self.body)?;
         let frame_end = self.segment.len();
-        for (revision, start, size) in self.waiting.drain(..) {
+        for (revision, start, size) in self.buffered.drain(..) {
             self.record_bytes += size as u64;
             note(&mut self.span, &mut self.marks, revision, offset + start as u64, frame_end);
         }
@@ -203,7 +203,7 @@ impl<D: Disk> Part<D> {
 }
 
 impl<F> Segment<F> {
-    /// The same segment under the name it was given.
+    /// Updates the path after a rename.
     pub(super) fn renamed(mut self, path: String) -> Segment<F> {
         self.path = Arc::from(path);
         self

@@ -1,9 +1,9 @@
-//! Opening a log: everything is read and verified once, and the state it leads to is built.
+//! Opens a log: reads and verifies all segments once, and rebuilds the state.
 //!
-//! The last segment that begins with a checkpoint is the end of the log. One behind it without a checkpoint was being made
-//! when the process ended, and nothing was written there that anybody was told of: it goes. Then all segments are replayed
-//! in order, older ones for their keys, the last one for everything. What a crash has torn off the end is cut, and with it
-//! the frames of a batch whose last one is not there; a hole anywhere else is a fault that names file and offset.
+//! The log ends with the last segment that starts with a checkpoint. A later segment was still being created when the
+//! process exited. It holds no acknowledged data and is removed. The segments are then replayed in order: older ones
+//! only for their keys, the last one for all state. A torn tail is truncated, along with the frames of an incomplete
+//! batch. A gap anywhere else is a fault that reports file and offset.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use disk::{Disk, Ending, Frame, LogKind, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
 
+use super::append_list::AppendList;
 use super::checkpoint::{replay_item, take_chain};
 use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED};
-use super::growing::Growing;
 use super::item::{Change, Item, ItemKind, PRELUDE_BYTES, Prelude, take_varint};
 use super::layout::{Layout, remove};
 use super::ledger::Ledger;
-use super::log::{Log, is_leased, place_of};
+use super::log::{Log, is_leased, location_of};
 use super::name::{Name, TEMPORARY};
 use super::resident::Resident;
 use super::segment::Segment;
@@ -35,7 +35,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
     let ending = find_end(&layout, &mut names)?;
     obsolete.extend(names.extract_if(.., |name| name.last < ending.base));
     let Some(active) = names.pop() else {
-        unreachable!("the end of the log is a segment");
+        unreachable!("the log has at least one segment");
     };
     let mut replay = Replay {
         state: State::new(),
@@ -65,8 +65,8 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
     let writer =
         SegmentWriter::resume(&layout.disk, &segment.path, &tail).map_err(|error| Fault::disk(&segment.path, error))?;
     segment.file = writer.file();
-    // What takes the place of the obsolete may itself be in the operating system's memory only, if the process died and
-    // the machine did not. Content is durable now; names come first, then the old ones may go.
+    // After a process crash, the replacements of obsolete segments may exist only in the page cache. Their content is
+    // durable by now. Make their names durable before removing the old files.
     if !obsolete.is_empty() {
         layout.disk.sync_dir(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
     }
@@ -84,7 +84,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
         log: Log { sealed: Arc::new(sealed), active: segment, resident: Resident::new() },
         next_id: id + 1,
         arena: BytesMut::new(),
-        room: super::writer::Room::default(),
+        on_full: super::writer::FullDiskPolicy::default(),
         background: super::background::Background::default(),
         written: state.applied,
         durable: state.applied,
@@ -92,7 +92,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
     Ok((writer, state))
 }
 
-/// The segments in the directory, in order, and those that were replaced. Removes what was not finished.
+/// Returns the current segments in order, and the replaced ones. Removes temporary files.
 fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
     let Layout { disk, dir, .. } = layout;
     let mut names = Vec::new();
@@ -109,17 +109,17 @@ fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
     Ok((names, replaced))
 }
 
-/// What the last segment says of the whole log.
+/// Information about the whole log, read from its last segment.
 struct End {
-    /// Where the store is at the end.
+    /// The store's position at the end of the log.
     prelude: Prelude,
-    /// The first segment that counts.
+    /// The first valid segment.
     base: u64,
-    /// Where the last batch that is whole ends in the last segment.
+    /// The end offset of the last complete batch in the last segment.
     at: u64,
 }
 
-/// Reads the last segment that begins with a checkpoint; removes those behind it.
+/// Reads the last segment that begins with a checkpoint; removes those after it.
 fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<End, Fault> {
     while let Some(name) = names.last().copied() {
         let path = name.path(&layout.dir);
@@ -130,9 +130,9 @@ fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<End, F
             let base = base_in(&path, &frame)?;
             let mut at = reader.tail().offset;
             while let Some(frame) = reader.next()? {
-                let told = prelude_in(&path, &frame)?;
+                let frame_prelude = prelude_in(&path, &frame)?;
                 if frame.kind != FRAME_UNFINISHED {
-                    (prelude, at) = (told, reader.tail().offset);
+                    (prelude, at) = (frame_prelude, reader.tail().offset);
                 }
             }
             return Ok(End { prelude, base, at });
@@ -146,41 +146,41 @@ fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<End, F
 fn prelude_in(path: &str, frame: &Frame) -> Result<Prelude, Fault> {
     match Prelude::decode(&frame.body) {
         Some((prelude, size)) if size == frame.body.len() => Ok(prelude),
-        _ => Err(Fault::corrupt(path, frame.offset, "a frame does not begin as one")),
+        _ => Err(Fault::corrupt(path, frame.offset, "invalid frame prelude")),
     }
 }
 
 fn base_in(path: &str, frame: &Frame) -> Result<u64, Fault> {
-    // The frame's check has been verified.
+    // The frame's checksum has been verified.
     Item::decode_unchecked(&frame.body[PRELUDE_BYTES..])
         .filter(|item| item.kind == ItemKind::Base)
         .and_then(|item| take_varint(&mut &item.body[..]))
-        .ok_or_else(|| Fault::corrupt(path, frame.offset, "a checkpoint does not say where the log begins"))
+        .ok_or_else(|| Fault::corrupt(path, frame.offset, "the checkpoint has no base segment"))
 }
 
-/// The state in the making.
+/// The state being rebuilt.
 struct Replay {
     state: State,
     dead: BTreeMap<u32, u64>,
-    /// The lease of every key that hangs on one.
+    /// The lease of every key that has one.
     leased: BTreeMap<Vec<u8>, LeaseId>,
-    /// What the log is compacted to at its end.
+    /// The compacted revision at the end of the log.
     compacted: i64,
     last_change: Revision,
-    /// Whether this is the last segment, whose other items count too.
+    /// Whether this is the last segment, in which items other than key changes are replayed too.
     at_end: bool,
-    /// What all segments add to the hash chain.
+    /// The hash chain contribution of all segments.
     sum: u64,
-    /// Base and offset of the chain, as the last segment says.
+    /// The base and offset of the hash chain, from the last segment.
     chain: Option<(u64, u64)>,
-    /// Whether every change there ever was is in the sum.
+    /// Whether the sum covers every change ever made.
     complete: bool,
 }
 
 impl Replay {
-    /// Replays one segment. Returns it, the chain value its successor starts from, and its tail. `expected` is the
-    /// sequence number and the chain value it must begin with; from `end` on there are only frames of a batch that is not
-    /// whole, which is as if it had never been.
+    /// Replays one segment. Returns it, the checksum that its successor starts from, and its tail. `expected` is the
+    /// sequence number and checksum that it must start with. Frames after `end` belong to an incomplete batch and are
+    /// ignored.
     fn segment<D: Disk>(
         &mut self,
         layout: &Layout<D>,
@@ -203,30 +203,30 @@ impl Replay {
             id,
             path: &path,
             span: None,
-            marks: Growing::new(),
+            marks: AppendList::new(),
             record_bytes: 0,
             sum: 0,
             dropped: None,
             origin: None,
         };
-        let (mut tail, mut is_whole) = (reader.tail(), true);
+        let (mut tail, mut is_complete) = (reader.tail(), true);
         while let Some(frame) = reader.next()? {
             if frame.offset > end {
                 break;
             }
             self.frame(&frame, &mut segment)?;
-            (tail, is_whole) = (reader.tail(), frame.kind != FRAME_UNFINISHED);
+            (tail, is_complete) = (reader.tail(), frame.kind != FRAME_UNFINISHED);
         }
-        if !is_whole {
+        if !is_complete {
             return Err(Fault::corrupt(&path, tail.offset, "the last frame of a batch is missing"));
         }
         if let Some(ending) = reader.ending() {
             assert!(ending == Ending::Clean || standing == Standing::Last);
-            // Behind the last frame there may be an empty one.
+            // An empty frame may follow the last one.
             tail = reader.tail();
         }
         let Replayed { span, marks, record_bytes, sum, dropped, origin, .. } = segment;
-        // A sweep of an older version did not say what it has left out.
+        // Segments rewritten by older versions lack the sum of their dropped records.
         self.complete &= origin.is_none() || dropped.is_some();
         let sum = sum.wrapping_add(dropped.unwrap_or_default());
         self.sum = self.sum.wrapping_add(sum);
@@ -253,9 +253,9 @@ impl Replay {
     }
 
     fn frame(&mut self, frame: &Frame, segment: &mut Replayed<'_>) -> Result<(), Fault> {
-        let said = |at: u64, what: String| Fault::corrupt(segment.path, at, what);
+        let corrupt = |at: u64, what: String| Fault::corrupt(segment.path, at, what);
         if ![FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED].contains(&frame.kind) {
-            return Err(said(frame.offset, format!("a frame of unknown kind {}", frame.kind)));
+            return Err(corrupt(frame.offset, format!("a frame of unknown kind {}", frame.kind)));
         }
         let prelude = prelude_in(segment.path, frame)?;
         let state = &mut self.state;
@@ -264,7 +264,10 @@ impl Replay {
                 || prelude.revision < state.revision
                 || prelude.compacted < state.compacted
             {
-                return Err(said(frame.offset, "a frame takes the store back in time".into()));
+                return Err(corrupt(
+                    frame.offset,
+                    "the applied index, revision or compacted revision decreases".into(),
+                ));
             }
             state.applied = prelude.applied;
             state.term = prelude.term;
@@ -275,38 +278,41 @@ impl Replay {
         let mut at = frame.offset + PRELUDE_BYTES as u64;
         while at < frame_end {
             let rest = &frame.body[(at - frame.offset) as usize..];
-            // The frame's check has been verified, and it covers every item.
+            // The frame's checksum has been verified, and it covers every item.
             let Some(item) = Item::decode_unchecked(rest) else {
-                return Err(said(at, "an item of unknown kind or wrong size".into()));
+                return Err(corrupt(at, "an item of unknown kind or wrong size".into()));
             };
             if let Some(change) = item.change() {
                 if change.revision <= self.last_change {
-                    return Err(said(at, format!("revision {:?} follows {:?}", change.revision, self.last_change)));
+                    return Err(corrupt(at, format!("revision {:?} follows {:?}", change.revision, self.last_change)));
                 }
                 if frame.kind != FRAME_PART && change.revision.main > prelude.revision {
-                    return Err(said(at, format!("revision {:?} is of the future", change.revision)));
+                    return Err(corrupt(
+                        at,
+                        format!("revision {:?} is above the revision of its frame", change.revision),
+                    ));
                 }
                 self.change(&change, segment.id, at, item.size);
                 segment.sum = segment.sum.wrapping_add(chain::change(change.tombstone, change.revision, change.kv));
                 segment.note(change.revision, at, item.size, frame_end);
-            } else if item.kind.is_change_of_key() {
-                return Err(said(at, "a change of a key that cannot be read".into()));
+            } else if item.kind.is_key_change() {
+                return Err(corrupt(at, "malformed key change".into()));
             } else if item.kind == ItemKind::Origin {
                 let mut body = item.body;
                 let origin = take_varint(&mut body).zip(take_varint(&mut body));
                 let Some((chain, cleaned)) = origin else {
-                    return Err(said(at, "an origin that cannot be read".into()));
+                    return Err(corrupt(at, "malformed origin item".into()));
                 };
                 segment.origin = Some((chain as u32, cleaned as i64));
             } else if item.kind == ItemKind::Dropped {
                 let Ok(dropped) = item.body.try_into() else {
-                    return Err(said(at, "what was left out cannot be read".into()));
+                    return Err(corrupt(at, "malformed sum of dropped records".into()));
                 };
                 segment.dropped = Some(u64::from_le_bytes(dropped));
             } else if item.kind == ItemKind::Chain && self.at_end {
                 self.chain = take_chain(item.body);
             } else if self.at_end {
-                replay_item(&mut self.state, &item).map_err(|what| said(at, what))?;
+                replay_item(&mut self.state, &item).map_err(|what| corrupt(at, what))?;
             }
             at += item.size as u64;
         }
@@ -320,42 +326,42 @@ impl Replay {
             modified: change.revision,
             created: if change.tombstone { 0 } else { kv.create_revision },
             version: if change.tombstone { 0 } else { kv.version },
-            place: place_of(segment, at, size, kv.lease != 0),
+            location: location_of(segment, at, size, kv.lease != 0),
         };
         let old = self.state.keys.insert(kv.key, head);
         if kv.lease != 0 {
             self.leased.insert(kv.key.to_vec(), kv.lease);
-        } else if old.is_some_and(|old| is_leased(old.place)) {
+        } else if old.is_some_and(|old| is_leased(old.location)) {
             self.leased.remove(kv.key);
         }
         if let Some(old) = old
             && change.revision.main <= self.compacted
         {
-            *self.dead.entry(old.place.segment).or_default() += u64::from(old.place.size_bytes);
+            *self.dead.entry(old.location.segment).or_default() += u64::from(old.location.size_bytes);
         }
     }
 
-    /// The state at the end: attaches keys to their leases and forgets deletions that compaction has passed.
+    /// Returns the final state, after attaching keys to their leases and removing compacted tombstones.
     fn finish(mut self) -> Result<(State, BTreeMap<u32, u64>), Fault> {
-        let mut gone = Vec::new();
+        let mut compacted_keys = Vec::new();
         let mut scan = self.state.keys.scan(crate::keys::KeyRange::ALL);
         while let Some((key, head)) = scan.next() {
             if head.is_tombstone() && head.modified.main < self.compacted {
-                gone.push(key.to_vec());
-                *self.dead.entry(head.place.segment).or_default() += u64::from(head.place.size_bytes);
+                compacted_keys.push(key.to_vec());
+                *self.dead.entry(head.location.segment).or_default() += u64::from(head.location.size_bytes);
             }
         }
-        for key in gone {
+        for key in compacted_keys {
             self.state.keys.remove(&key);
         }
         for (key, lease) in &self.leased {
-            // A lease that ended took its keys along; one that is not known (an old snapshot) is ignored, as in etcd.
+            // Revoking a lease deletes its keys. An unknown lease (from an old snapshot) is ignored, as in etcd.
             self.state.leases.attach(*lease, key);
         }
         let (base, offset) = match self.chain {
             Some(known) => known,
             None if self.complete => (chain::GENESIS, 0),
-            None => (Chain::foreign(self.state.applied, self.sum), 0),
+            None => (Chain::foreign_base(self.state.applied, self.sum), 0),
         };
         let keys = self.sum.wrapping_add(offset);
         self.state.chain = Chain::of(&self.state.roster, &self.state.alarms, base, offset, keys);
@@ -364,18 +370,18 @@ impl Replay {
     }
 }
 
-/// The index of a segment in the making.
+/// The index of the segment being replayed.
 struct Replayed<'a> {
     id: u32,
     path: &'a str,
     span: Option<(Revision, Revision)>,
-    marks: Growing<super::segment::Mark>,
+    marks: AppendList<super::segment::Mark>,
     record_bytes: u64,
-    /// What its records add to the hash chain.
+    /// The hash chain contribution of its records.
     sum: u64,
-    /// What a sweep has left out of it.
+    /// The hash chain contribution of the records that a sweep has dropped.
     dropped: Option<u64>,
-    /// In a rewritten segment: the chain value before the rewriting, and what it is cleaned to.
+    /// In a rewritten segment: the final checksum before the rewrite, and the compacted revision at the rewrite.
     origin: Option<(u32, i64)>,
 }
 

@@ -5,7 +5,8 @@ use bytes::BytesMut;
 use super::item::{put_bytes, put_varint, take_bytes, take_varint};
 use crate::roster::{self, Roster};
 
-/// The body of [`ItemKind::Roster`]: lists with their lengths in front, texts in etcd's JSON.
+/// The body of [`ItemKind::Roster`](super::item::ItemKind::Roster): length-prefixed lists, with structures in etcd's
+/// JSON.
 pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
     put_varint(out, roster.members().len() as u64);
     for member in roster.members() {
@@ -21,25 +22,25 @@ pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
 }
 
 pub(super) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
-    let cut = || "a roster ends too early".to_owned();
-    let said = |malformed: roster::Malformed| malformed.to_string();
+    let truncated = || "truncated roster".to_owned();
+    let message = |malformed: roster::Malformed| malformed.to_string();
     let mut members = Vec::new();
-    for _ in 0..take_varint(&mut body).ok_or_else(cut)? {
-        members.push(roster::member_from_json(take_bytes(&mut body).ok_or_else(cut)?).map_err(said)?);
+    for _ in 0..take_varint(&mut body).ok_or_else(truncated)? {
+        members.push(roster::member_from_json(take_bytes(&mut body).ok_or_else(truncated)?).map_err(message)?);
     }
     let mut removed = Vec::new();
-    for _ in 0..take_varint(&mut body).ok_or_else(cut)? {
-        removed.push(take_varint(&mut body).ok_or_else(cut)?);
+    for _ in 0..take_varint(&mut body).ok_or_else(truncated)? {
+        removed.push(take_varint(&mut body).ok_or_else(truncated)?);
     }
-    let version = take_bytes(&mut body).ok_or_else(cut)?;
+    let version = take_bytes(&mut body).ok_or_else(truncated)?;
     let version = std::str::from_utf8(version).map_err(|error| error.to_string())?;
     let version = (!version.is_empty()).then(|| version.to_owned());
-    let downgrade = take_bytes(&mut body).ok_or_else(cut)?;
+    let downgrade = take_bytes(&mut body).ok_or_else(truncated)?;
     let downgrade = match downgrade {
         [] => None,
-        json => Some(roster::downgrade_from_json(json).map_err(said)?),
+        json => Some(roster::downgrade_from_json(json).map_err(message)?),
     };
-    let conf_state = take_bytes(&mut body).ok_or_else(cut)?;
-    let conf_state = roster::conf_state_from_json(conf_state).map_err(said)?;
+    let conf_state = take_bytes(&mut body).ok_or_else(truncated)?;
+    let conf_state = roster::conf_state_from_json(conf_state).map_err(message)?;
     Ok(Roster::restore(members, removed, version, downgrade, conf_state))
 }

@@ -1,17 +1,17 @@
-//! One segment of the revision log as its readers know it: a file, how far it may be read, and where revisions lie in it.
+//! The read side of one segment of the revision log: its file, its readable length and its revision index.
 //!
-//! The index of a segment is sparse: one mark for every few KiB of records, in memory, rebuilt on restart. Between two
-//! marks a reader walks. That is the price of holding so little: about half a percent of the log.
+//! The index is sparse, with one mark for every few KiB of records. It is kept in memory and rebuilt on restart.
+//! Readers walk from the nearest mark. In return, the index takes only about 0.5% of the size of the log.
 
 use std::sync::Arc;
 
-use super::growing::Growing;
+use super::append_list::AppendList;
 use crate::revision::Revision;
 
-/// A mark stands at the first record after so many bytes.
+/// The minimum distance between two marks.
 const MARK_EVERY_BYTES: u64 = 4 << 10;
 
-/// A record whose place in the segment is known.
+/// An index entry: the revision and offset of a record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark {
     pub(crate) revision: Revision,
@@ -21,31 +21,31 @@ pub(crate) struct Mark {
     pub(crate) frame_end: u32,
 }
 
-/// A segment. Cloning is cheap, and a clone stays as it was while the owner appends.
+/// A segment. Cloning is cheap, and later appends do not affect a clone.
 #[derive(Debug)]
 pub(crate) struct Segment<F> {
-    /// A number no other segment has had since the store was opened. Places name segments by it.
+    /// Unique since the store was opened. Locations refer to segments by this id.
     pub(crate) id: u32,
     pub(crate) path: Arc<str>,
     pub(crate) file: Arc<F>,
-    /// What ties frames and items to this segment.
+    /// Binds the checksums of frames and items to this segment.
     pub(crate) salt: u32,
     /// Bytes that may be read.
     pub(crate) len: u64,
-    /// How many of them are in the file; the frames behind are among the resident bodies, whole.
+    /// The bytes written to the file. Later frames are entirely among the resident bodies.
     pub(crate) written: u64,
     /// The first and the last change of a key in it.
     pub(crate) span: Option<(Revision, Revision)>,
-    pub(crate) marks: Growing<Mark>,
-    /// Bytes of the changes of keys in it, dead or alive; all else is frames and what only counted for a while.
+    pub(crate) marks: AppendList<Mark>,
+    /// The bytes of its key changes, live or dead. The rest is framing and items that a later checkpoint supersedes.
     pub(crate) record_bytes: u64,
-    /// What its records, and those a sweep has left out of it, add to the hash chain.
+    /// The hash chain contribution of its records, including those that a sweep has dropped.
     pub(crate) sum: u64,
-    /// The chain value it starts from.
+    /// The checksum that it starts from.
     pub(crate) chain_seed: u32,
-    /// The chain value its successor starts from; 0 as long as it has none.
+    /// The checksum that its successor starts from; 0 until it has one.
     pub(crate) chain: u32,
-    /// A sweep has left nothing in it that a compaction to this revision drops; -1 for a segment as it was written.
+    /// A sweep has removed all records that a compaction to this revision drops; -1 if the segment was never rewritten.
     pub(crate) cleaned: i64,
 }
 
@@ -70,14 +70,13 @@ impl<F> Clone for Segment<F> {
 }
 
 impl<F> Segment<F> {
-    /// Takes note of the record of `revision` and `size_bytes` at `at`, in the frame that ends at `frame_end`. Records come
-    /// in order.
+    /// Indexes the record at offset `at`, in the frame that ends at `frame_end`. Records must come in order.
     pub(crate) fn note(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
         self.record_bytes += size_bytes as u64;
         note(&mut self.span, &mut self.marks, revision, at, frame_end);
     }
 
-    /// The last mark that is not behind `revision`, or else the first one. `None` when the segment holds no record.
+    /// The last mark at or before `revision`, or else the first one. `None` when the segment holds no record.
     pub(crate) fn mark_before(&self, revision: Revision) -> Option<Mark> {
         let above = self.marks.partition_point(|mark| mark.revision <= revision);
         (self.marks.len() > 0).then(|| *self.marks.get(above.saturating_sub(1)))
@@ -87,7 +86,7 @@ impl<F> Segment<F> {
 /// See [`Segment::note`].
 pub(super) fn note(
     span: &mut Option<(Revision, Revision)>,
-    marks: &mut Growing<Mark>,
+    marks: &mut AppendList<Mark>,
     revision: Revision,
     at: u64,
     frame_end: u64,

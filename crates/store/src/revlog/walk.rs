@@ -1,7 +1,7 @@
 //! Walking over the records of the revision log in order.
 //!
-//! A walk owns its moment of the log, so nothing that happens later disturbs it: not an append, not a sweep. It reads a
-//! stretch at a time and holds no more than that and the longest record.
+//! A walk owns a clone of the log, so later appends and sweeps do not affect it. It reads one chunk at a time, and
+//! holds at most that chunk and the longest record.
 
 use bytes::{Buf, Bytes};
 use disk::DiskFile;
@@ -20,17 +20,17 @@ pub(crate) struct Found {
     pub(crate) segment: usize,
 }
 
-/// See the module's essay.
+/// A cursor over the key changes in the log.
 #[derive(Debug)]
 pub(crate) struct Walk<F> {
     log: Log<F>,
-    /// Position of the present segment in the log.
+    /// Position of the current segment in the log.
     segment: usize,
     /// Where the next item or frame begins.
     at: u64,
-    /// Where the present frame ends.
+    /// Where the current frame ends.
     frame_end: u64,
-    /// Bytes of the present segment from `at` on, as far as they were read.
+    /// The read-ahead buffer: bytes of the current segment, starting at `at`.
     ahead: Bytes,
     /// Whether `ahead` comes from memory and need not be verified.
     trusted: bool,
@@ -38,7 +38,7 @@ pub(crate) struct Walk<F> {
 }
 
 impl<F: DiskFile> Walk<F> {
-    /// Starts in the segment at this position, at a record that is not behind `revision`.
+    /// Starts in the segment at this position, at a record at or before `revision`.
     pub(super) fn new(log: Log<F>, segment: usize, revision: Revision, read_bytes: usize) -> Walk<F> {
         let (at, frame_end) = match log.segment(segment).and_then(|segment| segment.mark_before(revision)) {
             Some(mark) => (u64::from(mark.at), u64::from(mark.frame_end)),
@@ -52,11 +52,11 @@ impl<F: DiskFile> Walk<F> {
         self.next_from(Revision::default())
     }
 
-    /// The next change of a key that is not before `revision`. Those before it are verified and not made records of.
+    /// The next key change at or after `revision`. Earlier ones are verified and skipped.
     pub(crate) fn next_from(&mut self, revision: Revision) -> Result<Option<Found>, Fault> {
         loop {
             if self.at < self.frame_end {
-                let (size, is_change) = self.see_item()?;
+                let (size, is_change) = self.peek_item()?;
                 let at = self.at;
                 let is_before =
                     |item: &[u8]| revision > Revision::default() && revision_of(item).is_some_and(|at| at < revision);
@@ -66,7 +66,7 @@ impl<F: DiskFile> Walk<F> {
                 }
                 let item = self.ahead.split_to(size);
                 self.at += size as u64;
-                let record = Record::new(item).ok_or_else(|| self.corrupt(at, "an item is no change of a key"))?;
+                let record = Record::new(item).ok_or_else(|| self.corrupt(at, "malformed key change"))?;
                 return Ok(Some(Found { record, segment: self.segment }));
             } else if !self.enter_frame()? {
                 return Ok(None);
@@ -93,7 +93,7 @@ impl<F: DiskFile> Walk<F> {
                     self.skip_to(begin);
                     self.fill(FRAME_HEADER_BYTES as usize + PRELUDE_BYTES)?;
                     let Some(size) = body_bytes_of_frame(salt, begin, &self.ahead) else {
-                        return Err(self.corrupt(begin, "this is not the frame that was written here"));
+                        return Err(self.corrupt(begin, "invalid or misplaced frame header"));
                     };
                     u64::from(size)
                 }
@@ -101,13 +101,13 @@ impl<F: DiskFile> Walk<F> {
             self.frame_end = body + size;
             self.skip_to(body + PRELUDE_BYTES as u64);
             if self.log.segment(self.segment).is_none_or(|segment| self.frame_end > segment.len) {
-                return Err(self.corrupt(body, "a frame does not end in its segment"));
+                return Err(self.corrupt(body, "a frame extends past the end of its segment"));
             }
             return Ok(true);
         }
     }
 
-    /// How long a body that is in memory is; its frame's header is not there.
+    /// The size of the body at this offset, if it is in memory. Frame headers are not kept in memory.
     fn size_in_memory(&mut self, body: u64) -> Option<u64> {
         let segment = self.log.segment(self.segment)?;
         let bytes = self.log.resident.from(segment.id, body)?;
@@ -117,12 +117,12 @@ impl<F: DiskFile> Walk<F> {
         Some(size as u64)
     }
 
-    /// Verifies the next item of the frame. Its size, and whether it changes a key.
-    fn see_item(&mut self) -> Result<(usize, bool), Fault> {
+    /// Verifies the next item of the frame. Returns its size and whether it changes a key.
+    fn peek_item(&mut self) -> Result<(usize, bool), Fault> {
         self.fill(ITEM_HEADER_BYTES)?;
         let size = item_size(&self.ahead).filter(|size| self.at + *size as u64 <= self.frame_end);
         let Some(size) = size else {
-            return Err(self.corrupt(self.at, "an item does not end in its frame"));
+            return Err(self.corrupt(self.at, "an item extends past the end of its frame"));
         };
         self.fill(size)?;
         let salt = self.log.segment(self.segment).map_or(0, |segment| segment.salt);
@@ -131,9 +131,9 @@ impl<F: DiskFile> Walk<F> {
             false => Item::decode(&self.ahead, salt, self.at),
         };
         let Some(item) = item else {
-            return Err(self.corrupt(self.at, "an item does not match its check, or belongs elsewhere"));
+            return Err(self.corrupt(self.at, "item checksum mismatch (corrupt or misplaced data)"));
         };
-        Ok((size, item.kind.is_change_of_key()))
+        Ok((size, item.kind.is_key_change()))
     }
 
     fn skip_to(&mut self, at: u64) {
@@ -145,13 +145,13 @@ impl<F: DiskFile> Walk<F> {
         self.at = at;
     }
 
-    /// Sees to it that `ahead` holds at least `want` bytes.
+    /// Ensures that `ahead` holds at least `want` bytes.
     fn fill(&mut self, want: usize) -> Result<(), Fault> {
         if self.ahead.len() >= want {
             return Ok(());
         }
         let Some(segment) = self.log.segment(self.segment) else {
-            unreachable!("only a segment of the log is read");
+            unreachable!("the current segment exists");
         };
         if let Some(bytes) = self.log.resident.from(segment.id, self.at)
             && bytes.len() >= want
@@ -166,7 +166,7 @@ impl<F: DiskFile> Walk<F> {
         let count = segment.file.read_at(self.at, &mut bytes).map_err(|error| Fault::disk(&segment.path, error))?;
         bytes.truncate(count);
         if count < want {
-            return Err(self.corrupt(self.at, "the segment ends in a record"));
+            return Err(self.corrupt(self.at, "the segment ends in the middle of a record"));
         }
         self.ahead = bytes.into();
         self.trusted = false;

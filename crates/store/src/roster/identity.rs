@@ -1,7 +1,7 @@
 //! How members and clusters get their ids: the first eight bytes of a SHA-1.
 //!
 //! Every member of a new cluster computes the same ids from the same flags, so the
-//! rule is a promise to etcd members too (`membership.computeMemberID`, `genID`).
+//! rule must match etcd's (`membership.computeMemberID`, `genID`).
 
 use sha1::{Digest, Sha1};
 

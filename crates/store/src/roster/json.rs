@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{Downgrade, Member};
 
-/// Bytes of the roster that cannot be read.
+/// Roster data that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("malformed {what}: {why}")]
+#[error("malformed {what}: {reason}")]
 pub struct Malformed {
     what: &'static str,
-    why: String,
+    reason: String,
 }
 
 impl Malformed {
-    pub(crate) fn new(what: &'static str, why: impl ToString) -> Malformed {
-        Malformed { what, why: why.to_string() }
+    pub(crate) fn new(what: &'static str, reason: impl ToString) -> Malformed {
+        Malformed { what, reason: reason.to_string() }
     }
 }
 

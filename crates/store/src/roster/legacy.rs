@@ -1,11 +1,11 @@
-//! What etcd 3.5 says through its oldest language.
+//! The parts of the v2 API that etcd 3.5 still uses for cluster state.
 //!
 //! A 3.5 leader still writes two things about the cluster as requests of the v2
 //! API: a member's name and client URLs, and the cluster version. Such an entry is
 //! a bare `etcdserverpb.Request`, which never decodes as an `InternalRaftRequest`
 //! (its field 5 is a number there). A member that shares a cluster with 3.5 has to
 //! understand these two; everything else of the v2 API leaves no trace in the
-//! replicated state and is passed over, as etcd 3.6 does.
+//! replicated state and is ignored, as etcd 3.6 does.
 
 use prost::Message;
 use serde::Deserialize;
@@ -13,13 +13,13 @@ use serde_json::{Map, Value, json};
 
 use super::Roster;
 use super::json::Malformed;
-use crate::chain::{Carried, Link, VERSION};
+use crate::chain::{Link, SnapshotChain, VERSION};
 use crate::ids::{MemberId, RequestId};
 
 /// What a v2 request changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LegacyChange {
-    /// A member publishes what it is called and where clients reach it.
+    /// A member publishes its name and client URLs.
     Attributes {
         /// The member.
         id: MemberId,
@@ -30,7 +30,7 @@ pub enum LegacyChange {
     },
     /// The cluster version, as `X.Y.Z`.
     ClusterVersion(String),
-    /// Nothing that the cluster keeps.
+    /// No effect on replicated state.
     Nothing,
 }
 
@@ -55,14 +55,13 @@ struct AttributesJson {
     client_urls: Option<Vec<String>>,
 }
 
-/// Reads the data of a normal entry that is no `InternalRaftRequest`: who waits
-/// for it, and what it changes.
+/// Decodes a v2 request into its request id and its change.
 pub fn decode(data: &[u8]) -> Result<(RequestId, LegacyChange), Malformed> {
     let request = Request::decode(data).map_err(|error| Malformed::new("request of the v2 API", error))?;
     Ok((request.id, change(&request)?))
 }
 
-/// The attributes of the members that a 3.5 leader sends beside its image: the v2 store's JSON in a raft snapshot's data.
+/// The member attributes that a 3.5 leader sends with its image, as the v2 store's JSON in the raft snapshot's data.
 ///
 /// 3.5 keeps names and client URLs there and not in the image. Data of another form, or none, has no attributes.
 pub(crate) fn attributes_in_store(data: &[u8]) -> Vec<LegacyChange> {
@@ -76,10 +75,9 @@ pub(crate) fn attributes_in_store(data: &[u8]) -> Vec<LegacyChange> {
     members.into_iter().flatten().filter_map(change).collect()
 }
 
-/// The v2 store that a member up to 3.7 expects in a raft snapshot's data: one that finds none there ends itself. It holds
-/// what is known of the cluster's members, and no keys. `chain` is a field of its own, which etcd skips as it skips every
-/// field it does not know.
-pub(crate) fn store_with(roster: &Roster, chain: Option<Carried>) -> Vec<u8> {
+/// Builds the v2 store for a raft snapshot's data. etcd up to 3.7 exits if it is missing. It holds the cluster's
+/// members and no keys. `chain` goes into an extra field, which etcd ignores like any unknown field.
+pub(crate) fn store_with(roster: &Roster, chain: Option<SnapshotChain>) -> Vec<u8> {
     let members = roster.members().map(|member| {
         let path = format!("/0/members/{:x}", member.id);
         let mut raft = json!({ "peerURLs": member.peer_urls });
@@ -103,23 +101,23 @@ pub(crate) fn store_with(roster: &Roster, chain: Option<Carried>) -> Vec<u8> {
     }
     let top = [("0".to_owned(), directory("/0", cluster)), ("1".to_owned(), directory("/1", []))];
     let mut store = json!({ "Root": directory("/", top), "CurrentIndex": 0, "CurrentVersion": 2 });
-    if let Some(Carried { base, dropped, link: Link { keys, rest } }) = chain {
+    if let Some(SnapshotChain { base, dropped, link: Link { keys, rest } }) = chain {
         store[CHAIN] = format!("{VERSION}:{base:016x}:{dropped:016x}:{keys:016x}:{rest:016x}").into();
     }
     store.to_string().into_bytes()
 }
 
-/// The field of the hash chain: version, and in hexadecimal base, what no row adds to it, and the chain itself.
+/// The field of the hash chain: the version, then base, dropped sum and link in hexadecimal.
 const CHAIN: &str = "QuorateChain";
 
-/// What a member of ours that sent a snapshot says of its hash chain. None: an etcd sent it, or another version of ours.
-pub(crate) fn chain_in_store(data: &[u8]) -> Option<Carried> {
+/// The hash chain sent with a snapshot. `None` if the sender is etcd or uses another chain version.
+pub(crate) fn chain_in_store(data: &[u8]) -> Option<SnapshotChain> {
     let store = serde_json::from_slice::<Value>(data).ok()?;
     let mut parts = store.get(CHAIN)?.as_str()?.split(':');
     let version: u8 = parts.next()?.parse().ok()?;
     let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-    let carried = Carried { base: number()?, dropped: number()?, link: Link { keys: number()?, rest: number()? } };
-    (version == VERSION).then_some(carried)
+    let sent = SnapshotChain { base: number()?, dropped: number()?, link: Link { keys: number()?, rest: number()? } };
+    (version == VERSION).then_some(sent)
 }
 
 /// A file of the v2 store.
@@ -133,7 +131,7 @@ fn directory(path: &str, children: impl IntoIterator<Item = (String, Value)>) ->
 }
 
 fn node(path: &str, value: &str, children: Value) -> Value {
-    /// Go's way to write that there is none.
+    /// Go's zero time, which means no expiry.
     const NO_TIME: &str = "0001-01-01T00:00:00Z";
     json!({
         "Path": path, "CreatedIndex": 0, "ModifiedIndex": 0, "ExpireTime": NO_TIME, "Value": value, "Children": children,
@@ -168,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn two_requests_matter() {
+    fn only_attributes_and_cluster_version_have_an_effect() {
         let json = r#"{"name":"m1","clientURLs":["http://a:2379"]}"#;
         let publish = request("PUT", "/0/members/8e9e05c52164694d/attributes", json);
         let attributes = LegacyChange::Attributes {
@@ -191,7 +189,10 @@ mod tests {
         data.extend(b"\x1a%/0/members/2943212f5e2cf73/attributes");
         data.extend(b"\":{\"name\":\"default\",\"clientURLs\":[\"http://127.0.0.1:23792\"]}");
         data.extend(b"\x28\x00\x32\x00\x38\x00\x48\x00\x50\x00\x58\x00\x60\x00\x68\x00\x70\x00\x78\x00\x80\x01\x00");
-        assert!(proto::etcdserverpb::InternalRaftRequest::decode(&data[..]).is_err(), "it must not pass for one");
+        assert!(
+            proto::etcdserverpb::InternalRaftRequest::decode(&data[..]).is_err(),
+            "it must not decode as an InternalRaftRequest"
+        );
         let attributes = LegacyChange::Attributes {
             id: 0x0294_3212_f5e2_cf73,
             name: "default".into(),
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_names_its_members() {
+    fn attributes_are_read_from_a_v2_store() {
         let attributes = r#""{\"name\":\"m1\",\"clientURLs\":[\"http://a:2379\"]}""#;
         let member =
             format!(r#"{{"Children":{{"attributes":{{"Value":{attributes}}},"raftAttributes":{{"Value":"{{}}"}}}}}}"#);
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_store_sent_is_the_store_read() {
+    fn a_v2_store_round_trips() {
         let member = |id, name: &str| super::super::Member {
             id,
             peer_urls: vec![format!("http://{id}:2380")],
@@ -224,7 +225,7 @@ mod tests {
         };
         let members = [member(0x1f, "m1"), member(0x2f, "")];
         let roster = Roster::restore(members, [7], Some("3.5.0".to_owned()), None, Default::default());
-        let chain = Carried { base: 5, dropped: u64::MAX, link: Link { keys: 1 << 63, rest: 9 } };
+        let chain = SnapshotChain { base: 5, dropped: u64::MAX, link: Link { keys: 1 << 63, rest: 9 } };
         let store = store_with(&roster, Some(chain));
         assert_eq!(chain_in_store(&store), Some(chain));
         assert_eq!(chain_in_store(&store_with(&roster, None)), None);
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_said() {
+    fn malformed_requests_are_errors() {
         assert!(decode(&request("PUT", "/0/members/zz/attributes", "{}")).is_err());
         assert!(decode(&request("PUT", "/0/members/1/attributes", "{")).is_err());
         assert!(decode(b"\xff").is_err());

@@ -4,10 +4,10 @@ use proto::etcdserverpb;
 
 use crate::ids::MemberId;
 
-/// One member as the cluster knows it.
+/// A member of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// See [`identity::member_id`]; never used twice in a cluster.
+    /// See [`member_id`](super::identity::member_id); never used twice in a cluster.
     pub id: MemberId,
     /// Where the others reach it.
     pub peer_urls: Vec<String>,

@@ -22,7 +22,7 @@ fn command(text: &str) -> Command {
         "promote" => entry(ConfChangeAddNode, id, &promote),
         "update" => entry(ConfChangeUpdateNode, id, &plain),
         "remove" => entry(ConfChangeRemoveNode, id, ""),
-        other => panic!("{other} is no change"),
+        other => panic!("unknown change {other}"),
     };
     Command::decode(&data).unwrap()
 }
@@ -38,9 +38,9 @@ fn accepted(roster: &mut Roster, text: &str, kind: ChangeKind) {
 }
 
 #[track_caller]
-fn refused(roster: &mut Roster, text: &str, why: Refusal) {
+fn refused(roster: &mut Roster, text: &str, expected: Refusal) {
     let before = roster.clone();
-    assert_eq!(apply(roster, text), Err(why), "{text}");
+    assert_eq!(apply(roster, text), Err(expected), "{text}");
     assert_eq!(*roster, before, "a refused change changes nothing");
 }
 
@@ -60,7 +60,7 @@ fn a_cluster_grows_and_shrinks() {
     assert_eq!(roster.conf_state().learners, [2]);
 
     accepted(&mut roster, "update 2 bb", ChangeKind::Update);
-    assert!(roster.get(2).unwrap().is_learner, "an update promotes nobody");
+    assert!(roster.get(2).unwrap().is_learner, "an update does not promote");
     assert_eq!(roster.get(2).unwrap().peer_urls, ["http://bb:2380"]);
     refused(&mut roster, "update 2 c", Refusal::PeerUrlExist);
     accepted(&mut roster, "update 2 bb", ChangeKind::Update);
@@ -81,7 +81,7 @@ fn a_cluster_grows_and_shrinks() {
 }
 
 #[test]
-fn more_learners_are_taken_where_the_limit_is_higher() {
+fn a_higher_limit_allows_more_learners() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);
     accepted(&mut roster, "learner 2 b", ChangeKind::AddLearner);
@@ -91,7 +91,7 @@ fn more_learners_are_taken_where_the_limit_is_higher() {
 }
 
 #[test]
-fn a_voter_more_needs_a_quorum_that_has_started() {
+fn promotion_needs_a_quorum_of_started_voters() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);
     assert!(!roster.can_take_voter(), "one of two would have started: the promoted one");
@@ -105,7 +105,7 @@ fn a_voter_more_needs_a_quorum_that_has_started() {
 }
 
 #[test]
-fn a_member_says_who_it_is() {
+fn attributes_version_and_downgrade_are_stored() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);
     assert!(roster.set_attributes(1, "one".into(), vec!["http://a:2379".into()]));
@@ -146,7 +146,7 @@ fn json_is_what_go_writes() {
 }
 
 #[test]
-fn a_malformed_change_is_said_so() {
+fn a_malformed_change_is_an_error() {
     use ConfChangeType::*;
     let good = r#"{"id":1,"peerURLs":["http://a:1"]}"#;
     assert!(Command::decode(&entry(ConfChangeAddNode, 1, good)).is_ok());
@@ -159,7 +159,7 @@ fn a_malformed_change_is_said_so() {
 }
 
 #[test]
-fn the_newer_form_of_a_change_may_hold_one() {
+fn conf_change_v2_must_hold_a_single_change() {
     let one = ConfChangeSingle { r#type: ConfChangeType::ConfChangeRemoveNode.into(), node_id: 7 };
     let mut change = ConfChangeV2 { changes: vec![one], ..ConfChangeV2::default() };
     let command = Command::decode_v2(&change.encode_to_vec()).unwrap();

@@ -1,4 +1,4 @@
-//! HashKV and position of an image: what the etcd that wrote it would answer.
+//! The HashKV and the position of an image, as the etcd that wrote it would report them.
 
 use std::collections::BTreeMap;
 
@@ -20,56 +20,56 @@ use crate::state::FIRST_REVISION;
 struct Newest {
     revision: Revision,
     /// The same transaction has changed the key before.
-    is_again: bool,
+    is_repeated: bool,
 }
 
-/// The hash of the history up to a main revision, 0 for all of it. Users, roles and whatever else is beside the keys do not
-/// matter. Reads all rows twice, and holds every key meanwhile.
+/// The hash of the history up to a main revision; 0 means all of it. Users, roles and other non-key data are ignored.
+/// Reads all rows twice and holds every key in memory.
 pub fn hash_kv<S: ReadAt>(source: S, revision: i64) -> Result<HashKv, ReadError> {
     let image = Image::open(source).map_err(fault)?;
     let meta = bucket(&image, name::META)?;
     let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(compaction(&meta, name::FINISHED_COMPACT)?);
-    let mut present = compacted.max(FIRST_REVISION);
+    let mut current = compacted.max(FIRST_REVISION);
     let mut newest: BTreeMap<Bytes, Newest> = BTreeMap::new();
     for row in rows(&image)? {
         let Record { revision: at, key, .. } = row?;
-        present = present.max(at.main);
+        current = current.max(at.main);
         if revision == 0 || at.main <= revision {
             let before = newest.get(&key).map(|newest| newest.revision.main);
-            newest.insert(Bytes::copy_from_slice(&key), Newest { revision: at, is_again: before == Some(at.main) });
+            newest.insert(Bytes::copy_from_slice(&key), Newest { revision: at, is_repeated: before == Some(at.main) });
         }
     }
-    if revision > present {
+    if revision > current {
         return Err(Refusal::FutureRev.into());
     }
     if revision > 0 && revision < compacted {
         return Err(Refusal::Compacted.into());
     }
-    let hash_revision = if revision == 0 { present } else { revision };
+    let hash_revision = if revision == 0 { current } else { revision };
     let mut hash = KvHash::new(hash_revision, compacted);
     for row in rows(&image)? {
         let Record { revision: at, tombstone, key, kv } = row?;
         let is_newest = newest.get(&key).is_some_and(|newest| {
-            // As in `hashes`: what a transaction deletes and puts again does not count at its own revision.
-            newest.revision == at && !(newest.is_again && at.main == hash_revision)
+            // As in `hashes`, a key that a transaction deletes and puts again does not count at that revision.
+            newest.revision == at && !(newest.is_repeated && at.main == hash_revision)
         });
         hash.add(at, tombstone, &kv, is_newest);
     }
     Ok(HashKv { hash: hash.finish(), compact_revision: compacted, hash_revision })
 }
 
-/// Where an image stands.
+/// The log position and revision of an image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The last entry applied,
+    /// The last applied entry.
     pub applied: Index,
-    /// and its term.
+    /// The term of that entry.
     pub term: Term,
     /// The main revision.
     pub revision: i64,
 }
 
-/// Finds out where an image stands. Reads all rows, and nothing of what is beside the keys.
+/// Reads the position of an image. Reads all rows, and no buckets other than `key` and `meta`.
 pub fn position<S: ReadAt>(source: S) -> Result<Position, Fault> {
     let image = Image::open(source).map_err(fault)?;
     let meta = bucket(&image, name::META)?;

@@ -1,7 +1,7 @@
-//! The database of an etcd member as the store of the same member.
+//! Imports the database of an etcd member as the store of the same member.
 //!
-//! It is the image of a snapshot, with two differences: its position is its own, and what it says of raft's configuration
-//! may be that of another cluster, because `etcdutl snapshot restore` leaves it as it was.
+//! This differs from installing a snapshot in two ways. The position comes from the image itself. And the image's raft
+//! configuration may belong to another cluster, because `etcdutl snapshot restore` does not update it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,17 +19,17 @@ use crate::roster::Roster;
 use crate::roster::legacy::{self, LegacyChange};
 use crate::store::Store;
 
-/// What members have said of themselves where the database does not have it: etcd 3.5 keeps names and client URLs elsewhere.
+/// Published member attributes that the database lacks: etcd 3.5 keeps names and client URLs in its v2 store.
 #[derive(Clone, Debug, Default)]
 pub struct Published(Vec<LegacyChange>);
 
 impl Published {
-    /// Adds what the data of a raft snapshot says, which is etcd's v2 store.
+    /// Adds the attributes from a raft snapshot's data, which is etcd's v2 store.
     pub fn add_snapshot(&mut self, data: &[u8]) {
         self.0.extend(legacy::attributes_in_store(data));
     }
 
-    /// Adds what a normal entry of the log says, if it is one of the v2 API. All others have left their traces in the database.
+    /// Adds the change from a normal entry if it is a v2 request. The effects of all other entries are in the database.
     pub fn add_entry(&mut self, data: &Bytes) {
         if let Ok((_, Command::Legacy(change))) = command::decode(data) {
             self.0.push(change);
@@ -42,7 +42,7 @@ impl<D: Disk> Store<D> {
     /// raft's configuration as its log has it, if it has one.
     ///
     /// # Errors
-    /// [`Fault::Image`] when it is no whole image, or holds users or roles. It leaves the store as it was.
+    /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.
     pub fn import<S: ReadAt>(
         &mut self,
         image: S,
@@ -51,14 +51,14 @@ impl<D: Disk> Store<D> {
     ) -> Result<(Index, Term), Fault> {
         let reader = Reader::open(image)?;
         let (index, term) = (reader.facts().applied, reader.facts().term);
-        self.replace(reader, |mut facts, sum| {
-            let roster = Arc::make_mut(&mut facts.roster);
+        self.replace(reader, |mut metadata, sum| {
+            let roster = Arc::make_mut(&mut metadata.roster);
             publish(roster, published);
             let known = roster.conf_state().clone();
             let fitting = [Some(known), conf_state].into_iter().flatten().find(|state| fits(state, roster));
             let conf_state = fitting.unwrap_or_else(|| of_members(roster));
             roster.set_conf_state(conf_state);
-            let state = state(facts, index, term, None, &[]);
+            let state = state(metadata, index, term, None, &[]);
             let chain = chain(&state, sum, &[])?;
             Ok((state, chain))
         })?;
@@ -66,10 +66,11 @@ impl<D: Disk> Store<D> {
     }
 }
 
-/// Only of members of which the database does not know better.
+/// Sets the attributes of the members that have no client URLs in the database.
 fn publish(roster: &mut Roster, published: Published) {
-    let knows = |roster: &Roster, id| roster.get(id).is_some_and(|member| !member.client_urls.is_empty());
-    let known: BTreeSet<MemberId> = roster.members().map(|member| member.id).filter(|id| knows(roster, *id)).collect();
+    let has_urls = |roster: &Roster, id| roster.get(id).is_some_and(|member| !member.client_urls.is_empty());
+    let known: BTreeSet<MemberId> =
+        roster.members().map(|member| member.id).filter(|id| has_urls(roster, *id)).collect();
     for change in published.0 {
         if let LegacyChange::Attributes { id, name, client_urls } = change
             && !known.contains(&id)
@@ -79,7 +80,7 @@ fn publish(roster: &mut Roster, published: Published) {
     }
 }
 
-/// Whether a configuration is one of these members.
+/// Whether a configuration consists of exactly the roster's members.
 fn fits(state: &ConfState, roster: &Roster) -> bool {
     let configured: BTreeSet<u64> = state.voters.iter().chain(&state.learners).copied().collect();
     !configured.is_empty() && configured.into_iter().eq(roster.members().map(|member| member.id))

@@ -1,34 +1,35 @@
-//! A moment of the store as etcd's database file, and back.
+//! Converts between the store and etcd's database file.
 //!
-//! Members send each other their state as a bbolt image, clients save one as a backup, and etcd keeps one as its data
-//! directory. Ours is none of these, so an image is made when asked for and taken apart when received.
+//! Snapshots between members, backups and etcd's data directory all use a bbolt file, called an image. The store has
+//! its own format, so an image is generated on demand and converted when it is received.
 //!
 //! ```text
-//!   View ── Facts, rows ──▶ Plan ── rows again ──▶ image ──▶ peer or file
-//!   peer or file ──▶ image ──▶ Reader ── rows, in the order of revisions ──▶ store ── Facts
+//!   View ── Metadata, rows ──▶ Plan ── rows again ──▶ image ──▶ peer or file
+//!   peer or file ──▶ image ──▶ Reader ── rows, in the order of revisions ──▶ store ── Metadata
 //! ```
 //!
-//! Rows are the changes of keys, each a [`Record`](crate::Record), which may be far more than memory holds: they stream, twice to write and once to
-//! read. [`Facts`] are everything else that is replicated. What a row's bytes are is said in [`crate::hash`].
+//! Rows are the key changes, each a [`Record`](crate::Record). They may not fit in memory, so they are streamed: twice
+//! to write an image and once to read it. [`Metadata`] is all other replicated state. [`crate::hash`] describes the row
+//! format.
 //!
-//! An image holds what a fresh etcd's would in each of its buckets:
+//! An image has the same buckets as a new etcd database:
 //!
 //! | bucket | rows |
 //! | --- | --- |
 //! | `key` | revision → `mvccpb.KeyValue` |
 //! | `meta` | `consistent_index`, `term`, `confState`, the compacted revision twice, `storageVersion` from 3.6 on |
-//! | `lease` | id → `leasepb.Lease`; attached keys stand in their own rows |
+//! | `lease` | id → `leasepb.Lease`; each key's row names its lease |
 //! | `alarm` | `AlarmMember` → nothing |
 //! | `cluster` | `clusterVersion`, `downgrade` |
 //! | `members`, `members_removed` | id in hexadecimal → JSON, or `removed` |
 //! | `auth`, `authUsers`, `authRoles` | revision 1 and nothing else |
 //!
-//! Users and roles are not replicated by this version. An image that has any is refused, because to forget them silently
-//! would open the cluster. This module touches no file, and never decides when an image is due.
+//! This version does not replicate users and roles. An image that has any is refused, because dropping them silently
+//! would leave the cluster unprotected. This module accesses no file and never decides when to create an image.
 
-mod facts;
 mod hash_kv;
 mod import;
+mod metadata;
 mod name;
 mod read;
 mod restore;
@@ -38,28 +39,34 @@ use std::sync::Arc;
 
 use proto::raftpb::ConfState;
 
-use crate::chain::{Carried, Chain};
+use crate::chain::{Chain, SnapshotChain};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
 use crate::roster::legacy::{self, LegacyChange};
 use crate::state::State;
 
-pub use facts::Facts;
 pub use hash_kv::{Position, hash_kv, position};
 pub use import::Published;
+pub use metadata::Metadata;
 pub use read::Reader;
 pub use restore::Beginning;
 pub use write::{Pair, Plan, WriteError, hash, pairs, storage_version};
 
-/// The state that an image leads to, but for its keys. `beside`: what came with it.
-pub(crate) fn state(facts: Facts, applied: Index, term: Term, conf_state: Option<ConfState>, beside: &[u8]) -> State {
-    let Facts { revision, compacted, leases, mut roster, alarms, .. } = facts;
+/// The state of an image, without its keys. `snapshot_data` is the raft snapshot data sent with it.
+pub(crate) fn state(
+    metadata: Metadata,
+    applied: Index,
+    term: Term,
+    conf_state: Option<ConfState>,
+    snapshot_data: &[u8],
+) -> State {
+    let Metadata { revision, compacted, leases, mut roster, alarms, .. } = metadata;
     let known = Arc::make_mut(&mut roster);
     if let Some(conf_state) = conf_state {
         known.set_conf_state(conf_state);
     }
-    for change in legacy::attributes_in_store(beside) {
+    for change in legacy::attributes_in_store(snapshot_data) {
         if let LegacyChange::Attributes { id, name, client_urls } = change {
             known.set_attributes(id, name, client_urls);
         }
@@ -71,32 +78,32 @@ pub(crate) fn state(facts: Facts, applied: Index, term: Term, conf_state: Option
 /// The hash chain of such a state, whose rows add `sum` to it.
 ///
 /// # Errors
-/// [`Fault::Image`] when the sender says that it is another one: the image has changed on its way.
-pub(crate) fn chain(state: &State, sum: u64, beside: &[u8]) -> Result<Chain, Fault> {
-    let Some(Carried { base, dropped, link }) = legacy::chain_in_store(beside) else {
-        return Ok(Chain::of(&state.roster, &state.alarms, Chain::foreign(state.applied, sum), 0, sum));
+/// [`Fault::Image`] if it differs from the sender's, which means that the image was corrupted in transit.
+pub(crate) fn chain(state: &State, sum: u64, snapshot_data: &[u8]) -> Result<Chain, Fault> {
+    let Some(SnapshotChain { base, dropped, link }) = legacy::chain_in_store(snapshot_data) else {
+        return Ok(Chain::of(&state.roster, &state.alarms, Chain::foreign_base(state.applied, sum), 0, sum));
     };
     let chain = Chain::of(&state.roster, &state.alarms, base, dropped, sum.wrapping_add(dropped));
-    let here = chain.link(state.leases.sum(), state.revision, state.compacted);
-    if here != link {
-        let part = if here.keys == link.keys { "what is beside the keys" } else { "the keys" };
-        return Err(Fault::Image(format!("{part} have another hash than the sender says: it is damaged")));
+    let local = chain.link(state.leases.sum(), state.revision, state.compacted);
+    if local != link {
+        let part = if local.keys == link.keys { "the metadata" } else { "the keys" };
+        return Err(Fault::Image(format!("the hash of {part} differs from the sender's: the image is corrupt")));
     }
     Ok(chain)
 }
 
-/// Reads an image from end to end, and compares it with what its sender says of it in `beside`.
+/// Reads a whole image and verifies it against the sender's hash chain in `snapshot_data`.
 ///
 /// # Errors
-/// [`Fault::Image`] when it is none, or not the one that was sent.
-pub fn check<S: bolt::ReadAt>(source: S, beside: &[u8]) -> Result<(), Fault> {
+/// [`Fault::Image`] if the image is invalid or differs from the one that was sent.
+pub fn check<S: bolt::ReadAt>(source: S, snapshot_data: &[u8]) -> Result<(), Fault> {
     let mut sum = 0u64;
-    let facts = Reader::open(source)?.rows(|row| {
+    let metadata = Reader::open(source)?.rows(|row| {
         sum = sum.wrapping_add(crate::chain::change(row.tombstone, row.revision, &row.kv));
         Ok(())
     })?;
-    let (applied, term) = (facts.applied, facts.term);
-    chain(&state(facts, applied, term, None, beside), sum, beside).map(|_| ())
+    let (applied, term) = (metadata.applied, metadata.term);
+    chain(&state(metadata, applied, term, None, snapshot_data), sum, snapshot_data).map(|_| ())
 }
 
 #[cfg(test)]

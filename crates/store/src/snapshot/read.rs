@@ -1,8 +1,8 @@
-//! An image into rows and facts.
+//! Reads the rows and metadata of an image.
 //!
-//! The image may come from any etcd of 3.5 or later, or from a backup, so every byte of it is doubted. Rows come in the
-//! order of revisions, so the last row of a key seen says which lease the key hangs on. A compaction that the image's
-//! writer had promised but not finished is finished here: rows it would drop are not given on.
+//! The image may come from any etcd since 3.5 or from a backup, so all of it is validated. Rows are in revision order,
+//! so the last row of a key determines its lease. A compaction that was scheduled but not finished is completed here,
+//! by skipping the rows that it would drop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use prost::Message;
 use proto::{etcdserverpb, leasepb};
 
-use super::{Facts, name};
+use super::{Metadata, name};
 use crate::alarm::{AlarmKind, Alarms};
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, TOMBSTONE_MARK};
@@ -24,15 +24,15 @@ use crate::revision::Revision;
 use crate::roster::{Roster, conf_state_from_json, downgrade_from_json, member_from_json};
 use crate::state::{FIRST_REVISION, NEVER_COMPACTED};
 
-/// An image whose facts are known and whose rows can be read.
+/// An open image. Its metadata has been read, and its rows can be streamed.
 #[derive(Debug)]
 pub struct Reader<S> {
     image: Image<S>,
     /// Leases without their keys, and a revision that the rows may raise.
-    facts: Facts,
-    /// What the compaction that is really done has reached.
+    metadata: Metadata,
+    /// The revision of the last finished compaction.
     finished: i64,
-    /// By how much the revision is raised behind all rows.
+    /// The amount added to the revision after the last row.
     bump: i64,
 }
 
@@ -40,18 +40,18 @@ impl<S: ReadAt> Reader<S> {
     /// Reads everything but the rows.
     ///
     /// # Errors
-    /// [`Fault::Image`] when the bytes are no image of etcd 3.5 or later, or hold users or roles.
+    /// [`Fault::Image`] when the bytes are not an image of etcd 3.5 or later, or hold users or roles.
     pub fn open(source: S) -> Result<Reader<S>, Fault> {
         Reader::open_with(source, |term| {
             term.ok_or_else(|| malformed("it has no term, so it was written by an etcd older than 3.5"))
         })
     }
 
-    /// [`Reader::open`] for a backup, which may also be of etcd 3.4: a new cluster begins with it, at a position of its own,
-    /// so it need not say which one it had.
+    /// [`Reader::open`] for a backup, which may also come from etcd 3.4. A restored cluster starts at a new position,
+    /// so the image need not have a term.
     ///
     /// # Errors
-    /// [`Fault::Image`] when the bytes are no image of etcd, or hold users or roles.
+    /// [`Fault::Image`] when the bytes are not an image of etcd, or hold users or roles.
     pub fn open_backup(source: S) -> Result<Reader<S>, Fault> {
         Reader::open_with(source, |term| Ok(term.unwrap_or_default()))
     }
@@ -63,7 +63,7 @@ impl<S: ReadAt> Reader<S> {
         let term = term(number(&meta, name::TERM)?)?;
         let finished = compaction(&meta, name::FINISHED_COMPACT)?;
         let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(finished);
-        let facts = Facts {
+        let metadata = Metadata {
             applied: number(&meta, name::CONSISTENT_INDEX)?.unwrap_or(0),
             term,
             revision: compacted.max(FIRST_REVISION),
@@ -72,7 +72,7 @@ impl<S: ReadAt> Reader<S> {
             roster: Arc::new(roster(&image, &meta)?),
             alarms: Arc::new(alarms(&image)?),
         };
-        Ok(Reader { image, facts, finished, bump: 0 })
+        Ok(Reader { image, metadata, finished, bump: 0 })
     }
 
     /// The same image with the revision raised by `bump` above its last one, and compacted to that, as by `etcdutl snapshot
@@ -81,9 +81,10 @@ impl<S: ReadAt> Reader<S> {
         Reader { bump, ..self }
     }
 
-    /// What is known before the rows are read: leases have no keys yet, and the revision may still rise.
-    pub fn facts(&self) -> &Facts {
-        &self.facts
+    /// The metadata before the rows are read: leases have no keys yet, and the revision may still increase.
+    // RENAME: metadata
+    pub fn facts(&self) -> &Metadata {
+        &self.metadata
     }
 
     /// Bytes of the image.
@@ -91,24 +92,24 @@ impl<S: ReadAt> Reader<S> {
         self.image.size_bytes()
     }
 
-    /// Gives every row to `each`, in the order of revisions. Returns the facts, now complete.
+    /// Passes every row to `each`, in revision order. Returns the complete metadata.
     ///
     /// One row may have no key: `etcdutl snapshot restore --bump-revision` leaves it to raise the revision.
-    pub fn rows(self, mut each: impl FnMut(Record) -> Result<(), Fault>) -> Result<Facts, Fault> {
-        let mut facts = self.facts.clone();
-        let mut hangs: BTreeMap<Bytes, LeaseId> = BTreeMap::new();
-        let unfinished = (self.finished < facts.compacted).then(|| self.newest_compacted()).transpose()?;
+    pub fn rows(self, mut each: impl FnMut(Record) -> Result<(), Fault>) -> Result<Metadata, Fault> {
+        let mut metadata = self.metadata.clone();
+        let mut key_leases: BTreeMap<Bytes, LeaseId> = BTreeMap::new();
+        let unfinished = (self.finished < metadata.compacted).then(|| self.newest_compacted()).transpose()?;
         self.each_row(|row, lease| {
-            facts.revision = facts.revision.max(row.revision.main);
+            metadata.revision = metadata.revision.max(row.revision.main);
             match lease {
-                NO_LEASE => hangs.remove(&row.key),
-                lease => hangs.insert(Bytes::copy_from_slice(&row.key), lease),
+                NO_LEASE => key_leases.remove(&row.key),
+                lease => key_leases.insert(Bytes::copy_from_slice(&row.key), lease),
             };
-            if row.revision.main <= facts.compacted
+            if row.revision.main <= metadata.compacted
                 && let Some(newest) = &unfinished
             {
                 let kept = newest.get(&row.key) == Some(&row.revision)
-                    && (!row.tombstone || row.revision.main == facts.compacted);
+                    && (!row.tombstone || row.revision.main == metadata.compacted);
                 if !kept {
                     return Ok(true);
                 }
@@ -116,8 +117,8 @@ impl<S: ReadAt> Reader<S> {
             each(row).map(|()| true)
         })?;
         if self.bump > 0 {
-            // A store without changes has no row to say its revision; etcd counts from 0 then.
-            let from = if facts.revision == FIRST_REVISION { 0 } else { facts.revision };
+            // A store without changes has no row with its revision, so etcd counts from 0.
+            let from = if metadata.revision == FIRST_REVISION { 0 } else { metadata.revision };
             let raised = from.checked_add(self.bump);
             let main = raised.ok_or_else(|| malformed(format!("its revision cannot rise by {}", self.bump)))?;
             each(Record {
@@ -126,20 +127,20 @@ impl<S: ReadAt> Reader<S> {
                 key: Bytes::new(),
                 kv: Bytes::new(),
             })?;
-            (facts.revision, facts.compacted) = (main, main);
+            (metadata.revision, metadata.compacted) = (main, main);
         }
-        for (key, lease) in hangs {
-            // A lease that is gone has left its keys behind as plain ones; etcd ignores them too.
-            facts.leases.attach(lease, &key);
+        for (key, lease) in key_leases {
+            // Keys with an unknown lease stay unattached, as in etcd.
+            metadata.leases.attach(lease, &key);
         }
-        Ok(facts)
+        Ok(metadata)
     }
 
-    /// For every key, its newest row that compaction looks at.
+    /// The newest row of every key at or below the compacted revision.
     fn newest_compacted(&self) -> Result<BTreeMap<Bytes, Revision>, Fault> {
         let mut newest = BTreeMap::new();
         self.each_row(|row, _| {
-            if row.revision.main > self.facts.compacted {
+            if row.revision.main > self.metadata.compacted {
                 return Ok(false);
             }
             newest.insert(Bytes::copy_from_slice(&row.key), row.revision);
@@ -148,7 +149,7 @@ impl<S: ReadAt> Reader<S> {
         Ok(newest)
     }
 
-    /// Gives rows with their leases on, as long as `each` wants more.
+    /// Passes each row and its lease to `each`, until it returns false.
     fn each_row(&self, mut each: impl FnMut(Record, LeaseId) -> Result<bool, Fault>) -> Result<(), Fault> {
         let mut last = Revision::default();
         for pair in bucket(&self.image, name::KEY)?.entries() {
@@ -174,7 +175,7 @@ pub(super) fn row(key: &[u8], value: Bytes) -> Result<(Record, LeaseId), Fault> 
     let tombstone = match rest {
         [] => false,
         [TOMBSTONE_MARK] => true,
-        _ => return Err(bad("has a mark that nobody knows")),
+        _ => return Err(bad("has an unknown suffix")),
     };
     let fields = KeyValueRef::decode(&value).map_err(|_| bad("does not hold a KeyValue"))?;
     let name = value.slice_ref(fields.key);
@@ -201,14 +202,14 @@ fn revision(bytes: &[u8]) -> Option<(Revision, &[u8])> {
 }
 
 fn check_auth<S: ReadAt>(image: &Image<S>) -> Result<(), Fault> {
-    let unable = |what| {
-        let why = "which this version cannot keep: remove them, or disable authentication, before it joins";
-        malformed(format!("it holds {what}, {why}"))
+    let unsupported = |what| {
+        let advice = "which this version cannot keep: remove them, or disable authentication, before it joins";
+        malformed(format!("it holds {what}, {advice}"))
     };
     if let Some(auth) = image.bucket(name::AUTH).map_err(fault)? {
         let enabled = auth.get(name::AUTH_ENABLED).map_err(fault)?;
         if enabled.is_some_and(|value| value.as_ref() == [1]) {
-            return Err(unable("enabled authentication"));
+            return Err(unsupported("enabled authentication"));
         }
     }
     for (bucket, what) in [(name::AUTH_USERS, "users"), (name::AUTH_ROLES, "roles")] {
@@ -216,7 +217,7 @@ fn check_auth<S: ReadAt>(image: &Image<S>) -> Result<(), Fault> {
             && let Some(first) = bucket.entries().next()
         {
             first.map_err(fault)?;
-            return Err(unable(what));
+            return Err(unsupported(what));
         }
     }
     Ok(())

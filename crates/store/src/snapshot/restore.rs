@@ -1,7 +1,7 @@
-//! A backup as the beginning of a new cluster.
+//! Restores a backup as the initial state of a new cluster.
 //!
-//! Keys, their history, leases and alarms are those of the backup. Everything that says which cluster it was is not taken
-//! over: members, ids that were removed, raft's configuration and the position in the log.
+//! Keys, history, leases and alarms come from the backup. The identity of the old cluster is discarded: members,
+//! removed ids, raft's configuration and the log position.
 
 use std::sync::Arc;
 
@@ -9,23 +9,25 @@ use bolt::ReadAt;
 use disk::Disk;
 use proto::raftpb::ConfState;
 
-use super::{Facts, Reader, chain, state};
+use super::{Metadata, Reader, chain, state};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::roster::{Member, Roster};
 use crate::store::Store;
 
-/// What a restored store has in place of what its backup says of the cluster.
+/// The cluster state that replaces the backup's in a restored store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+// RENAME: RestoredCluster
 pub struct Beginning {
-    /// The first members. They vote.
+    /// The initial members, all voters.
     pub members: Vec<Member>,
-    /// The entry that is taken for the last one applied,
+    /// The applied index of the restored store.
     pub index: Index,
-    /// and its term.
+    /// The term of that index.
     pub term: Term,
-    /// By how much the revision rises above that of the backup. If it does, everything before it is compacted: a
-    /// watch from a revision that the lost cluster has reached after the backup is told so, and misses no changes.
+    /// The amount added to the backup's revision. If it is positive, all earlier revisions are compacted. A watch from
+    /// a revision that the old cluster reached after the backup then gets a compaction error instead of missing
+    /// changes.
     pub bump: i64,
 }
 
@@ -34,23 +36,23 @@ impl<D: Disk> Store<D> {
     /// this returns.
     ///
     /// # Errors
-    /// [`Fault::Image`] when it is no whole image, or holds users or roles. It leaves the store as it was.
-    pub fn restore<S: ReadAt>(&mut self, image: S, beginning: &Beginning) -> Result<(), Fault> {
-        let reader = Reader::open_backup(image)?.raised_by(beginning.bump);
-        self.replace(reader, |facts, sum| {
-            let state = state(begin(facts, &beginning.members), beginning.index, beginning.term, None, &[]);
+    /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.
+    pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &Beginning) -> Result<(), Fault> {
+        let reader = Reader::open_backup(image)?.raised_by(cluster.bump);
+        self.replace(reader, |metadata, sum| {
+            let state = state(with_members(metadata, &cluster.members), cluster.index, cluster.term, None, &[]);
             let chain = chain(&state, sum, &[])?;
             Ok((state, chain))
         })
     }
 }
 
-/// The facts of a backup in a cluster of these members.
-fn begin(facts: Facts, members: &[Member]) -> Facts {
+/// The metadata of a backup, with its members replaced by these.
+fn with_members(metadata: Metadata, members: &[Member]) -> Metadata {
     let mut voters: Vec<u64> = members.iter().map(|member| member.id).collect();
     voters.sort_unstable();
     let conf_state = ConfState { voters, ..ConfState::default() };
-    let version = facts.roster.cluster_version().map(str::to_owned);
-    let roster = Roster::restore(members.to_vec(), [], version, facts.roster.downgrade().cloned(), conf_state);
-    Facts { roster: Arc::new(roster), ..facts }
+    let version = metadata.roster.cluster_version().map(str::to_owned);
+    let roster = Roster::restore(members.to_vec(), [], version, metadata.roster.downgrade().cloned(), conf_state);
+    Metadata { roster: Arc::new(roster), ..metadata }
 }

@@ -48,7 +48,7 @@ fn rows() -> Vec<Record> {
     ]
 }
 
-fn facts() -> Facts {
+fn metadata() -> Metadata {
     let mut leases = Leases::default();
     for (id, ttl, remaining, keys) in [(7, 60, 5, vec!["a", "b"]), (-1, 9, 0, vec![]), (i64::MAX, 9, 0, vec![])] {
         leases.restore(id, ttl, remaining);
@@ -72,38 +72,38 @@ fn facts() -> Facts {
         ConfState { voters: vec![0x20, 0x100], learners: vec![3], ..ConfState::default() },
     );
     let (roster, alarms) = (Arc::new(roster), Arc::new(alarms));
-    Facts { applied: 1000, term: 12, revision: 9, compacted: 5, leases, roster, alarms }
+    Metadata { applied: 1000, term: 12, revision: 9, compacted: 5, leases, roster, alarms }
 }
 
-fn fed(rows: &[Record]) -> impl Iterator<Item = Result<Record, Fault>> + '_ {
+fn stream(rows: &[Record]) -> impl Iterator<Item = Result<Record, Fault>> + '_ {
     rows.iter().cloned().map(Ok)
 }
 
-fn image(facts: &Facts, rows: &[Record]) -> Vec<u8> {
-    let plan = Plan::new(facts.clone(), fed(rows)).unwrap();
+fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
+    let plan = Plan::new(metadata.clone(), stream(rows)).unwrap();
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
         Ok(())
     };
-    plan.write(fed(rows), &mut sink).unwrap();
+    plan.write(stream(rows), &mut sink).unwrap();
     assert_eq!(bytes.len() as u64, plan.size_bytes());
     bytes
 }
 
-fn read(bytes: &[u8]) -> Result<(Facts, Vec<Record>), Fault> {
+fn read(bytes: &[u8]) -> Result<(Metadata, Vec<Record>), Fault> {
     let mut rows = Vec::new();
-    let facts = Reader::open(bytes)?.rows(|row| {
+    let metadata = Reader::open(bytes)?.rows(|row| {
         rows.push(row);
         Ok(())
     })?;
-    Ok((facts, rows))
+    Ok((metadata, rows))
 }
 
 #[track_caller]
-fn refused(bytes: &[u8], why: &str) {
-    let fault = read(bytes).expect_err(why).to_string();
-    assert!(fault.contains(why), "{fault}");
+fn refused(bytes: &[u8], reason: &str) {
+    let fault = read(bytes).expect_err(reason).to_string();
+    assert!(fault.contains(reason), "{fault}");
 }
 
 type Pair<'a> = (&'a [u8], &'a [u8]);
@@ -132,42 +132,42 @@ fn bare(buckets: &[(&str, &[Pair<'_>])]) -> Vec<u8> {
 const TERM: Pair<'_> = (b"term", &[0, 0, 0, 0, 0, 0, 0, 2]);
 
 #[test]
-fn an_image_gives_back_what_went_in() {
-    let bytes = image(&facts(), &rows());
-    let (read_facts, read_rows) = read(&bytes).unwrap();
+fn an_image_round_trips() {
+    let bytes = image(&metadata(), &rows());
+    let (read_metadata, read_rows) = read(&bytes).unwrap();
     let given = rows();
     assert_eq!(read_rows, given);
 
-    let Facts { applied, term, revision, compacted, leases, roster, alarms } = read_facts;
+    let Metadata { applied, term, revision, compacted, leases, roster, alarms } = read_metadata;
     assert_eq!((applied, term, revision, compacted), (1000, 12, 9, 5));
-    assert_eq!((roster, alarms), (facts().roster, facts().alarms));
-    let told = |leases: &Leases| -> Vec<_> {
+    assert_eq!((roster, alarms), (metadata().roster, metadata().alarms));
+    let summary = |leases: &Leases| -> Vec<_> {
         let keys = |lease: &crate::lease::Lease| lease.keys().cloned().collect::<Vec<_>>();
         leases.iter().map(|(id, it)| (id, it.ttl_seconds(), it.remaining_seconds(), keys(it))).collect()
     };
-    assert_eq!(told(&leases), told(&facts().leases), "the last row of a key says where it hangs");
+    assert_eq!(summary(&leases), summary(&metadata().leases), "the last row of a key determines its lease");
 }
 
 #[test]
 fn an_empty_store_has_all_buckets() {
-    let empty = Facts { revision: 1, compacted: -1, ..Facts::default() };
+    let empty = Metadata { revision: 1, compacted: -1, ..Metadata::default() };
     let bytes = image(&empty, &[]);
     let names = Image::open(&bytes[..]).unwrap().bucket_names().unwrap();
     let all =
         ["alarm", "auth", "authRoles", "authUsers", "cluster", "key", "lease", "members", "members_removed", "meta"];
     assert_eq!(names, all);
-    let (facts, rows) = read(&bytes).unwrap();
-    assert_eq!((facts.revision, facts.compacted, rows.len()), (1, -1, 0));
+    let (metadata, rows) = read(&bytes).unwrap();
+    assert_eq!((metadata.revision, metadata.compacted, rows.len()), (1, -1, 0));
 }
 
 #[test]
-fn the_revision_is_never_lower_than_what_was_compacted() {
-    let facts = Facts { revision: 30, compacted: 30, ..facts() };
-    assert_eq!(read(&image(&facts, &rows())).unwrap().0.revision, 30);
+fn the_revision_is_never_below_the_compacted_revision() {
+    let metadata = Metadata { revision: 30, compacted: 30, ..metadata() };
+    assert_eq!(read(&image(&metadata, &rows())).unwrap().0.revision, 30);
 }
 
 #[test]
-fn a_promised_compaction_is_finished() {
+fn a_scheduled_compaction_is_finished() {
     let scheduled = crate::hash::row_key(Revision { main: 8, sub: 0 }, false).0;
     let pairs: Vec<(Vec<u8>, Bytes)> = rows()
         .into_iter()
@@ -178,31 +178,31 @@ fn a_promised_compaction_is_finished() {
         .collect();
     let pairs: Vec<(&[u8], &[u8])> = pairs.iter().map(|(key, value)| (&key[..], &value[..])).collect();
     let meta = [(&b"scheduledCompactRev"[..], &scheduled[..17]), TERM];
-    let (facts, left) = read(&bare(&[("key", &pairs), ("meta", &meta)])).unwrap();
-    assert_eq!((facts.compacted, facts.revision), (8, 9));
+    let (metadata, left) = read(&bare(&[("key", &pairs), ("meta", &meta)])).unwrap();
+    assert_eq!((metadata.compacted, metadata.revision), (8, 9));
     let all = rows();
     let expected = [&all[0], &all[4], &all[5], &all[6], &all[7]];
     assert_eq!(left.iter().collect::<Vec<_>>(), expected, "deletes at the compacted revision stay");
 }
 
 #[test]
-fn rows_that_make_no_sense_are_faults() {
+fn invalid_rows_are_faults() {
     let at = |main| crate::hash::row_key(Revision { main, sub: 0 }, false).0;
     let image = |key: &[u8], value: &[u8]| bare(&[("key", &[(key, value)]), ("meta", &[TERM])]);
     let good = put((3, 0), "k", "v", 0, (3, 1)).kv;
     assert!(read(&image(&at(3)[..17], &good)).is_ok());
     refused(&image(&at(4)[..17], &good), "another revision");
     refused(&image(&at(3)[..16], &good), "is not a revision");
-    refused(&image(&[&at(3)[..17], b"x"].concat(), &good), "nobody knows");
+    refused(&image(&[&at(3)[..17], b"x"].concat(), &good), "unknown suffix");
     refused(&image(&at(3)[..17], b"\xff"), "does not hold a KeyValue");
 
-    // What a restored backup with a raised revision begins with.
-    let (facts, rows) = read(&image(&at(500)[..17], b"")).unwrap();
-    assert_eq!((facts.revision, rows.len()), (500, 1));
+    // The row that `--bump-revision` adds to a restored backup.
+    let (metadata, rows) = read(&image(&at(500)[..17], b"")).unwrap();
+    assert_eq!((metadata.revision, rows.len()), (500, 1));
 }
 
 #[test]
-fn a_backup_need_not_know_its_position() {
+fn a_backup_needs_no_term() {
     // etcd 3.4 keeps no term.
     let old = bare(&[("key", &[]), ("meta", &[(b"consistent_index", &[0, 0, 0, 0, 0, 0, 0, 9])])]);
     refused(&old, "older than 3.5");
@@ -210,7 +210,7 @@ fn a_backup_need_not_know_its_position() {
 }
 
 #[test]
-fn images_of_others_are_doubted() {
+fn invalid_and_unsupported_images_are_rejected() {
     refused(b"no database", "not a bbolt database");
     refused(&bare(&[("key", &[])]), "no bucket meta");
     refused(&bare(&[("key", &[]), ("meta", &[])]), "older than 3.5");
@@ -229,23 +229,23 @@ fn images_of_others_are_doubted() {
 }
 
 #[test]
-fn a_sink_that_fails_is_not_our_fault() {
-    let plan = Plan::new(facts(), fed(&rows())).unwrap();
+fn a_sink_error_is_not_a_fault() {
+    let plan = Plan::new(metadata(), stream(&rows())).unwrap();
     let broken = &mut |_: &[u8]| Err(std::io::ErrorKind::BrokenPipe.into());
-    assert!(matches!(plan.write(fed(&rows()), broken), Err(WriteError::Sink(_))));
+    assert!(matches!(plan.write(stream(&rows()), broken), Err(WriteError::Sink(_))));
     let silent = &mut |_: &[u8]| Ok(());
     let lost = || [Ok(rows()[0].clone()), Err(Fault::Image("lost".into()))];
     assert!(matches!(plan.write(lost(), silent), Err(WriteError::Fault(_))));
-    assert!(matches!(plan.write(fed(&rows()[1..]), silent), Err(WriteError::Fault(_))), "other rows than planned");
+    assert!(matches!(plan.write(stream(&rows()[1..]), silent), Err(WriteError::Fault(_))), "other rows than planned");
 }
 
 #[test]
-fn the_hash_of_all_does_not_know_the_position() {
-    let number = hash(&facts(), fed(&rows())).unwrap();
-    let later = Facts { applied: 1001, term: 13, ..facts() };
-    assert_eq!(hash(&later, fed(&rows())).unwrap(), number);
-    assert_ne!(hash(&Facts { compacted: 4, ..facts() }, fed(&rows())).unwrap(), number);
-    assert_ne!(hash(&facts(), fed(&rows()[1..])).unwrap(), number);
+fn the_database_hash_ignores_the_position() {
+    let number = hash(&metadata(), stream(&rows())).unwrap();
+    let later = Metadata { applied: 1001, term: 13, ..metadata() };
+    assert_eq!(hash(&later, stream(&rows())).unwrap(), number);
+    assert_ne!(hash(&Metadata { compacted: 4, ..metadata() }, stream(&rows())).unwrap(), number);
+    assert_ne!(hash(&metadata(), stream(&rows()[1..])).unwrap(), number);
 }
 
 #[test]

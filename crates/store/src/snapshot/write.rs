@@ -1,7 +1,7 @@
-//! Facts and rows into an image, or into the number that stands for one.
+//! Writes metadata and rows as an image, or computes the hash of that image.
 //!
-//! One walk says what the buckets hold, in order; whoever listens plans pages, writes them, or hashes. So the image and
-//! the hash cannot come to differ.
+//! One function walks the buckets in order, and a visitor plans pages, writes them or hashes them. So the image and the
+//! hash cannot diverge.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,7 +9,7 @@ use std::io;
 use prost::Message;
 use proto::{etcdserverpb, leasepb};
 
-use super::{Facts, name};
+use super::{Metadata, name};
 use crate::chain;
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
@@ -19,10 +19,10 @@ use crate::revision::Revision;
 use crate::roster::{conf_state_to_json, downgrade_to_json, member_to_json};
 use crate::state::NEVER_COMPACTED;
 
-/// Why an image was not written to its end.
+/// Why writing an image failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// Whoever takes the bytes did not. This member is well.
+    /// The sink failed. This is not a fault of this member.
     #[error("cannot write the image: {0}")]
     Sink(io::Error),
     /// The rows could not be read.
@@ -39,19 +39,18 @@ impl From<bolt::Error> for WriteError {
     }
 }
 
-/// The first pass: knows how long the image will be.
+/// The result of the first pass, which determines the size of the image.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    facts: Facts,
+    metadata: Metadata,
     pages: bolt::Plan,
-    /// What the rows add to the hash chain.
+    /// The contribution of the rows to the hash chain.
     sum: u64,
 }
 
 impl Plan {
-    /// Looks at everything once. The rows must come in the order of their revisions, without those that compaction has
-    /// dropped.
-    pub fn new(facts: Facts, rows: impl IntoIterator<Item = Result<Record, Fault>>) -> Result<Plan, Fault> {
+    /// Runs the first pass. The rows must be in revision order, without compacted ones.
+    pub fn new(metadata: Metadata, rows: impl IntoIterator<Item = Result<Record, Fault>>) -> Result<Plan, Fault> {
         let mut planner = bolt::Planner::new();
         let mut sum = 0u64;
         let rows = rows.into_iter().inspect(|row| {
@@ -59,14 +58,14 @@ impl Plan {
                 sum = sum.wrapping_add(chain::change(*tombstone, *revision, kv));
             }
         });
-        match walk(&facts, rows, &mut planner) {
-            Ok(()) => Ok(Plan { facts, pages: planner.finish(), sum }),
+        match walk(&metadata, rows, &mut planner) {
+            Ok(()) => Ok(Plan { metadata, pages: planner.finish(), sum }),
             Err(WriteError::Fault(fault)) => Err(fault),
-            Err(WriteError::Sink(error)) => unreachable!("planning writes nothing, so not {error}"),
+            Err(WriteError::Sink(error)) => unreachable!("planning has no sink: {error}"),
         }
     }
 
-    /// What the rows add to the hash chain.
+    /// The contribution of the rows to the hash chain.
     pub(crate) fn sum(&self) -> u64 {
         self.sum
     }
@@ -76,9 +75,9 @@ impl Plan {
         self.pages.size_bytes()
     }
 
-    /// What the image will hold beside rows.
-    pub fn facts(&self) -> &Facts {
-        &self.facts
+    /// The content of the image apart from its rows.
+    pub fn metadata(&self) -> &Metadata {
+        &self.metadata
     }
 
     /// The second pass: writes the image, from its first byte to its last, given the same rows once more.
@@ -88,19 +87,19 @@ impl Plan {
         sink: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), WriteError> {
         let mut writer = self.pages.write(sink)?;
-        walk(&self.facts, rows, &mut writer)?;
+        walk(&self.metadata, rows, &mut writer)?;
         Ok(writer.finish()?)
     }
 }
 
 /// `Maintenance.Hash`: CRC32C over all buckets, but not the applied index and its term (etcd `backend.Hash`). Two members
 /// differ in it as soon as one of them has compacted less.
-pub fn hash(facts: &Facts, rows: impl IntoIterator<Item = Result<Record, Fault>>) -> Result<u32, Fault> {
+pub fn hash(metadata: &Metadata, rows: impl IntoIterator<Item = Result<Record, Fault>>) -> Result<u32, Fault> {
     let mut hash = Hash { value: 0, skips_positions: false };
-    match walk(facts, rows, &mut hash) {
+    match walk(metadata, rows, &mut hash) {
         Ok(()) => Ok(hash.value),
         Err(WriteError::Fault(fault)) => Err(fault),
-        Err(WriteError::Sink(error)) => unreachable!("hashing writes nothing, so not {error}"),
+        Err(WriteError::Sink(error)) => unreachable!("hashing has no sink: {error}"),
     }
 }
 
@@ -113,17 +112,17 @@ pub struct Pair<'a> {
     pub pair: Option<(&'a [u8], &'a [u8])>,
 }
 
-/// Tells what an image of this would hold, in its order.
+/// Calls `each` for every bucket and pair that the image would contain, in order.
 pub fn pairs(
-    facts: &Facts,
+    metadata: &Metadata,
     rows: impl IntoIterator<Item = Result<Record, Fault>>,
     each: &mut dyn FnMut(Pair<'_>),
 ) -> Result<(), Fault> {
-    let mut told = Told { bucket: Vec::new(), each };
-    match walk(facts, rows, &mut told) {
+    let mut callback = Callback { bucket: Vec::new(), each };
+    match walk(metadata, rows, &mut callback) {
         Ok(()) => Ok(()),
         Err(WriteError::Fault(fault)) => Err(fault),
-        Err(WriteError::Sink(error)) => unreachable!("telling writes nothing, so not {error}"),
+        Err(WriteError::Sink(error)) => unreachable!("listing has no sink: {error}"),
     }
 }
 
@@ -136,13 +135,13 @@ pub fn storage_version(cluster_version: Option<&str>) -> Option<&str> {
     ((major, minor) >= (3, 6)).then_some(version)
 }
 
-/// Listens to a walk.
-trait Listener {
+/// Receives the buckets and pairs of a walk.
+trait Visitor {
     fn bucket(&mut self, name: &[u8]) -> Result<(), bolt::Error>;
     fn pair(&mut self, key: &[u8], value: &[u8]) -> Result<(), bolt::Error>;
 }
 
-impl Listener for bolt::Planner {
+impl Visitor for bolt::Planner {
     fn bucket(&mut self, name: &[u8]) -> Result<(), bolt::Error> {
         self.bucket(name)
     }
@@ -152,7 +151,7 @@ impl Listener for bolt::Planner {
     }
 }
 
-impl<W: FnMut(&[u8]) -> io::Result<()>> Listener for bolt::Writer<W> {
+impl<W: FnMut(&[u8]) -> io::Result<()>> Visitor for bolt::Writer<W> {
     fn bucket(&mut self, name: &[u8]) -> Result<(), bolt::Error> {
         self.bucket(name)
     }
@@ -162,12 +161,12 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Listener for bolt::Writer<W> {
     }
 }
 
-struct Told<'a> {
+struct Callback<'a> {
     bucket: Vec<u8>,
     each: &'a mut dyn FnMut(Pair<'_>),
 }
 
-impl Listener for Told<'_> {
+impl Visitor for Callback<'_> {
     fn bucket(&mut self, name: &[u8]) -> Result<(), bolt::Error> {
         self.bucket = name.to_vec();
         (self.each)(Pair { bucket: name, pair: None });
@@ -186,7 +185,7 @@ struct Hash {
     skips_positions: bool,
 }
 
-impl Listener for Hash {
+impl Visitor for Hash {
     fn bucket(&mut self, bucket: &[u8]) -> Result<(), bolt::Error> {
         self.value = crc32c::crc32c_append(self.value, bucket);
         self.skips_positions = bucket == name::META;
@@ -202,96 +201,96 @@ impl Listener for Hash {
     }
 }
 
-/// Tells all buckets and what they hold, both in the order of their bytes.
+/// Visits all buckets and their pairs, both in byte order.
 fn walk(
-    facts: &Facts,
+    metadata: &Metadata,
     rows: impl IntoIterator<Item = Result<Record, Fault>>,
-    listener: &mut impl Listener,
+    visitor: &mut impl Visitor,
 ) -> Result<(), WriteError> {
-    let small = |bucket: &[u8], pairs: Pairs, listener: &mut dyn Listener| -> Result<(), bolt::Error> {
-        listener.bucket(bucket)?;
-        pairs.iter().try_for_each(|(key, value)| listener.pair(key, value))
+    let small = |bucket: &[u8], pairs: Pairs, visitor: &mut dyn Visitor| -> Result<(), bolt::Error> {
+        visitor.bucket(bucket)?;
+        pairs.iter().try_for_each(|(key, value)| visitor.pair(key, value))
     };
-    small(name::ALARM, alarms(facts), listener)?;
-    small(name::AUTH, auth(), listener)?;
-    small(name::AUTH_ROLES, Pairs::new(), listener)?;
-    small(name::AUTH_USERS, Pairs::new(), listener)?;
-    small(name::CLUSTER, cluster(facts), listener)?;
-    listener.bucket(name::KEY)?;
+    small(name::ALARM, alarms(metadata), visitor)?;
+    small(name::AUTH, auth(), visitor)?;
+    small(name::AUTH_ROLES, Pairs::new(), visitor)?;
+    small(name::AUTH_USERS, Pairs::new(), visitor)?;
+    small(name::CLUSTER, cluster(metadata), visitor)?;
+    visitor.bucket(name::KEY)?;
     for row in rows {
         let Record { revision, tombstone, kv, .. } = row?;
         let (row, length) = row_key(revision, tombstone);
-        listener.pair(&row[..length], &kv)?;
+        visitor.pair(&row[..length], &kv)?;
     }
-    listener.bucket(name::LEASE)?;
-    leases(facts, listener)?;
-    small(name::MEMBERS, members(facts), listener)?;
-    small(name::MEMBERS_REMOVED, removed(facts), listener)?;
-    small(name::META, meta(facts), listener)?;
+    visitor.bucket(name::LEASE)?;
+    leases(metadata, visitor)?;
+    small(name::MEMBERS, members(metadata), visitor)?;
+    small(name::MEMBERS_REMOVED, removed(metadata), visitor)?;
+    small(name::META, meta(metadata), visitor)?;
     Ok(())
 }
 
-/// A bucket small enough to be made at once; sorts itself.
+/// The sorted pairs of a bucket that is small enough to build in memory.
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn alarms(facts: &Facts) -> Pairs {
+fn alarms(metadata: &Metadata) -> Pairs {
     let encode = |alarm: crate::alarm::Alarm| {
         let message = etcdserverpb::AlarmMember { member_id: alarm.member, alarm: alarm.kind.0 };
         (message.encode_to_vec(), Vec::new())
     };
-    facts.alarms.iter().map(encode).collect()
+    metadata.alarms.iter().map(encode).collect()
 }
 
 fn auth() -> Pairs {
     Pairs::from([(name::AUTH_REVISION.to_vec(), 1u64.to_be_bytes().to_vec())])
 }
 
-fn cluster(facts: &Facts) -> Pairs {
+fn cluster(metadata: &Metadata) -> Pairs {
     let mut pairs = Pairs::new();
-    if let Some(version) = facts.roster.cluster_version() {
+    if let Some(version) = metadata.roster.cluster_version() {
         pairs.insert(name::CLUSTER_VERSION.to_vec(), version.into());
     }
-    if let Some(downgrade) = facts.roster.downgrade() {
+    if let Some(downgrade) = metadata.roster.downgrade() {
         pairs.insert(name::DOWNGRADE.to_vec(), downgrade_to_json(downgrade));
     }
     pairs
 }
 
-/// Ids are keys as bytes, so the negative ones come last.
-fn leases(facts: &Facts, listener: &mut impl Listener) -> Result<(), bolt::Error> {
+/// Lease ids sort as big-endian bytes, so negative ones come last.
+fn leases(metadata: &Metadata, visitor: &mut impl Visitor) -> Result<(), bolt::Error> {
     for negative in [false, true] {
-        for (id, lease) in facts.leases.iter().filter(|(id, _)| (*id < 0) == negative) {
+        for (id, lease) in metadata.leases.iter().filter(|(id, _)| (*id < 0) == negative) {
             let message = leasepb::Lease { id, ttl: lease.ttl_seconds(), remaining_ttl: lease.remaining_seconds() };
-            listener.pair(&id.to_be_bytes(), &message.encode_to_vec())?;
+            visitor.pair(&id.to_be_bytes(), &message.encode_to_vec())?;
         }
     }
     Ok(())
 }
 
-fn members(facts: &Facts) -> Pairs {
-    facts.roster.members().map(|member| (hexadecimal(member.id), member_to_json(member))).collect()
+fn members(metadata: &Metadata) -> Pairs {
+    metadata.roster.members().map(|member| (hexadecimal(member.id), member_to_json(member))).collect()
 }
 
-fn removed(facts: &Facts) -> Pairs {
-    facts.roster.removed().map(|id| (hexadecimal(id), name::REMOVED.to_vec())).collect()
+fn removed(metadata: &Metadata) -> Pairs {
+    metadata.roster.removed().map(|id| (hexadecimal(id), name::REMOVED.to_vec())).collect()
 }
 
 fn hexadecimal(id: MemberId) -> Vec<u8> {
     format!("{id:x}").into_bytes()
 }
 
-fn meta(facts: &Facts) -> Pairs {
+fn meta(metadata: &Metadata) -> Pairs {
     let mut pairs = Pairs::new();
     let mut put = |key: &[u8], value: &[u8]| pairs.insert(key.to_vec(), value.to_vec());
-    put(name::CONSISTENT_INDEX, &facts.applied.to_be_bytes());
-    put(name::TERM, &facts.term.to_be_bytes());
-    put(name::CONF_STATE, &conf_state_to_json(facts.roster.conf_state()));
-    if facts.compacted > NEVER_COMPACTED {
-        let (row, _) = row_key(Revision { main: facts.compacted, sub: 0 }, false);
+    put(name::CONSISTENT_INDEX, &metadata.applied.to_be_bytes());
+    put(name::TERM, &metadata.term.to_be_bytes());
+    put(name::CONF_STATE, &conf_state_to_json(metadata.roster.conf_state()));
+    if metadata.compacted > NEVER_COMPACTED {
+        let (row, _) = row_key(Revision { main: metadata.compacted, sub: 0 }, false);
         put(name::SCHEDULED_COMPACT, &row[..ROW_KEY_LENGTH]);
         put(name::FINISHED_COMPACT, &row[..ROW_KEY_LENGTH]);
     }
-    if let Some(version) = storage_version(facts.roster.cluster_version()) {
+    if let Some(version) = storage_version(metadata.roster.cluster_version()) {
         put(name::STORAGE_VERSION, version.as_bytes());
     }
     pairs

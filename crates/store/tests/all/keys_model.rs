@@ -1,18 +1,18 @@
-//! `store::keys` against a `BTreeMap`: the same random operations on both, and moments that must not change afterwards.
+//! Runs the same random operations on `store::keys` and a `BTreeMap`, and checks that clones do not change afterwards.
 
 use std::{collections::BTreeMap, ops::Bound};
 
 use store::{
-    keys::{Head, KeyRange, Keys, Place},
+    keys::{Head, KeyRange, Keys, Location},
     revision::Revision,
 };
 
 type Model = BTreeMap<Vec<u8>, Head>;
 
-/// SplitMix64: a seed gives the same numbers for ever.
-struct Chance(u64);
+/// SplitMix64, a deterministic generator.
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -46,7 +46,7 @@ impl Chance {
             modified: Revision { main: self.number(63) as i64, sub: self.number(32) as u32 },
             created,
             version,
-            place: Place {
+            location: Location {
                 segment: self.number(32) as u32,
                 offset: self.number(40),
                 size_bytes: self.number(32) as u32,
@@ -57,55 +57,55 @@ impl Chance {
 
 /// What keys look like in one run.
 #[derive(Clone, Copy, Debug)]
-enum Taste {
-    /// A few letters: the same keys again and again, each the beginning of others.
+enum KeyPattern {
+    /// Few letters, so keys repeat and are prefixes of each other.
     Short,
-    /// Paths with long common beginnings.
+    /// Paths with long common prefixes.
     Paths,
     /// Any byte, most often the extremes.
     Binary,
     /// 0 to 2000 bytes, many of them alike up to the end.
     Long,
-    /// Ever greater, as counters and times are.
+    /// Increasing, like counters and timestamps.
     Ascending,
 }
 
-fn key(chance: &mut Chance, taste: Taste, step: usize) -> Vec<u8> {
-    match taste {
-        Taste::Short => {
-            let len = chance.below(6);
-            chance.bytes(len, b"ab/\0")
+fn key(rng: &mut Rng, pattern: KeyPattern, step: usize) -> Vec<u8> {
+    match pattern {
+        KeyPattern::Short => {
+            let len = rng.below(6);
+            rng.bytes(len, b"ab/\0")
         }
-        Taste::Paths => {
-            let namespace = chance.below(20);
-            let kind = ["pods", "leases", "configmaps"][chance.below(3)];
-            format!("/registry/{kind}/namespace-{namespace:04}/{:06x}", chance.below(5000)).into_bytes()
+        KeyPattern::Paths => {
+            let namespace = rng.below(20);
+            let kind = ["pods", "leases", "configmaps"][rng.below(3)];
+            format!("/registry/{kind}/namespace-{namespace:04}/{:06x}", rng.below(5000)).into_bytes()
         }
-        Taste::Binary => {
-            let len = chance.below(12);
-            chance.bytes(len, &[0, 0, 1, 0x7f, 0xfe, 0xff, 0xff])
+        KeyPattern::Binary => {
+            let len = rng.below(12);
+            rng.bytes(len, &[0, 0, 1, 0x7f, 0xfe, 0xff, 0xff])
         }
-        Taste::Long => {
-            let len = chance.below(2001);
+        KeyPattern::Long => {
+            let len = rng.below(2001);
             let mut key = vec![b'x'; len];
             if let Some(last) = key.last_mut() {
-                *last = chance.next() as u8;
+                *last = rng.next() as u8;
             }
-            if len > 0 && chance.one_in(3) {
-                let at = chance.below(len);
-                key[at] = chance.next() as u8;
+            if len > 0 && rng.one_in(3) {
+                let at = rng.below(len);
+                key[at] = rng.next() as u8;
             }
             key
         }
-        Taste::Ascending => {
-            let back = chance.below(30);
+        KeyPattern::Ascending => {
+            let back = rng.below(30);
             format!("event/{:012}", step.saturating_sub(back)).into_bytes()
         }
     }
 }
 
-fn range<'a>(chance: &mut Chance, a: &'a [u8], b: &'a [u8]) -> KeyRange<'a> {
-    match chance.below(8) {
+fn range<'a>(rng: &mut Rng, a: &'a [u8], b: &'a [u8]) -> KeyRange<'a> {
+    match rng.below(8) {
         0 => KeyRange::One(a),
         1 => KeyRange::From(a),
         2 => KeyRange::ALL,
@@ -166,52 +166,52 @@ fn built(model: &Model) -> Keys {
     Keys::bulk(model.iter().map(|(key, head)| (key, *head)))
 }
 
-fn run(seed: u64, taste: Taste, steps: usize) {
-    let mut chance = Chance(seed);
+fn run(seed: u64, pattern: KeyPattern, steps: usize) {
+    let mut rng = Rng(seed);
     let mut keys = Keys::new();
     let mut model = Model::new();
-    let mut moments: Vec<(Keys, Model)> = Vec::new();
+    let mut snapshots: Vec<(Keys, Model)> = Vec::new();
     // Growing and shrinking take turns, so that splits and joins both happen to a large tree.
     let mut shrinking = false;
     for step in 0..steps {
-        if chance.one_in(steps / 6) {
+        if rng.one_in(steps / 6) {
             shrinking = !shrinking;
         }
-        let mut name = key(&mut chance, taste, step);
-        if chance.one_in(if shrinking { 2 } else { 8 })
+        let mut name = key(&mut rng, pattern, step);
+        if rng.one_in(if shrinking { 2 } else { 8 })
             && let Some((near, _)) = model.range(name.clone()..).next()
         {
             name = near.clone();
         }
-        if chance.one_in(if shrinking { 2 } else { 10 }) {
+        if rng.one_in(if shrinking { 2 } else { 10 }) {
             assert_eq!(keys.remove(&name), model.remove(&name));
             assert_eq!(keys.get(&name), None);
         } else {
-            let head = chance.head();
+            let head = rng.head();
             assert_eq!(keys.insert(&name, head), model.insert(name.clone(), head));
             assert_eq!(keys.get(&name), Some(head));
         }
         assert_eq!(keys.len(), model.len());
-        if chance.one_in(steps / 8) {
-            moments.push((keys.clone(), model.clone()));
+        if rng.one_in(steps / 8) {
+            snapshots.push((keys.clone(), model.clone()));
         }
-        if chance.one_in(150) {
-            let (a, b) = (key(&mut chance, taste, step), key(&mut chance, taste, step));
-            let range = range(&mut chance, &a, &b);
+        if rng.one_in(150) {
+            let (a, b) = (key(&mut rng, pattern, step), key(&mut rng, pattern, step));
+            let range = range(&mut rng, &a, &b);
             check_range(&keys, &model, range);
             assert_eq!(keys.get(&a), model.get(&a).copied());
             keys.check();
         }
     }
-    moments.push((keys.clone(), model.clone()));
-    for (keys, model) in &moments {
+    snapshots.push((keys.clone(), model.clone()));
+    for (keys, model) in &snapshots {
         check_whole(keys, model);
         check_whole(&built(model), model);
     }
-    // The way down to nothing, with the last moments still held.
+    // Remove all keys while the snapshots are still held.
     let mut names: Vec<Vec<u8>> = model.keys().cloned().collect();
     while !names.is_empty() {
-        let name = names.swap_remove(chance.below(names.len()));
+        let name = names.swap_remove(rng.below(names.len()));
         assert_eq!(keys.remove(&name), model.remove(&name));
         if names.len().is_multiple_of(64) {
             keys.check();
@@ -219,7 +219,7 @@ fn run(seed: u64, taste: Taste, steps: usize) {
     }
     check_whole(&keys, &model);
     assert_eq!(keys.memory_bytes(), Keys::new().memory_bytes(), "nothing is left behind");
-    for (keys, model) in &moments {
+    for (keys, model) in &snapshots {
         check_whole(keys, model);
     }
 }
@@ -227,45 +227,45 @@ fn run(seed: u64, taste: Taste, steps: usize) {
 #[test]
 fn short_keys() {
     for seed in 0..4 {
-        run(seed, Taste::Short, 4000);
+        run(seed, KeyPattern::Short, 4000);
     }
 }
 
 #[test]
 fn paths() {
     for seed in 0..4 {
-        run(seed, Taste::Paths, 8000);
+        run(seed, KeyPattern::Paths, 8000);
     }
 }
 
 #[test]
 fn binary_keys() {
     for seed in 0..4 {
-        run(seed, Taste::Binary, 6000);
+        run(seed, KeyPattern::Binary, 6000);
     }
 }
 
 #[test]
 fn long_keys() {
     for seed in 0..4 {
-        run(seed, Taste::Long, 2500);
+        run(seed, KeyPattern::Long, 2500);
     }
 }
 
 #[test]
 fn ascending_keys() {
     for seed in 0..4 {
-        run(seed, Taste::Ascending, 6000);
+        run(seed, KeyPattern::Ascending, 6000);
     }
 }
 
 fn live(main: i64) -> Head {
-    let place = Place { segment: 1, offset: main as u64 * 100, size_bytes: 90 };
-    Head { modified: Revision { main, sub: 0 }, created: main, version: 1, place }
+    let location = Location { segment: 1, offset: main as u64 * 100, size_bytes: 90 };
+    Head { modified: Revision { main, sub: 0 }, created: main, version: 1, location }
 }
 
 #[test]
-fn an_empty_map_answers() {
+fn an_empty_map_can_be_queried() {
     let mut keys = Keys::new();
     assert_eq!(keys.get(b""), None);
     assert_eq!(keys.remove(b"a"), None);
@@ -297,7 +297,7 @@ fn keys_of_megabytes_beside_small_ones() {
 }
 
 #[test]
-fn a_mass_delete_gives_memory_back() {
+fn a_mass_delete_frees_memory() {
     let name = |number: i64| format!("/registry/pods/default/{number:020}").into_bytes();
     let mut keys = Keys::new();
     for number in 0..100_000 {
@@ -326,23 +326,23 @@ fn ascending_inserts_leave_full_leaves() {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods, reason = "that a moment crosses threads is what is tested")]
-fn a_moment_may_be_read_and_dropped_on_another_thread() {
+#[allow(clippy::disallowed_methods, reason = "the test sends a clone to another thread")]
+fn a_clone_may_be_read_and_dropped_on_another_thread() {
     let mut keys = Keys::bulk((0..10_000).map(|number| (format!("{number:08}"), live(number))));
-    let moment = keys.clone();
+    let snapshot = keys.clone();
     let reader = std::thread::spawn(move || {
-        let mut scan = moment.scan(KeyRange::ALL);
+        let mut scan = snapshot.scan(KeyRange::ALL);
         let mut sum = 0;
         while let Some((_, head)) = scan.next() {
             sum += head.created;
         }
-        (sum, moment.len())
+        (sum, snapshot.len())
     });
     for number in 0..10_000 {
         keys.insert(format!("{number:08}").as_bytes(), live(number + 1));
         keys.remove(format!("{:08}", number / 2).as_bytes());
     }
-    assert_eq!(reader.join().expect("the reader ends well"), (49_995_000, 10_000));
+    assert_eq!(reader.join().expect("the reader does not panic"), (49_995_000, 10_000));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! One entry that changes very much: its frames count together or not at all.
+//! An entry with very many changes takes several frames, which are recovered atomically.
 
 use crate::support::{self, *};
 use bytes::Bytes;
@@ -8,10 +8,10 @@ use store::{Settings, Store};
 
 const DIR: &str = "revisions";
 const KEYS: u64 = 120;
-/// What a frame without its last one is called.
+/// The kind of a frame whose batch continues in the next frame.
 const UNFINISHED: u8 = 4;
 
-/// Frames that hold some ten deletions.
+/// Frames that hold about ten deletions.
 fn few_in_a_frame() -> Settings {
     Settings { frame_bytes: 400, segment_bytes: 1 << 20, ..settings() }
 }
@@ -40,8 +40,8 @@ fn frames(disk: &SimDisk) -> Vec<(u8, u64)> {
     frames
 }
 
-/// All that is told of it, now and in the past.
-fn told(store: &Store<SimDisk>) -> String {
+/// A dump of the store's current state and history.
+fn dump(store: &Store<SimDisk>) -> String {
     let view = store.view();
     let hash = view.hash_kv(0).unwrap();
     let history: Vec<_> = view.history(1, i64::MAX).map(|events| events.unwrap()).collect();
@@ -52,7 +52,7 @@ fn told(store: &Store<SimDisk>) -> String {
 }
 
 #[test]
-fn a_deletion_of_everything_comes_back_as_a_whole() {
+fn a_mass_deletion_survives_a_restart() {
     for change in [delete("a", "z"), revoke(7)] {
         let (disk, plain_disk) = (disk(), support::disk());
         let mut store = with_keys(&disk, few_in_a_frame());
@@ -64,28 +64,28 @@ fn a_deletion_of_everything_comes_back_as_a_whole() {
         let kinds: Vec<u8> = frames(&disk).iter().map(|(kind, _)| *kind).collect();
         let unfinished = kinds.iter().filter(|kind| **kind == UNFINISHED).count();
         assert!(unfinished > 2, "{kinds:?}");
-        assert_eq!(told(&store), told(&plain));
-        // What follows it stands behind it, and sees it.
+        assert_eq!(dump(&store), dump(&plain));
+        // Later entries are written after it and see its effects.
         for store in [&mut store, &mut plain] {
             apply(store, put("k001", "again")).unwrap();
             apply(store, delete("k001", "")).unwrap();
         }
-        assert_eq!(told(&store), told(&plain));
+        assert_eq!(dump(&store), dump(&plain));
         store.sync().unwrap();
         drop(store);
         let store = Store::open(disk, DIR, few_in_a_frame()).unwrap();
-        assert_eq!(told(&store), told(&plain));
+        assert_eq!(dump(&store), dump(&plain));
     }
 }
 
-/// Whoever opens the log finds the entry or not; it never finds some of the frames.
+/// Recovery finds either all frames of the entry or none.
 #[test]
 fn a_crash_between_the_frames_leaves_none_of_them() {
     let (mut without, mut with, mut cut) = (0, 0, 0);
     for seed in 1..400 {
         let disk = SimDisk::new(seed, SimFaults::default());
         let mut store = with_keys(&disk, few_in_a_frame());
-        let before = (store.applied().0, told(&store));
+        let before = (store.applied().0, dump(&store));
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + seed % 14), ..SimFaults::default() });
         let change = entry(before.0 + 1, delete("a", "z"));
         let done = store.apply(std::slice::from_ref(&change), &|_| false).and_then(|_| store.sync()).is_ok();
@@ -96,9 +96,9 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
         let mut store = Store::open(disk.clone(), DIR, few_in_a_frame()).unwrap();
         if store.applied().0 == before.0 {
             assert!(!done, "seed {seed}: it was durable");
-            assert_eq!(told(&store), before.1, "seed {seed}");
+            assert_eq!(dump(&store), before.1, "seed {seed}");
             cut += u32::from(written.last().is_some_and(|(kind, _)| *kind == UNFINISHED));
-            assert!(frames(&disk).iter().all(|(kind, _)| *kind != UNFINISHED), "what does not count is gone");
+            assert!(frames(&disk).iter().all(|(kind, _)| *kind != UNFINISHED), "the incomplete batch is truncated");
             store.apply(std::slice::from_ref(&change), &|_| false).unwrap();
             without += 1;
         } else {
@@ -106,16 +106,16 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
         }
         assert_eq!(store.applied().0, before.0 + 1);
         store.sync().unwrap();
-        let after = told(&store);
+        let after = dump(&store);
         drop(store);
         let store = Store::open(disk.restart(), DIR, few_in_a_frame()).unwrap();
-        assert_eq!(told(&store), after, "seed {seed}");
+        assert_eq!(dump(&store), after, "seed {seed}");
         assert_eq!(store.view().count(store::keys::KeyRange::ALL), 0);
     }
     assert!(without > 50 && with > 50 && cut > 50, "{without} without, {with} with it, {cut} were cut");
 }
 
-/// In a segment that is not the last, a batch is whole.
+/// A sealed segment must end with a complete batch.
 #[test]
 fn a_batch_that_does_not_end_in_a_sealed_segment_is_corruption() {
     let disk = disk();
@@ -131,7 +131,7 @@ fn a_batch_that_does_not_end_in_a_sealed_segment_is_corruption() {
     let names = disk.list(DIR).unwrap();
     assert_eq!(names.len(), 2);
     let path = |at: usize| format!("{DIR}/{}", names[at]);
-    // Both are written again, the first one without its last frame, and the chain goes on from one to the other.
+    // Rewrite both segments with valid chained checksums, but without the last frame of the first.
     let mut chain_seed = 0;
     for at in 0..2 {
         let mut reader = SegmentReader::open(&disk, &path(at), Standing::Last).unwrap();
@@ -150,14 +150,14 @@ fn a_batch_that_does_not_end_in_a_sealed_segment_is_corruption() {
         assert_eq!(frames.last().unwrap().0 == UNFINISHED, at == 0);
     }
     let length = disk.open(&path(0), OpenMode::Read).unwrap().len().unwrap();
-    let words = Store::open(disk, DIR, settings).unwrap_err().to_string();
+    let message = Store::open(disk, DIR, settings).unwrap_err().to_string();
     let expected = format!("{} is corrupt at offset {length}: the last frame of a batch is missing", path(0));
-    assert_eq!(words, expected);
+    assert_eq!(message, expected);
 }
 
-/// What an entry asks for says little about how much it writes: a put that keeps its value writes the value.
+/// A small entry can write much data: a put with `ignore_value` writes the old value again.
 #[test]
-fn entries_that_change_much_are_batches_of_their_own() {
+fn batches_are_limited_by_the_size_of_their_changes() {
     let disk = disk();
     let settings = Settings { frame_bytes: 4 << 10, segment_bytes: 1 << 20, ..settings() };
     let mut store = Store::create(disk.clone(), DIR, settings.clone()).unwrap();
@@ -171,7 +171,7 @@ fn entries_that_change_much_are_batches_of_their_own() {
     store.sync().unwrap();
     let lengths: Vec<u64> = frames(&disk).windows(2).map(|pair| pair[1].1 - pair[0].1).collect();
     assert!(lengths.iter().all(|length| *length < (4 << 10) + 1_200), "{lengths:?}");
-    let held = told(&store);
+    let expected = dump(&store);
     drop(store);
-    assert_eq!(told(&Store::open(disk, DIR, settings).unwrap()), held);
+    assert_eq!(dump(&Store::open(disk, DIR, settings).unwrap()), expected);
 }

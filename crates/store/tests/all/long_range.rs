@@ -1,4 +1,4 @@
-//! A long range, in pieces of any size, says byte for byte what the same range says as a whole.
+//! A long range, in pieces of any size, is byte for byte equal to the same range encoded at once.
 
 use crate::support::*;
 use proto::etcdserverpb as pb;
@@ -7,21 +7,22 @@ use store::{Header, ReadError, Store};
 
 const HEADER: Header = Header { cluster_id: 2, member_id: 1, revision: 0, raft_term: 7 };
 
-/// Keys with several versions, lives, leases, and values that share a beginning; some deleted, the past compacted.
-fn filled(chance: &mut Chance) -> Store<disk::SimDisk> {
+/// Keys with several versions, leases and common value prefixes. Some are deleted or recreated; old history is
+/// compacted.
+fn filled(rng: &mut Rng) -> Store<disk::SimDisk> {
     let mut store = Store::create(disk(), "store", settings()).unwrap();
     apply(&mut store, grant(9, 100)).unwrap();
     for step in 0..1_500 {
-        let key = format!("k{:03}", chance.below(400));
-        let request = match chance.below(10) {
+        let key = format!("k{:03}", rng.below(400));
+        let request = match rng.below(10) {
             0 => delete(&key, ""),
             1 => {
                 let put = Some(put_request(&key, "leased", 9));
                 pb::InternalRaftRequest { put, ..request() }
             }
             2 => put(&key, ""),
-            3 => put(&key, &"the same beginning and more".repeat(chance.below(40) as usize)),
-            _ => put(&key, &format!("the same {}", chance.below(30))),
+            3 => put(&key, &"the same beginning and more".repeat(rng.below(40) as usize)),
+            _ => put(&key, &format!("the same {}", rng.below(30))),
         };
         apply(&mut store, request).unwrap();
         if step == 500 {
@@ -31,17 +32,17 @@ fn filled(chance: &mut Chance) -> Store<disk::SimDisk> {
     store
 }
 
-fn random_request(chance: &mut Chance, revision: i64) -> pb::RangeRequest {
+fn random_request(rng: &mut Rng, revision: i64) -> pb::RangeRequest {
     let keys = [("k", "l"), ("k100", "k3"), ("\0", "\0"), ("k3", "\0"), ("k2", "k1"), ("k005", ""), ("zz", "")];
-    let (key, end) = keys[chance.below(keys.len() as u64) as usize];
+    let (key, end) = keys[rng.below(keys.len() as u64) as usize];
     let mut request = range_request(key, end, 0);
-    request.sort_order = chance.below(3) as i32;
-    request.sort_target = chance.below(5) as i32;
-    request.limit = [0, 0, 1, 7, 150, 1_000][chance.below(6) as usize];
-    request.keys_only = chance.one_in(3);
-    request.count_only = chance.one_in(12);
-    if chance.one_in(3) {
-        request.revision = 200 + chance.below(revision as u64 - 150) as i64;
+    request.sort_order = rng.below(3) as i32;
+    request.sort_target = rng.below(5) as i32;
+    request.limit = [0, 0, 1, 7, 150, 1_000][rng.below(6) as usize];
+    request.keys_only = rng.one_in(3);
+    request.count_only = rng.one_in(12);
+    if rng.one_in(3) {
+        request.revision = 200 + rng.below(revision as u64 - 150) as i64;
     }
     for bound in [
         &mut request.min_mod_revision,
@@ -49,34 +50,34 @@ fn random_request(chance: &mut Chance, revision: i64) -> pb::RangeRequest {
         &mut request.min_create_revision,
         &mut request.max_create_revision,
     ] {
-        if chance.one_in(8) {
-            *bound = chance.below(revision as u64) as i64;
+        if rng.one_in(8) {
+            *bound = rng.below(revision as u64) as i64;
         }
     }
     request
 }
 
 #[test]
-fn pieces_together_are_the_whole() {
-    let mut chance = Chance::new(11);
-    let store = filled(&mut chance);
+fn concatenated_pieces_equal_the_whole_response() {
+    let mut rng = Rng::new(11);
+    let store = filled(&mut rng);
     let view = store.view();
-    let (mut answered, mut refused) = (0, 0);
+    let (mut succeeded, mut refused) = (0, 0);
     for _ in 0..700 {
-        let request = random_request(&mut chance, view.revision());
+        let request = random_request(&mut rng, view.revision());
         let whole = match (view.range(&request), view.long_range(&request)) {
             (Ok(whole), Ok(mut long)) => {
                 let expected = whole.encode(&HEADER);
                 assert_eq!(long.encoded_len(&HEADER), expected.len(), "{request:?}");
-                let size = [1, 100, 4_000, 1 << 20][chance.below(4) as usize];
+                let size = [1, 100, 4_000, 1 << 20][rng.below(4) as usize];
                 let mut joined = Vec::new();
                 while let Some(piece) = long.next_piece(&HEADER, size).unwrap() {
                     assert!(piece.len() < size + 1_200, "a piece exceeds its size by one KeyValue at most");
                     joined.extend_from_slice(&piece);
                 }
                 assert!(joined == expected, "{request:?} in pieces of {size}");
-                assert_eq!(long.next_piece(&HEADER, size).unwrap(), None, "the end stays the end");
-                answered += 1;
+                assert_eq!(long.next_piece(&HEADER, size).unwrap(), None, "no piece follows the last one");
+                succeeded += 1;
                 whole
             }
             (Err(ReadError::Refusal(left)), Err(ReadError::Refusal(right))) => {
@@ -86,20 +87,20 @@ fn pieces_together_are_the_whole() {
             }
             (left, right) => panic!("{request:?}: {left:?} and {right:?}"),
         };
-        // What is short enough is given as a whole; nothing that is too long is.
+        // `range_within` returns the whole response or nothing.
         match view.range_within(&request, 8 << 10).unwrap() {
             Some(within) => assert_eq!(within, whole, "{request:?}"),
             None => assert!(view.count(store::keys::KeyRange::ALL) > 20),
         }
-        let room = view.count(store::keys::KeyRange::ALL) * 2_000;
-        assert!(view.range_within(&request, room).unwrap().is_some(), "{request:?}");
+        let bytes_max = view.count(store::keys::KeyRange::ALL) * 2_000;
+        assert!(view.range_within(&request, bytes_max).unwrap().is_some(), "{request:?}");
     }
-    assert!(answered > 500 && refused > 10, "{answered} answered, {refused} refused");
+    assert!(succeeded > 500 && refused > 10, "{succeeded} answered, {refused} refused");
 }
 
 #[test]
-fn a_long_answer_is_of_its_moment() {
-    let mut store = filled(&mut Chance::new(12));
+fn a_long_response_ignores_later_changes() {
+    let mut store = filled(&mut Rng::new(12));
     let view = store.view();
     let request = range_request("k", "l", 0);
     let expected = view.range(&request).unwrap().encode(&HEADER);
@@ -108,7 +109,7 @@ fn a_long_answer_is_of_its_moment() {
     let mut joined = Vec::new();
     while let Some(piece) = long.next_piece(&HEADER, 500).unwrap() {
         joined.extend_from_slice(&piece);
-        // Everything is written anew, compacted and swept meanwhile.
+        // Overwrite, compact and sweep between the pieces.
         let all = (0..40).map(|key| put(&format!("k{:03}", (joined.len() + key) % 400), "later")).collect();
         apply_all(&mut store, all);
         let now = store.view().revision();
@@ -118,48 +119,48 @@ fn a_long_answer_is_of_its_moment() {
         }
         store.sync().unwrap();
     }
-    assert!(joined == expected, "what came later does not show");
+    assert!(joined == expected, "later changes are not visible");
 }
 
-/// What a txn answers that asks for this range in one of its branches.
-fn asking(range: pb::RangeRequest) -> pb::TxnRequest {
+/// A txn with this range in a nested branch.
+fn txn_with(range: pb::RangeRequest) -> pb::TxnRequest {
     let ask = |request| vec![pb::RequestOp { request: Some(request) }];
     let nested = pb::TxnRequest { failure: ask(Request::RequestRange(range)), ..Default::default() };
     pb::TxnRequest { success: ask(Request::RequestTxn(nested)), ..Default::default() }
 }
 
 #[test]
-fn what_an_answer_will_take_is_known_before_it_is_made() {
-    let mut chance = Chance::new(13);
-    let mut store = filled(&mut chance);
-    // Some are much longer than all others: which of them are answered makes the length.
+fn the_response_size_is_estimated_in_advance() {
+    let mut rng = Rng::new(13);
+    let mut store = filled(&mut rng);
+    // Some values are much larger than the rest, so the size depends on which keys are returned.
     for key in 0..20 {
         apply(&mut store, put(&format!("k{:03}", key * 19), &"long".repeat(5_000))).unwrap();
     }
     let view = store.view();
     let (mut cut, mut sorted) = (0, 0);
     for _ in 0..500 {
-        let request = random_request(&mut chance, view.revision());
-        let said = view.txn_answer_bytes(&asking(request.clone())).unwrap();
+        let request = random_request(&mut rng, view.revision());
+        let estimate = view.txn_answer_bytes(&txn_with(request.clone())).unwrap();
         let Ok(long) = view.long_range(&request) else {
-            assert_eq!(said, 0, "what is refused has no answer: {request:?}");
+            assert_eq!(estimate, 0, "a refused range returns no data: {request:?}");
             continue;
         };
-        let answer = view.range(&request).unwrap();
-        let length = answer.encode(&HEADER).len();
-        let records = answer.kvs.len() + 1;
-        // Of the records and not of the answer: each has some numbers more.
-        assert!(said + 30 * records >= length, "{said} for {length}: {request:?}");
+        let response = view.range(&request).unwrap();
+        let length = response.encode(&HEADER).len();
+        let records = response.kvs.len() + 1;
+        // The estimate uses record sizes, which differ from the encoded response by a few bytes each.
+        assert!(estimate + 30 * records >= length, "{estimate} for {length}: {request:?}");
         let one_more = if request.sort_target != 0 && request.sort_order == 0 { 20_200 } else { 0 };
-        assert!(said <= length + 60 * records + one_more, "{said} for {length}: {request:?}");
+        assert!(estimate <= length + 60 * records + one_more, "{estimate} for {length}: {request:?}");
 
         let (held, bound) = (long.held_bytes(), view.sorted_bytes(&request));
         assert!(held <= bound, "{held} of {bound}: {request:?}");
-        assert!(view.txn_sorted_bytes(&asking(request.clone())) <= bound, "{request:?}");
+        assert!(view.txn_sorted_bytes(&txn_with(request.clone())) <= bound, "{request:?}");
         sorted += usize::from(held > 0);
-        if answer.more && request.sort_order != 0 && request.sort_target != 0 {
-            assert!(bound <= 3 * held.max(100), "a limit bounds what is kept, too: {held} of {bound}: {request:?}");
-            assert_eq!(view.txn_sorted_bytes(&asking(request.clone())), bound, "{request:?}");
+        if response.more && request.sort_order != 0 && request.sort_target != 0 {
+            assert!(bound <= 3 * held.max(100), "a limit also bounds the sort memory: {held} of {bound}: {request:?}");
+            assert_eq!(view.txn_sorted_bytes(&txn_with(request.clone())), bound, "{request:?}");
             cut += 1;
         }
     }

@@ -1,5 +1,5 @@
-//! One program for all tests that need only this crate. The store is generic over its disk, so each program of tests compiles
-//! it anew.
+//! One binary for all tests that need only this crate. The store is generic over its disk, so each test binary would
+//! compile it again.
 
 mod chain;
 mod crash;

@@ -1,18 +1,18 @@
 //! Reading many keys page by page: every page costs the same, wherever it is and however many keys there are.
 
 use store::Revision;
-use store::keys::{Head, KeyRange, Keys, Place};
+use store::keys::{Head, KeyRange, Keys, Location};
 
 const KEYS: usize = 1_000_000;
 const PAGE: usize = 500;
 
 fn head(number: usize) -> Head {
-    let place = Place { segment: 1, offset: number as u64 * 300, size_bytes: 300 };
-    Head { modified: Revision { main: number as i64 + 2, sub: 0 }, created: number as i64 + 2, version: 1, place }
+    let location = Location { segment: 1, offset: number as u64 * 300, size_bytes: 300 };
+    Head { modified: Revision { main: number as i64 + 2, sub: 0 }, created: number as i64 + 2, version: 1, location }
 }
 
-/// Leaves looked at for each page, as a client reads them that begins behind the last key it has seen. A page is one key
-/// longer than it says, to know whether there is more.
+/// The number of leaves visited for each page, when each page starts after the last key of the previous one. Each scan
+/// reads one extra key to find out whether more follow.
 fn leaves_of_pages(keys: &Keys) -> Vec<usize> {
     let mut from = b"prefix/".to_vec();
     let mut seen = 0;
@@ -46,7 +46,7 @@ fn each_page_of_a_million_keys_costs_the_same() {
     let names: Vec<String> = (0..KEYS).map(|number| format!("prefix/{number:07}")).collect();
     let built = Keys::bulk(names.iter().enumerate().map(|(number, name)| (name, head(number))));
     let mut grown = Keys::new();
-    // Written in another order than that of keys, as clients do.
+    // Insert out of key order, as clients do.
     for number in (0..KEYS / 10).map(|number| number * 7_919 % (KEYS / 10)) {
         grown.insert(names[number].as_bytes(), head(number));
     }
@@ -54,7 +54,7 @@ fn each_page_of_a_million_keys_costs_the_same() {
         let pages = leaves_of_pages(&keys);
         assert_eq!(pages.len(), keys.len() / PAGE);
         let (least, most) = (pages.iter().min().unwrap(), pages.iter().max().unwrap());
-        // Leaves are between half full and full, so a page lies in up to twice as many; the last has no key behind it.
+        // Leaves are between half full and full, so a page spans up to twice as many. The last page has no extra key.
         assert!(*most <= 2 * least + 2, "between {least} and {most} leaves");
         assert!(*most < PAGE / 8, "{most} leaves for {PAGE} keys");
         let tenth = pages.len() / 10;

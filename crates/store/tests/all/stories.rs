@@ -1,4 +1,4 @@
-//! Stories with a beginning and an end: alarms, quota, members, leases, compaction, damage.
+//! Scenario tests: alarms, quota, members, leases, compaction, corruption.
 
 use crate::support::*;
 use bytes::Bytes;
@@ -24,7 +24,7 @@ fn sweep_all(store: &mut Store<disk::SimDisk>) {
         }
         store.sweep(10_000).unwrap();
     }
-    panic!("there is no end to it: {:?}", store.stats());
+    panic!("sweeping does not finish: {:?}", store.stats());
 }
 
 fn alarm(action: pb::alarm_request::AlarmAction, member_id: u64, kind: AlarmKind) -> pb::InternalRaftRequest {
@@ -38,7 +38,7 @@ fn txn(success: Vec<pb::request_op::Request>) -> pb::InternalRaftRequest {
 }
 
 #[test]
-fn a_member_without_space_lets_nothing_grow() {
+fn a_nospace_alarm_refuses_commands_that_add_data() {
     use pb::alarm_request::AlarmAction::*;
     let mut store = new_store();
     apply(&mut store, put("a", "1")).unwrap();
@@ -73,7 +73,7 @@ fn a_member_without_space_lets_nothing_grow() {
 }
 
 #[test]
-fn a_corrupt_cluster_still_answers_who_asks_a_view() {
+fn a_corrupt_alarm_does_not_block_reads_from_a_view() {
     use pb::alarm_request::AlarmAction::*;
     let mut store = new_store();
     apply(&mut store, put("a", "1")).unwrap();
@@ -90,7 +90,7 @@ fn a_corrupt_cluster_still_answers_who_asks_a_view() {
 
 /// `etcd_debugging_mvcc_keys_total` is this number.
 #[test]
-fn living_keys_are_counted() {
+fn live_keys_are_counted() {
     let mut store = new_store();
     let mut count = |request| {
         apply(&mut store, request).unwrap();
@@ -102,7 +102,7 @@ fn living_keys_are_counted() {
 }
 
 #[test]
-fn a_quota_changes_the_answer_and_not_the_effect() {
+fn a_quota_changes_the_response_and_not_the_effect() {
     let disk = disk();
     let tight = Settings { quota_bytes: Some(4000), ..settings() };
     let mut store = Store::create(disk.clone(), "a", tight).unwrap();
@@ -110,10 +110,10 @@ fn a_quota_changes_the_answer_and_not_the_effect() {
     let value = "v".repeat(500);
     let mut refused = 0;
     for at in 0..10 {
-        let (answer, other) =
+        let (response, other) =
             (apply(&mut store, put(&format!("k{at}"), &value)), apply(&mut wide, put(&format!("k{at}"), &value)));
         assert!(other.is_ok());
-        refused += i32::from(answer == Err(Refusal::NoSpace));
+        refused += i32::from(response == Err(Refusal::NoSpace));
     }
     assert!((2..9).contains(&refused), "{refused}");
     assert_eq!(store.view().hash_kv(0).unwrap(), wide.view().hash_kv(0).unwrap());
@@ -140,15 +140,15 @@ fn a_txn_that_names_a_missing_lease_or_revision_changes_nothing() {
         assert_eq!(apply(&mut store, txn(vec![first.clone(), request])), Err(refusal));
         assert_eq!(store.view().revision(), 4);
     }
-    // A key that the txn itself makes was not there before it.
+    // A key that the txn creates does not exist for its checks.
     let keep =
         RequestPut(pb::PutRequest { key: "b".into(), ignore_lease: true, value: "2".into(), ..Default::default() });
     assert_eq!(apply(&mut store, txn(vec![first, keep])), Err(Refusal::KeyNotFound));
 }
 
-/// As etcd 3.7.4 answers.
+/// The same responses as from etcd 3.7.4.
 #[test]
-fn of_several_refusals_the_first_operation_names_its_own() {
+fn the_first_invalid_operation_determines_the_refusal() {
     use pb::request_op::Request::*;
     let mut store = new_store();
     apply_all(&mut store, vec![put("a", "1"), put("a", "2"), put("a", "3"), compact(3)]);
@@ -168,7 +168,7 @@ fn of_several_refusals_the_first_operation_names_its_own() {
         (vec![key(), compacted()], Refusal::KeyNotFound),
         (vec![nested(compacted()), lease()], Refusal::Compacted),
         (vec![nested(key()), future()], Refusal::KeyNotFound),
-        // Of one put: the lease, then the key.
+        // Within a put, the lease is checked before the key.
         (vec![RequestPut(both)], Refusal::LeaseNotFound),
     ] {
         assert_eq!(apply(&mut store, txn(requests.clone())), Err(refusal), "{requests:?}");
@@ -176,7 +176,7 @@ fn of_several_refusals_the_first_operation_names_its_own() {
 }
 
 #[test]
-fn a_put_may_keep_what_its_own_txn_deletes() {
+fn ignore_value_works_on_a_key_deleted_by_the_same_txn() {
     use pb::request_op::Request::*;
     let mut store = new_store();
     apply(&mut store, put("k", "kept")).unwrap();
@@ -188,11 +188,11 @@ fn a_put_may_keep_what_its_own_txn_deletes() {
 }
 
 #[test]
-fn a_lease_takes_its_keys_along_in_order() {
+fn revoking_a_lease_deletes_its_keys_in_order() {
     let mut store = new_store();
     let with = |key: &str| pb::InternalRaftRequest { put: Some(put_request(key, "v", 7)), ..request() };
     apply_all(&mut store, vec![grant(7, -3), grant(8, 100), with("b"), with("a"), with("c")]);
-    assert_eq!(store.view().lease(7).unwrap().ttl_seconds(), 2, "raised to the least there is");
+    assert_eq!(store.view().lease(7).unwrap().ttl_seconds(), 2, "raised to the minimum TTL");
     // c moves to no lease, b stays because only its value changes.
     let keep = pb::PutRequest { key: "b".into(), value: "w".into(), ignore_lease: true, ..Default::default() };
     apply_all(&mut store, vec![put("c", "v"), pb::InternalRaftRequest { put: Some(keep), ..request() }]);
@@ -205,7 +205,7 @@ fn a_lease_takes_its_keys_along_in_order() {
     };
     let checkpoint = pb::InternalRaftRequest { lease_checkpoint: Some(checkpoint), ..request() };
     let applied = apply_all(&mut store, vec![checkpoint, revoke(7)]);
-    // One of them has ended meanwhile; the others are checkpointed, also those behind it.
+    // Lease 99 does not exist. The leases before and after it are still checkpointed.
     assert!(applied.outcomes[0].1.is_ok(), "{applied:?}");
     assert_eq!(
         applied.leases,
@@ -216,14 +216,14 @@ fn a_lease_takes_its_keys_along_in_order() {
         ]
     );
     let [events] = &applied.events[..] else { panic!("{applied:?}") };
-    let gone: Vec<(&[u8], u32)> = events.events.iter().map(|event| (&event.key[..], event.sub)).collect();
-    assert_eq!((events.revision, gone), (7, vec![(&b"a"[..], 0), (b"b", 1)]));
+    let deleted: Vec<(&[u8], u32)> = events.events.iter().map(|event| (&event.key[..], event.sub)).collect();
+    assert_eq!((events.revision, deleted), (7, vec![(&b"a"[..], 0), (b"b", 1)]));
     assert!(events.events.iter().all(|event| event.kind == EventKind::Delete));
     assert_eq!(apply(&mut store, revoke(7)), Err(Refusal::LeaseNotFound));
 }
 
 #[test]
-fn members_come_and_go_and_publish_themselves() {
+fn members_are_added_and_publish_their_attributes() {
     let disk = disk();
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     let change = |index: u64, kind: raftpb::ConfChangeType, id: u64, url: &str| {
@@ -283,14 +283,14 @@ fn members_come_and_go_and_publish_themselves() {
 }
 
 #[test]
-fn what_is_not_known_stops_the_member() {
+fn an_unknown_request_is_a_fault() {
     let mut store = new_store();
     let user = pb::AuthUserAddRequest { name: "root".into(), ..Default::default() };
     let add = pb::InternalRaftRequest { auth_user_add: Some(user), ..request() };
     let fault = store.apply(&[entry(1, add)], &|_| true).unwrap_err();
-    let words = "entry 1 carries the request auth_user_add (field 1100), which this version cannot apply; \
+    let message = "entry 1 carries the request auth_user_add (field 1100), which this version cannot apply; \
                  stopping rather than diverge";
-    assert_eq!(fault.to_string(), words);
+    assert_eq!(fault.to_string(), message);
 }
 
 #[test]
@@ -314,13 +314,13 @@ fn the_revision_outlives_the_last_deletion() {
     let mut store = Store::open(disk, "revisions", settings()).unwrap();
     assert_eq!((store.view().revision(), store.view().compacted()), (revision, revision));
     let events: Vec<_> = store.view().history(revision, revision).map(Result::unwrap).collect();
-    assert_eq!(events[0].events[0].kind, EventKind::Delete, "a watcher from there is owed it");
+    assert_eq!(events[0].events[0].kind, EventKind::Delete, "a watch from that revision must receive it");
     apply(&mut store, put("d", "1")).unwrap();
     assert_eq!(store.view().revision(), revision + 1);
 }
 
 #[test]
-fn a_compacted_past_is_refused_at_once_and_its_edge_is_not() {
+fn reads_are_refused_below_the_compacted_revision_but_not_at_it() {
     let mut store = new_store();
     apply_all(&mut store, vec![put("a", "1"), put("a", "2"), put("a", "3")]);
     assert_eq!(apply(&mut store, compact(5)), Err(Refusal::FutureRev));
@@ -343,12 +343,12 @@ fn members_that_are_at_different_points_of_sweeping_hash_alike() {
     let disk = disk();
     let mut swept = Store::create(disk.clone(), "swept", settings()).unwrap();
     let mut whole = Store::create(disk, "whole", Settings { segment_bytes: 1 << 30, ..settings() }).unwrap();
-    let mut chance = Chance::new(3);
+    let mut rng = Rng::new(3);
     for round in 0..60 {
         let requests: Vec<_> = (0..30)
             .map(|_| {
-                let key = format!("k{}", chance.below(40));
-                if chance.one_in(5) { delete(&key, "") } else { put(&key, &"v".repeat(chance.below(100) as usize)) }
+                let key = format!("k{}", rng.below(40));
+                if rng.one_in(5) { delete(&key, "") } else { put(&key, &"v".repeat(rng.below(100) as usize)) }
             })
             .collect();
         let a = apply_all(&mut swept, requests.clone());
@@ -368,7 +368,7 @@ fn members_that_are_at_different_points_of_sweeping_hash_alike() {
 }
 
 #[test]
-fn a_turned_bit_is_found_with_file_and_place() {
+fn a_flipped_bit_is_reported_with_its_file() {
     let disk = disk();
     let mut store = Store::create(disk.clone(), "revisions", Settings { resident_bytes: 0, ..settings() }).unwrap();
     for at in 0..200 {
@@ -384,17 +384,17 @@ fn a_turned_bit_is_found_with_file_and_place() {
     disk.open(&path, disk::OpenMode::Read).unwrap().read_at(0, &mut bytes).unwrap();
     let value = bytes.windows(100).rposition(|window| window == [b'v'; 100]).expect("a value");
     disk.flip_bit(&path, value as u64 + 50, 3).unwrap();
-    let fault = view.records().find_map(Result::err).expect("a walk meets it");
+    let fault = view.records().find_map(Result::err).expect("a walk detects it");
     assert!(matches!(&fault, Fault::Corrupt { file, .. } if *file == path), "{fault}");
-    let met = (0..200).filter(|at| view.kv_at(format!("k{at:03}").as_bytes(), i64::MAX).is_err()).count();
-    assert_eq!(met, 1, "and a read of the one key that it hit");
+    let failed = (0..200).filter(|at| view.kv_at(format!("k{at:03}").as_bytes(), i64::MAX).is_err()).count();
+    assert_eq!(failed, 1, "only the read of the affected key fails");
     drop((view, store));
     let fault = Store::open(disk, "revisions", settings()).unwrap_err();
     assert!(matches!(&fault, Fault::Corrupt { file, .. } if *file == path), "{fault}");
 }
 
 #[test]
-fn a_store_is_made_once() {
+fn an_existing_store_cannot_be_created_again() {
     let disk = disk();
     assert!(!Store::exists(&disk, "revisions").unwrap());
     assert!(Store::open(disk.clone(), "revisions", settings()).is_err());
@@ -406,7 +406,7 @@ fn a_store_is_made_once() {
 }
 
 #[test]
-fn an_image_that_is_none_leaves_the_store_as_it_was() {
+fn an_invalid_image_leaves_the_store_unchanged() {
     let mut store = new_store();
     apply(&mut store, put("a", "1")).unwrap();
     let image = image_of(&store.view());
@@ -421,11 +421,11 @@ fn an_image_that_is_none_leaves_the_store_as_it_was() {
     for at in 0..100 {
         apply(&mut store, put(&format!("k{at}"), &"v".repeat(300))).unwrap();
     }
-    assert!(store.stats().segments > 2, "and it goes on");
+    assert!(store.stats().segments > 2, "the store still works");
 }
 
 #[test]
-fn room_comes_back_when_every_change_was_alone_in_its_frame() {
+fn space_is_reclaimed_with_one_change_per_frame() {
     let mut store = new_store();
     for at in 0..600 {
         apply(&mut store, put(&format!("k{}", at % 3), "v")).unwrap();
@@ -440,17 +440,17 @@ fn room_comes_back_when_every_change_was_alone_in_its_frame() {
     let range = store.view().range(&range_request("k", "l", 0)).unwrap();
     assert_eq!(range.kvs.len(), 3);
     sweep_all(&mut store);
-    assert_eq!(store.stats().segments_swept, after.segments_swept, "what is clean is left alone");
+    assert_eq!(store.stats().segments_swept, after.segments_swept, "clean segments are not rewritten");
 }
 
 #[test]
-fn a_full_disk_holds_the_store_up_and_loses_nothing() {
+fn a_full_disk_blocks_the_store_and_loses_nothing() {
     full_disk(|_| {});
 }
 
-/// The log is another one then; what is to be done about full disks is not.
+/// A snapshot replaces the log, but keeps the full-disk policy.
 #[test]
-fn a_full_disk_holds_the_store_up_behind_a_snapshot_too() {
+fn a_full_disk_blocks_the_store_after_a_snapshot_too() {
     full_disk(|store| {
         let view = store.view();
         let image = image_of(&view);
@@ -459,15 +459,15 @@ fn a_full_disk_holds_the_store_up_behind_a_snapshot_too() {
     });
 }
 
-/// A store with one key, and how often it has looked for room; somebody makes room at look number `makes_room`.
-fn that_waits(disk: &disk::SimDisk, makes_room: u64) -> (Store<disk::SimDisk>, Arc<AtomicU64>) {
+/// A store with one key, and a counter of its waits for free space. Space is freed at wait number `freed_at`.
+fn waiting_store(disk: &disk::SimDisk, freed_at: u64) -> (Store<disk::SimDisk>, Arc<AtomicU64>) {
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     apply(&mut store, put("before", "1")).unwrap();
     let waited = Arc::new(AtomicU64::new(0));
-    let (roomy, count) = (disk.clone(), waited.clone());
+    let (shared_disk, count) = (disk.clone(), waited.clone());
     store.wait_when_full(Box::new(move |_| {
-        if count.fetch_add(1, Ordering::Relaxed) + 1 == makes_room {
-            roomy.set_faults(disk::SimFaults::default());
+        if count.fetch_add(1, Ordering::Relaxed) + 1 == freed_at {
+            shared_disk.set_faults(disk::SimFaults::default());
         }
         true
     }));
@@ -476,30 +476,30 @@ fn that_waits(disk: &disk::SimDisk, makes_room: u64) -> (Store<disk::SimDisk>, A
 
 fn full_disk(meanwhile: impl Fn(&mut Store<disk::SimDisk>)) {
     let disk = disk();
-    let (mut store, waited) = that_waits(&disk, 3);
+    let (mut store, waited) = waiting_store(&disk, 3);
     meanwhile(&mut store);
     disk.set_faults(disk::SimFaults { capacity_bytes: Some(3_000), ..Default::default() });
     for at in 0..60 {
         apply(&mut store, put(&format!("k{at:02}"), &"v".repeat(100))).unwrap();
     }
-    assert_eq!(waited.load(Ordering::Relaxed), 3, "it waited, and went on");
+    assert_eq!(waited.load(Ordering::Relaxed), 3, "the store waited and resumed");
     store.sync().unwrap();
-    let held = store.view().hash_kv(0).unwrap();
+    let hash = store.view().hash_kv(0).unwrap();
     drop(store);
     let store = Store::open(disk, "revisions", settings()).unwrap();
-    assert_eq!(store.view().hash_kv(0).unwrap(), held, "what was applied while it was full is there");
+    assert_eq!(store.view().hash_kv(0).unwrap(), hash, "entries applied on a full disk are kept");
     assert_eq!(store.view().count(store::keys::KeyRange::ALL), 61);
 }
 
-/// What to do on a full disk is said once, also when a snapshot finds no room and is installed again.
+/// The full-disk policy survives an installation that runs out of space and is retried.
 #[test]
-fn a_full_disk_after_a_snapshot_that_had_no_room_holds_the_store_up() {
+fn a_full_disk_blocks_the_store_after_a_retried_snapshot() {
     let disk = disk();
-    let (mut store, waited) = that_waits(&disk, 1);
+    let (mut store, waited) = waiting_store(&disk, 1);
     let view = store.view();
     let image = image_of(&view);
     let mut install = || store.install(&image[..], view.applied() + 5, view.term(), view.conf_state());
-    // Out of room at each point where that can be.
+    // Run out of space at every possible point.
     let mut refused = 0;
     for capacity in (1..).step_by(16) {
         disk.set_faults(disk::SimFaults { capacity_bytes: Some(capacity), ..Default::default() });
@@ -513,11 +513,11 @@ fn a_full_disk_after_a_snapshot_that_had_no_room_holds_the_store_up() {
     disk.set_faults(disk::SimFaults { capacity_bytes: Some(1), ..Default::default() });
     apply(&mut store, put("after", "2")).unwrap();
     store.sync().unwrap();
-    assert_eq!(waited.load(Ordering::Relaxed), 1, "it waited, and went on");
+    assert_eq!(waited.load(Ordering::Relaxed), 1, "the store waited and resumed");
 }
 
 #[test]
-fn equal_ones_stay_in_the_order_of_keys_when_descending() {
+fn ties_stay_in_key_order_when_descending() {
     use pb::range_request::{SortOrder, SortTarget};
     let mut store = new_store();
     for (key, value) in [("a", "1"), ("b", "2"), ("c", "1")] {
@@ -534,7 +534,7 @@ fn equal_ones_stay_in_the_order_of_keys_when_descending() {
 }
 
 #[test]
-fn no_row_is_as_old_as_a_negative_revision() {
+fn a_negative_revision_hashes_no_rows() {
     let mut store = new_store();
     let none = store.view().hash_kv(0).unwrap().hash;
     apply(&mut store, put("a", "1")).unwrap();
@@ -542,22 +542,22 @@ fn no_row_is_as_old_as_a_negative_revision() {
     assert_ne!(store.view().hash_kv(0).unwrap().hash, none);
     assert_eq!(store.view().hash_kv(-1).unwrap().hash, none);
     apply(&mut store, compact(3)).unwrap();
-    assert_eq!(store.view().hash_kv(i64::MIN).unwrap().hash, none, "and none is compacted");
+    assert_eq!(store.view().hash_kv(i64::MIN).unwrap().hash, none, "a negative revision is never compacted");
 }
 
-/// Whoever passes by may apply what is brief: it must not wait for a disk, whatever is in memory of what was before.
+/// Any thread may apply brief entries inline, so they must not wait for the disk, whichever records are in memory.
 #[test]
-fn what_is_brief_touches_no_disk() {
+fn brief_entries_do_no_disk_io() {
     let disk = disk();
-    let mut chance = Chance::new(5);
+    let mut rng = Rng::new(5);
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     apply_all(&mut store, vec![grant(7, 60)]);
     let mut brief = 0;
     for index in 2..2_000 {
-        let lease = if chance.one_in(5) { 7 } else { 0 };
-        let value = "v".repeat(chance.below(300) as usize);
+        let lease = if rng.one_in(5) { 7 } else { 0 };
+        let value = "v".repeat(rng.below(300) as usize);
         let put = pb::PutRequest {
-            key: format!("k{}", chance.below(50)).into_bytes().into(),
+            key: format!("k{}", rng.below(50)).into_bytes().into(),
             value: value.into_bytes().into(),
             lease,
             ..Default::default()
@@ -568,7 +568,7 @@ fn what_is_brief_touches_no_disk() {
         store.apply(&entries, &|_| true).unwrap();
         brief += u64::from(is_brief);
         assert!(!is_brief || disk.operations() == before, "entry {index} went to the disk");
-        if chance.one_in(100) {
+        if rng.one_in(100) {
             store.flush().unwrap();
         }
     }

@@ -1,10 +1,10 @@
-//! What the tests share: entries, a plain model of the store, and chance from a seed.
+//! Shared test code: entries, a simple model of the store, and seeded random numbers.
 
 #![allow(dead_code, reason = "each test file uses its own part")]
 
+pub mod compare;
 pub mod model;
 pub mod random;
-pub mod same;
 
 use bytes::Bytes;
 use disk::{SimDisk, SimFaults};
@@ -12,13 +12,13 @@ use prost::Message;
 use proto::etcdserverpb as pb;
 use store::{Applied, Entry, EntryKind, Refusal, Reply, Settings, Store};
 
-/// Chance from a seed: the same numbers in every run.
+/// A deterministic random number generator.
 #[derive(Clone, Debug)]
-pub struct Chance(u64);
+pub struct Rng(u64);
 
-impl Chance {
-    pub fn new(seed: u64) -> Chance {
-        Chance(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
+impl Rng {
+    pub fn new(seed: u64) -> Rng {
+        Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
     pub fn next(&mut self) -> u64 {
@@ -110,31 +110,31 @@ pub fn revoke(id: i64) -> pb::InternalRaftRequest {
     pb::InternalRaftRequest { lease_revoke: Some(pb::LeaseRevokeRequest { id }), ..request() }
 }
 
-/// Applies requests as one batch behind what is applied already.
+/// Applies requests as the next batch.
 pub fn apply_all<D: disk::Disk>(store: &mut Store<D>, requests: Vec<pb::InternalRaftRequest>) -> Applied {
     let first = store.applied().0 + 1;
     let entries: Vec<Entry> =
         requests.into_iter().enumerate().map(|(at, request)| entry(first + at as u64, request)).collect();
-    store.apply(&entries, &|_| true).expect("the disk is well")
+    store.apply(&entries, &|_| true).expect("no disk fault")
 }
 
-/// Applies one request and gives its answer.
+/// Applies one request and returns its response.
 pub fn apply<D: disk::Disk>(store: &mut Store<D>, request: pb::InternalRaftRequest) -> Result<Reply, Refusal> {
     let applied = apply_all(store, vec![request]);
-    let (id, outcome) = applied.outcomes.into_iter().next().expect("an answer");
+    let (id, outcome) = applied.outcomes.into_iter().next().expect("a response");
     assert_eq!(id, applied.index);
     outcome
 }
 
-/// An image of a moment.
+/// The image of a view.
 pub fn image_of<D: disk::Disk>(view: &store::View<D>) -> Vec<u8> {
     let mut image = Vec::new();
-    let plan = view.image().expect("the disk is well");
+    let plan = view.image().expect("no disk fault");
     let mut sink = |bytes: &[u8]| {
         image.extend_from_slice(bytes);
         Ok(())
     };
-    plan.write(&mut sink).expect("memory takes everything");
+    plan.write(&mut sink).expect("writing to memory succeeds");
     assert_eq!(image.len() as u64, plan.size_bytes());
     image
 }

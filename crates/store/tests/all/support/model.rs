@@ -1,4 +1,4 @@
-//! etcd's promises over plain maps: slow, obvious, and on its own feet.
+//! A model of etcd's semantics on plain maps. It is slow, simple and independent of the store's logic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub type Change = (i64, u32, Bytes, Option<KeyValue>);
 pub struct Model {
     pub revision: i64,
     pub compacted: i64,
-    /// Every change there ever was, in order.
+    /// All changes, in order.
     pub changes: Vec<Change>,
     pub keys: BTreeMap<Bytes, KeyValue>,
     pub leases: BTreeMap<i64, i64>,
@@ -162,7 +162,7 @@ impl Model {
         self.choose(request, &mut path);
         self.check_txn(request, &mut path.iter())?;
         let mut sub = 0;
-        let mut reply = self.carry_out(request, &mut path.iter(), &mut sub);
+        let mut reply = self.execute(request, &mut path.iter(), &mut sub);
         self.revision += i64::from(sub > 0);
         reply.revision = self.revision;
         Ok(Reply::Txn(reply))
@@ -204,7 +204,7 @@ impl Model {
         if revision < self.compacted { Err(Refusal::Compacted) } else { Ok(()) }
     }
 
-    fn carry_out<'a>(
+    fn execute<'a>(
         &mut self,
         request: &pb::TxnRequest,
         path: &mut impl Iterator<Item = &'a bool>,
@@ -219,7 +219,7 @@ impl Model {
                 }
                 Request::RequestPut(put) => OpReply::Put(self.put(put, sub)),
                 Request::RequestDeleteRange(delete) => OpReply::DeleteRange(self.delete_range(delete, sub)),
-                Request::RequestTxn(nested) => OpReply::Txn(self.carry_out(nested, path, sub)),
+                Request::RequestTxn(nested) => OpReply::Txn(self.execute(nested, path, sub)),
             });
         }
         TxnReply { revision: 0, succeeded, responses }
@@ -275,7 +275,7 @@ impl Model {
         kvs.retain(|kv| {
             within(kv.mod_revision, filters[0], filters[1]) && within(kv.create_revision, filters[2], filters[3])
         });
-        // Equal ones stay in the order of keys, also when descending.
+        // Ties stay in key order, even when descending.
         if request.sort_order == 2 && request.sort_target != 0 {
             kvs.reverse();
         }
@@ -294,7 +294,7 @@ impl Model {
         if request.keys_only {
             for kv in &mut kvs {
                 kv.value = Bytes::new();
-                // In order of value the record is read, and what it says of the lease is told.
+                // Sorting by value reads the record, so the lease is returned.
                 if request.sort_target != 4 {
                     kv.lease = 0;
                 }
@@ -320,7 +320,7 @@ impl Model {
         self.changes.iter().filter(stays).cloned().collect()
     }
 
-    /// Leases and the keys on them.
+    /// The leases and their attached keys.
     pub fn attached(&self) -> BTreeMap<i64, BTreeSet<Bytes>> {
         self.leases.keys().map(|id| (*id, self.lease_keys(*id).into_iter().collect())).collect()
     }

@@ -1,30 +1,30 @@
-//! A list that only grows, whose copies cost nothing and stay as they were.
+//! An append-only list with cheap snapshots.
 //!
-//! The owner appends; every view keeps its own copy. Full chunks are shared for ever, so what an append behind a view
-//! copies is at most one chunk and, once a chunk, the list of chunks.
+//! The owner appends, and every view has its own clone. Full chunks stay shared. An append after a clone copies at most
+//! one chunk and, once per chunk, the list of chunks.
 
 use std::sync::Arc;
 
 const CHUNK: usize = 64;
 
-/// An append-only list. Cloning takes an immutable moment of it in constant time.
+/// An append-only list. Cloning takes a snapshot in constant time.
 #[derive(Debug)]
-pub(crate) struct Growing<T> {
+pub(crate) struct AppendList<T> {
     full: Arc<Vec<Arc<Vec<T>>>>,
     tail: Arc<Vec<T>>,
     /// Elements taken off the front, in whole chunks.
     dropped: usize,
 }
 
-impl<T> Clone for Growing<T> {
-    fn clone(&self) -> Growing<T> {
-        Growing { full: self.full.clone(), tail: self.tail.clone(), dropped: self.dropped }
+impl<T> Clone for AppendList<T> {
+    fn clone(&self) -> AppendList<T> {
+        AppendList { full: self.full.clone(), tail: self.tail.clone(), dropped: self.dropped }
     }
 }
 
-impl<T: Clone> Growing<T> {
-    pub(crate) fn new() -> Growing<T> {
-        Growing { full: Arc::default(), tail: Arc::default(), dropped: 0 }
+impl<T: Clone> AppendList<T> {
+    pub(crate) fn new() -> AppendList<T> {
+        AppendList { full: Arc::default(), tail: Arc::default(), dropped: 0 }
     }
 
     /// How many elements there are.
@@ -56,16 +56,16 @@ impl<T: Clone> Growing<T> {
         }
     }
 
-    /// Takes the oldest whole chunks off as long as `enough` says so of the chunk's elements.
-    pub(crate) fn drop_front(&mut self, mut enough: impl FnMut(&[T]) -> bool) {
-        let count = self.full.iter().take_while(|chunk| enough(chunk)).count();
+    /// Removes the oldest full chunks while `can_drop` returns true for them.
+    pub(crate) fn drop_front(&mut self, mut can_drop: impl FnMut(&[T]) -> bool) {
+        let count = self.full.iter().take_while(|chunk| can_drop(chunk)).count();
         if count > 0 {
             Arc::make_mut(&mut self.full).drain(..count);
             self.dropped += count * CHUNK;
         }
     }
 
-    /// How many elements from the front satisfy `predicate`, which must hold for a beginning of the list only.
+    /// How many elements from the front satisfy `predicate`, which must hold for a prefix of the list only.
     pub(crate) fn partition_point(&self, mut predicate: impl FnMut(&T) -> bool) -> usize {
         let chunks = self.full.partition_point(|chunk| chunk.last().is_some_and(&mut predicate));
         let within = match self.full.get(chunks) {
@@ -81,16 +81,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_stays_as_it_was() {
-        let mut list = Growing::new();
-        let mut moments = Vec::new();
+    fn a_clone_does_not_see_later_appends() {
+        let mut list = AppendList::new();
+        let mut snapshots = Vec::new();
         for number in 0..1000usize {
-            moments.push(list.clone());
+            snapshots.push(list.clone());
             list.push(number * 2);
         }
-        for (count, moment) in moments.iter().enumerate() {
-            assert_eq!(moment.len(), count);
-            assert_eq!(moment.last().copied(), count.checked_sub(1).map(|last| last * 2));
+        for (count, snapshot) in snapshots.iter().enumerate() {
+            assert_eq!(snapshot.len(), count);
+            assert_eq!(snapshot.last().copied(), count.checked_sub(1).map(|last| last * 2));
         }
         assert!((0..1000).all(|at| *list.get(at) == at * 2));
         for value in [0, 1, 2, 127, 128, 129, 1997, 1998, 5000] {
@@ -99,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn the_front_goes_in_whole_chunks() {
-        let mut list = Growing::new();
+    fn the_front_is_dropped_in_whole_chunks() {
+        let mut list = AppendList::new();
         (0..200usize).for_each(|number| list.push(number));
         list.drop_front(|chunk| chunk[0] < 100);
         assert_eq!(*list.get(0), 128);

@@ -1,20 +1,20 @@
-//! Whether a view tells what the model says.
+//! Compares a view with the model.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use store::{EventKind, ReadError, View};
 
-use super::Chance;
+use super::Rng;
 use super::model::{Model, encoded};
 use super::random::random_range;
 
-/// Everything a view can tell, against the model.
+/// Compares revisions, random ranges, leases and rows.
 #[track_caller]
-pub fn same<D: disk::Disk>(view: &View<D>, model: &Model, chance: &mut Chance) {
+pub fn assert_same<D: disk::Disk>(view: &View<D>, model: &Model, rng: &mut Rng) {
     assert_eq!((view.revision(), view.compacted()), (model.revision, model.compacted));
     for _ in 0..20 {
-        let request = random_range(chance, model);
+        let request = random_range(rng, model);
         match (view.range(&request), model.range(&request)) {
             (Ok(reply), Ok(expected)) => assert_eq!(reply, expected, "{request:?}"),
             (Err(ReadError::Refusal(refusal)), Err(expected)) => assert_eq!(refusal, expected, "{request:?}"),
@@ -39,7 +39,7 @@ pub fn same<D: disk::Disk>(view: &View<D>, model: &Model, chance: &mut Chance) {
 
 /// The events from a revision on, against the model.
 #[track_caller]
-pub fn same_history<D: disk::Disk>(view: &View<D>, model: &Model, from: i64) {
+pub fn assert_same_history<D: disk::Disk>(view: &View<D>, model: &Model, from: i64) {
     let mut found = Vec::new();
     let mut last = from - 1;
     for events in view.history(from, i64::MAX) {

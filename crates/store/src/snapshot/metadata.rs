@@ -7,18 +7,18 @@ use crate::ids::{Index, Term};
 use crate::lease::Leases;
 use crate::roster::Roster;
 
-/// What is replicated beside the changes of keys.
+/// The replicated state apart from key changes.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
+pub struct Metadata {
     /// The last entry applied.
     pub applied: Index,
     /// Its term.
     pub term: Term,
     /// The store's current revision.
     pub revision: i64,
-    /// What was last compacted to, or −1 when nothing ever was.
+    /// The compacted revision, or −1 if there was no compaction.
     pub compacted: i64,
-    /// Leases and the keys on them.
+    /// The leases and their attached keys.
     pub leases: Leases,
     /// Members, cluster version, raft's configuration.
     pub roster: Arc<Roster>,

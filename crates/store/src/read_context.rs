@@ -1,62 +1,73 @@
-//! Reading keys, now or in the past: what a view and an entry under way have in common.
+//! Reads keys at the current or a past revision. Shared by views and by entries that are being applied.
 //!
-//! A moment borrows the tree of keys, the log, and, inside [`Store::apply`](crate::Store::apply), the batch in the making,
-//! so that an entry sees what the entries before it did. It only reads.
+//! A read context borrows the key tree and the log. Inside [`Store::apply`](crate::Store::apply) it also borrows the
+//! current batch, so that an entry sees the effects of earlier entries. It never writes.
 
 use bytes::Bytes;
 use disk::DiskFile;
 
 use crate::batch::Batch;
 use crate::fault::Fault;
-use crate::keys::{Head, Keys, Place};
+use crate::keys::{Head, Keys, Location};
 use crate::revision::Revision;
 use crate::revlog::log::{Log, Record};
 use crate::state::State;
 
-/// See the module's essay.
+/// The keys and records visible at one point in time.
 #[derive(Debug)]
-pub(crate) struct Moment<'a, F> {
+pub(crate) struct ReadContext<'a, F> {
     pub(crate) keys: &'a Keys,
     pub(crate) log: &'a Log<F>,
-    /// What is not in the log yet.
+    /// Changes that are not in the log yet.
     pub(crate) batch: Option<&'a Batch>,
-    /// The main revision of the newest change that is seen.
+    /// The main revision of the newest visible change.
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
 }
 
-/// A [`Moment`] that owns its keys and log, for long-running reads. Creating one takes constant time.
+/// A [`ReadContext`] that owns its keys and log, for long-running reads. Creating one takes constant time.
 #[derive(Debug)]
-pub(crate) struct OwnedMoment<F> {
+pub(crate) struct OwnedReadContext<F> {
     keys: Keys,
     pub(crate) log: Log<F>,
     revision: i64,
     pub(crate) compacted: i64,
 }
 
-impl<F> Clone for OwnedMoment<F> {
-    fn clone(&self) -> OwnedMoment<F> {
-        OwnedMoment { keys: self.keys.clone(), log: self.log.clone(), ..*self }
+impl<F> Clone for OwnedReadContext<F> {
+    fn clone(&self) -> OwnedReadContext<F> {
+        OwnedReadContext { keys: self.keys.clone(), log: self.log.clone(), ..*self }
     }
 }
 
-impl<F> OwnedMoment<F> {
-    pub(crate) fn new(state: &State, log: &Log<F>) -> OwnedMoment<F> {
-        OwnedMoment { keys: state.keys.clone(), log: log.clone(), revision: state.revision, compacted: state.compacted }
+impl<F> OwnedReadContext<F> {
+    pub(crate) fn new(state: &State, log: &Log<F>) -> OwnedReadContext<F> {
+        OwnedReadContext {
+            keys: state.keys.clone(),
+            log: log.clone(),
+            revision: state.revision,
+            compacted: state.compacted,
+        }
     }
 
     /// A copy with an equal or lower compacted revision.
-    pub(crate) fn compacted_to(&self, compacted: i64) -> OwnedMoment<F> {
+    pub(crate) fn compacted_to(&self, compacted: i64) -> OwnedReadContext<F> {
         assert!(compacted <= self.compacted, "the compacted revision can only be lowered");
-        OwnedMoment { compacted, ..self.clone() }
+        OwnedReadContext { compacted, ..self.clone() }
     }
 
-    pub(crate) fn borrowed(&self) -> Moment<'_, F> {
-        Moment { keys: &self.keys, log: &self.log, batch: None, revision: self.revision, compacted: self.compacted }
+    pub(crate) fn borrowed(&self) -> ReadContext<'_, F> {
+        ReadContext {
+            keys: &self.keys,
+            log: &self.log,
+            batch: None,
+            revision: self.revision,
+            compacted: self.compacted,
+        }
     }
 }
 
-/// One put of a key: the numbers, and where the rest is.
+/// One put of a key: its metadata, and its record or the record's location.
 #[derive(Clone, Debug)]
 pub(crate) struct Version {
     pub(crate) modified: Revision,
@@ -67,14 +78,14 @@ pub(crate) struct Version {
 
 #[derive(Clone, Debug)]
 enum Found {
-    At(Place),
+    At(Location),
     Read(Record),
 }
 
 impl Version {
     fn of_head(head: &Head) -> Version {
-        let Head { modified, created, version, place } = *head;
-        Version { modified, created, version, found: Found::At(place) }
+        let Head { modified, created, version, location } = *head;
+        Version { modified, created, version, found: Found::At(location) }
     }
 
     pub(crate) fn of_record(record: Record) -> Version {
@@ -84,10 +95,10 @@ impl Version {
         Version { modified, created, version, found: Found::Read(record) }
     }
 
-    /// Where it is, if that is known.
-    pub(crate) fn place(&self) -> Option<Place> {
+    /// The location of the record. `None` if it was found by revision.
+    pub(crate) fn location(&self) -> Option<Location> {
         match &self.found {
-            Found::At(place) => Some(*place),
+            Found::At(location) => Some(*location),
             Found::Read(_) => None,
         }
     }
@@ -95,18 +106,18 @@ impl Version {
     /// Bytes of its record.
     pub(crate) fn size_bytes(&self) -> usize {
         match &self.found {
-            Found::At(place) => place.size_bytes as usize,
+            Found::At(location) => location.size_bytes as usize,
             Found::Read(record) => record.size_bytes(),
         }
     }
 }
 
-impl<F: DiskFile> Moment<'_, F> {
-    /// The record of `revision`, written at `place`.
-    pub(crate) fn record(&self, place: Place, revision: Revision) -> Result<Record, Fault> {
-        match self.batch.and_then(|batch| batch.record(place)) {
+impl<F: DiskFile> ReadContext<'_, F> {
+    /// The record of `revision`, written at `location`.
+    pub(crate) fn record(&self, location: Location, revision: Revision) -> Result<Record, Fault> {
+        match self.batch.and_then(|batch| batch.record(location)) {
             Some(record) => Ok(record),
-            None => self.log.record(place, revision),
+            None => self.log.record(location, revision),
         }
     }
 
@@ -117,15 +128,15 @@ impl<F: DiskFile> Moment<'_, F> {
         }
     }
 
-    /// The put that was the newest of its key at main revision `at`, or `None` if the key did not exist then. `head` is
-    /// the key's; `at` is not below the compacted revision.
+    /// The version of the key with this `head` at main revision `at`, or `None` if the key did not exist then. `at`
+    /// must not be below the compacted revision.
     pub(crate) fn version_at(&self, head: &Head, at: i64) -> Result<Option<Version>, Fault> {
         if head.modified.main <= at {
             return Ok((!head.is_tombstone()).then(|| Version::of_head(head)));
         }
-        let mut previous = self.record(head.place, head.modified)?.change().previous;
+        let mut previous = self.record(head.location, head.modified)?.change().previous;
         while let Some(revision) = previous {
-            // What a compaction has dropped is not found: a deletion below the compacted revision, which is no version.
+            // A missing record is a deletion below the compacted revision, so the key did not exist.
             let Some(record) = self.find(revision)? else { return Ok(None) };
             let change = record.change();
             if change.revision.main <= at {
@@ -136,7 +147,7 @@ impl<F: DiskFile> Moment<'_, F> {
         Ok(None)
     }
 
-    /// Whether the key existed at main revision `at`. As [`Moment::version_at`], but mostly without reading.
+    /// Whether the key existed at main revision `at`. As [`ReadContext::version_at`], but mostly without reading.
     pub(crate) fn existed_at(&self, head: &Head, at: i64) -> Result<bool, Fault> {
         if head.modified.main <= at || (!head.is_tombstone() && head.created <= at) {
             return Ok(!head.is_tombstone());
@@ -147,15 +158,15 @@ impl<F: DiskFile> Moment<'_, F> {
     /// The record of a version.
     pub(crate) fn read(&self, version: &Version) -> Result<Record, Fault> {
         match &version.found {
-            Found::At(place) => self.record(*place, version.modified),
+            Found::At(location) => self.record(*location, version.modified),
             Found::Read(record) => Ok(record.clone()),
         }
     }
 
-    /// Length of the encoded KeyValue of a version. Of the log, not of a batch.
+    /// The length of the encoded KeyValue of a version, which must be in the log and not in the batch.
     pub(crate) fn kv_size(&self, version: &Version) -> Result<usize, Fault> {
         match &version.found {
-            Found::At(place) => self.log.kv_size(*place, version.modified),
+            Found::At(location) => self.log.kv_size(*location, version.modified),
             Found::Read(record) => Ok(record.kv().len()),
         }
     }

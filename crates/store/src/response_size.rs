@@ -1,9 +1,8 @@
-//! How long an answer will be, before it is made: the edge sets memory aside for it.
+//! Estimates the size of a response before it is built, so that the edge can reserve memory for it.
 //!
-//! Mostly only the tree is looked at, which knows the size of every record, and nothing is read. Where a limit cuts what
-//! was sorted, only the sorted say which keys those are: it is sorted as it would be to answer it, which takes memory too
-//! ([`View::txn_sorted_bytes`]). What is said is about right and never far too little: what changes until the request is
-//! carried out is not seen.
+//! Most estimates use only the key tree, which has the size of every record, and read nothing from disk. A sorted range
+//! with a limit has to be sorted to find the returned keys, which takes memory too ([`View::txn_sorted_bytes`]). An
+//! estimate is approximate, but never much too low. It does not cover changes made before the request is executed.
 
 use std::ops::ControlFlow;
 
@@ -23,17 +22,17 @@ use crate::view::View;
 const NUMBERS_BYTES: usize = 40;
 
 impl<D: Disk> View<D> {
-    /// Bytes that are held to bring the keys of a range into another order than their own, by [`View::long_range`].
+    /// The memory that [`View::long_range`] needs to sort a range by something other than the key, in bytes.
     pub fn sorted_bytes(&self, request: &RangeRequest) -> usize {
-        sorted_bytes(&self.moment(), request)
+        sorted_bytes(&self.context(), request)
     }
 
-    /// Bytes that [`View::txn_answer_bytes`] holds at a time, at most.
+    /// The peak memory use of [`View::txn_answer_bytes`], in bytes.
     pub fn txn_sorted_bytes(&self, request: &TxnRequest) -> usize {
-        let moment = self.moment();
+        let context = self.context();
         let of = |operation: &RequestOp| match &operation.request {
-            Some(Request::RequestRange(range)) => match Options::of(&moment, range) {
-                Ok(options) if options.cuts_sorted() => sorted_bytes(&moment, range),
+            Some(Request::RequestRange(range)) => match Options::of(&context, range) {
+                Ok(options) if options.limits_after_sort() => sorted_bytes(&context, range),
                 _ => 0,
             },
             Some(Request::RequestTxn(nested)) => self.txn_sorted_bytes(nested),
@@ -42,20 +41,25 @@ impl<D: Disk> View<D> {
         request.success.iter().chain(&request.failure).map(of).max().unwrap_or(0)
     }
 
-    /// Bytes of the answer of a txn, of the branch whose is longer.
+    /// The response size of a txn, for the branch with the larger response.
+    // RENAME: txn_response_bytes
     pub fn txn_answer_bytes(&self, request: &TxnRequest) -> Result<usize, Fault> {
         Ok(self.branch_bytes(&request.success)?.max(self.branch_bytes(&request.failure)?))
     }
 
-    /// Bytes of what a deletion removes, if it shall be answered.
+    /// The size of the KeyValues that a delete returns; 0 without `prev_kv`.
     pub fn deleted_bytes(&self, request: &DeleteRangeRequest) -> usize {
         let keys = KeyRange::from_wire(&request.key, &request.range_end);
-        if request.prev_kv { self.heads_bytes(keys, usize::MAX, |_, head| head.place.size_bytes as usize) } else { 0 }
+        if request.prev_kv {
+            self.heads_bytes(keys, usize::MAX, |_, head| head.location.size_bytes as usize)
+        } else {
+            0
+        }
     }
 
-    /// Bytes of what a put replaces, if it shall be answered.
+    /// The size of the KeyValue that a put returns; 0 without `prev_kv`.
     pub fn replaced_bytes(&self, request: &PutRequest) -> usize {
-        let size = |_: &[u8], head: &Head| head.place.size_bytes as usize;
+        let size = |_: &[u8], head: &Head| head.location.size_bytes as usize;
         if request.prev_kv { self.heads_bytes(KeyRange::One(&request.key), 1, size) } else { 0 }
     }
 
@@ -75,27 +79,27 @@ impl<D: Disk> View<D> {
     }
 
     fn range_bytes(&self, request: &RangeRequest) -> Result<usize, Fault> {
-        let moment = self.moment();
-        // One that is refused has no answer.
-        let Ok(options) = Options::of(&moment, request) else { return Ok(0) };
+        let context = self.context();
+        // A refused range returns no data.
+        let Ok(options) = Options::of(&context, request) else { return Ok(0) };
         if request.count_only {
             return Ok(0);
         }
-        if options.cuts_sorted() {
+        if options.limits_after_sort() {
             return match LongRange::measure(self, request) {
                 Ok(range) => Ok(range.encoded_len(&Header::default())),
                 Err(ReadError::Refusal(_)) => Ok(0),
                 Err(ReadError::Fault(fault)) => Err(fault),
             };
         }
-        // In another order it may be the one beyond the limit that is answered.
+        // After sorting, the one key fetched beyond the limit may end up in the response.
         let first = match options.limit {
             0 => usize::MAX,
             limit if options.by_key => limit,
-            _ => options.enough,
+            _ => options.fetch_limit,
         };
         let (mut bytes, mut found) = (0_usize, 0);
-        range::walk(&moment, request, &options, |key, version| {
+        range::walk(&context, request, &options, |key, version| {
             let size = if request.keys_only { key.len() + NUMBERS_BYTES } else { version.size_bytes() };
             bytes = bytes.saturating_add(size);
             found += 1;
@@ -105,9 +109,9 @@ impl<D: Disk> View<D> {
     }
 
     fn heads_bytes(&self, keys: KeyRange<'_>, first: usize, size: impl Fn(&[u8], &Head) -> usize) -> usize {
-        let moment = self.moment();
+        let context = self.context();
         let (mut bytes, mut found) = (0_usize, 0);
-        let mut scan = moment.keys.scan(keys);
+        let mut scan = context.keys.scan(keys);
         while found < first
             && let Some((key, head)) = scan.next()
         {
