@@ -155,7 +155,7 @@ fn find<K: Borrow<Q>, V, Q: Ord + ?Sized>(rows: &[(K, V)], key: &Q) -> Result<us
 }
 
 fn child_of<K: Borrow<Q>, P, Q: Ord + ?Sized>(children: &[(K, P)], key: &Q) -> usize {
-    children.partition_point(|child| child.0.borrow() <= key).saturating_sub(1)
+    children[1..].partition_point(|child| child.0.borrow() <= key)
 }
 
 fn first_key<K, V>(page: &Page<K, V>) -> &K {
@@ -224,10 +224,14 @@ fn merge_near<K: Ord + Clone, V: Clone>(children: &mut Vec<(K, Arc<Page<K, V>>)>
         _ if fits(at) => at,
         _ => return,
     };
-    let (_, right) = children.remove(left + 1);
+    let (bound, right) = children.remove(left + 1);
     match (Arc::make_mut(&mut children[left].1), Arc::unwrap_or_clone(right)) {
         (Page::Leaf(rows), Page::Leaf(more)) => rows.extend(more),
-        (Page::Inner(rows), Page::Inner(more)) => rows.extend(more),
+        (Page::Inner(rows), Page::Inner(mut more)) => {
+            // The first bound of a page is only a hint. It now separates two children and must be exact.
+            more[0].0 = bound;
+            rows.extend(more);
+        }
         _ => unreachable!("siblings are on one level"),
     }
 }
@@ -292,6 +296,29 @@ mod tests {
         *map.get_mut(&500).unwrap() = 9;
         assert_eq!(map.get_mut(&1000), None);
         assert_eq!((map.get(&500), before.get(&500)), (Some(&9), Some(&0)));
+    }
+
+    /// An inner page loses its first leaf, receives a key below its new first bound, and is merged into its left
+    /// neighbour.
+    #[test]
+    fn a_key_below_the_first_bound_of_a_page_survives_a_merge() {
+        // Ascending inserts leave 16 keys in each leaf and 16 leaves in each inner page.
+        let mut map = Ordered::default();
+        for key in (0..2048u64).step_by(2) {
+            map.insert(key, ());
+        }
+        // The second inner page starts at 512. Its second leaf is filled, so that the first cannot merge with it.
+        for key in 544..576 {
+            map.insert(key, ());
+        }
+        for key in 512..544 {
+            map.remove(&key);
+        }
+        map.insert(512, ());
+        for key in 0..512 {
+            map.remove(&key);
+            assert_eq!(map.get(&512), Some(&()), "after removing {key}");
+        }
     }
 
     #[test]
