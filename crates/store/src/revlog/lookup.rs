@@ -75,9 +75,9 @@ impl<F: DiskFile> Log<F> {
     /// Starts a walk at or before `revision` that reads `read_bytes` at a time.
     pub(crate) fn walk_from(&self, revision: Revision, read_bytes: usize) -> Walk<F> {
         let before = |segment: &Segment<F>| segment.span.is_some_and(|(_, last)| last < revision);
-        // A segment without records has no span. Skip such segments.
+        // A segment without records has no span, so the binary search can stop at it too early.
         let mut at = self.sealed.partition_point(|segment| before(segment));
-        while at < self.sealed.len() && self.sealed[at].span.is_none() {
+        while at < self.sealed.len() && (self.sealed[at].span.is_none() || before(&self.sealed[at])) {
             at += 1;
         }
         Walk::new(self.clone(), at, revision, read_bytes)
