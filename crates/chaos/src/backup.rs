@@ -2,30 +2,30 @@
 //!
 //! ```text
 //!   operator ─▶ download     a snapshot of one member, complete or not
-//!            ─▶ held         what the cluster holds at the revision of the snapshot
+//!            ─▶ expected     the cluster's keys at the revision of the snapshot
 //!   restored ─▶ etcdutl      after the round: a new data directory, and a member that runs on it
 //!            ─▶ compare      key by key, with the history and with the cluster
 //! ```
 //!
-//! Of the snapshots that are complete the last few stay on disk. One that broke off must never count as complete.
+//! The last few complete snapshots stay on disk. An interrupted download must never count as complete.
 
 mod compare;
 mod download;
 mod etcdutl;
-mod held;
+mod expected;
 mod operator;
 mod restored;
 
-pub use operator::{Operator, Taken};
+pub use operator::{Backups, Operator};
 pub use restored::check;
 
 use crate::history::{ALL, Nanos};
+use expected::Expected;
 use fastrand::Rng;
-use held::Held;
 use proto::etcdserverpb::RangeRequest;
 use std::path::PathBuf;
 
-/// One round in so many takes backups: restoring them takes time.
+/// Only one in this many rounds takes backups, because restoring them is slow.
 const ONE_IN: u8 = 2;
 
 /// A complete snapshot on disk.
@@ -41,8 +41,8 @@ pub struct Image {
     pub reported: i64,
     /// The revision of the snapshot.
     pub revision: i64,
-    /// What the cluster held at that revision; none if it could not be asked before a compaction.
-    pub held: Option<Held>,
+    /// The cluster's keys at that revision. None if they could not be read before a compaction.
+    pub expected: Option<Expected>,
 }
 
 /// Whether the round with this seed takes backups.
@@ -50,7 +50,7 @@ pub fn are_taken(seed: u64) -> bool {
     Rng::with_seed(seed).u8(0..ONE_IN) == 0
 }
 
-/// Asks for all keys at a revision.
+/// A request for all keys at a revision.
 fn all_at(revision: i64) -> RangeRequest {
     RangeRequest { key: ALL.to_vec().into(), range_end: ALL.to_vec().into(), revision, ..RangeRequest::default() }
 }

@@ -1,73 +1,70 @@
-//! The wall clock of one member. CLOCK_REALTIME cannot be moved for one process
-//! alone, so Debian's libfaketime stands between the member and libc: it adds
-//! what a file says, and reads the file anew each time. The monotonic clock is
-//! left alone.
+//! The wall clock of one member. CLOCK_REALTIME cannot be changed for a single process, so libfaketime is preloaded. It
+//! adds an offset that it reads from a file on every call. The monotonic clock is unchanged.
 
-use crate::felt::Felt;
-use crate::stage::library_named;
+use crate::effect::EffectCounter;
+use crate::setup::find_library;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The file that says how far the wall clock is off.
+/// The file with the offset of the wall clock.
 pub struct Clock {
     file: PathBuf,
     library: PathBuf,
-    /// Faults that have moved it.
+    /// The number of active faults that have moved the clock.
     moved: u32,
-    /// Of the last of them.
-    felt: Option<Felt>,
+    /// The counter of the latest fault.
+    effects: Option<EffectCounter>,
 }
 
-/// The library for programs with threads, if it is there.
+/// The thread-safe libfaketime, if it is installed.
 pub fn library() -> Option<PathBuf> {
-    library_named("faketime/libfaketimeMT.so.1")
+    find_library("faketime/libfaketimeMT.so.1")
 }
 
 impl Clock {
-    /// A clock that is right.
+    /// A clock without an offset.
     pub fn new(file: PathBuf, library: &Path) -> io::Result<Clock> {
-        let clock = Clock { file, library: library.to_owned(), moved: 0, felt: None };
+        let clock = Clock { file, library: library.to_owned(), moved: 0, effects: None };
         clock.set(0)?;
         Ok(clock)
     }
 
-    /// One fault more: from now on it is off by so many seconds. It is felt when
-    /// somebody has looked at the clock before it moves again.
-    pub fn jump(&mut self, seconds: i64, felt: Felt) -> io::Result<()> {
-        self.settle()?;
+    /// Starts a fault that sets the offset to `seconds`. It has an effect if the clock is read before it moves again.
+    pub fn jump(&mut self, seconds: i64, effects: EffectCounter) -> io::Result<()> {
+        self.count_read()?;
         self.moved += 1;
-        self.felt = Some(felt);
+        self.effects = Some(effects);
         self.set(seconds)
     }
 
-    /// One fault less; with the last the clock is right again.
+    /// Ends a fault. The last one resets the offset.
     pub fn jump_back(&mut self) -> io::Result<()> {
-        self.settle()?;
+        self.count_read()?;
         self.moved = self.moved.saturating_sub(1);
         if self.moved == 0 { self.set(0) } else { Ok(()) }
     }
 
-    /// Notes whether anybody has read the file since it says what it says: the
-    /// system notes the first time that a file is read after it was written.
-    fn settle(&mut self) -> io::Result<()> {
-        let Some(felt) = &self.felt else { return Ok(()) };
+    /// Counts an effect if the file was read since it was written. The kernel updates the access time on the first read
+    /// after a write.
+    fn count_read(&mut self) -> io::Result<()> {
+        let Some(effects) = &self.effects else { return Ok(()) };
         let file = fs::metadata(&self.file)?;
         if file.accessed()? > file.modified()? {
-            felt.note(1);
-            self.felt = None;
+            effects.add(1);
+            self.effects = None;
         }
         Ok(())
     }
 
     fn set(&self, seconds: i64) -> io::Result<()> {
-        // A rename: nobody reads half of it.
+        // A rename prevents partial reads.
         let next = self.file.with_extension("next");
         fs::write(&next, format!("{seconds:+}\n"))?;
         fs::rename(next, &self.file)
     }
 
-    /// What a process must have in its environment to follow it.
+    /// The environment of a process that uses this clock.
     pub fn environment(&self) -> Vec<String> {
         vec![
             format!("LD_PRELOAD={}", self.library.display()),
@@ -85,17 +82,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_fault_sets_it_right() {
+    fn the_last_fault_resets_the_offset() {
         let file = std::env::temp_dir().join(format!("chaos-clock-{}", std::process::id()));
         let mut clock = Clock::new(file.clone(), Path::new("libfaketime")).unwrap();
-        let says = || fs::read_to_string(&file).unwrap();
-        assert_eq!(says(), "+0\n");
-        clock.jump(30, Felt::default()).unwrap();
-        clock.jump(-3_600, Felt::default()).unwrap();
+        let offset = || fs::read_to_string(&file).unwrap();
+        assert_eq!(offset(), "+0\n");
+        clock.jump(30, EffectCounter::default()).unwrap();
+        clock.jump(-3_600, EffectCounter::default()).unwrap();
         clock.jump_back().unwrap();
-        assert_eq!(says(), "-3600\n", "another fault is under way");
+        assert_eq!(offset(), "-3600\n", "another fault is under way");
         clock.jump_back().unwrap();
-        assert_eq!(says(), "+0\n");
+        assert_eq!(offset(), "+0\n");
         fs::remove_file(file).unwrap();
     }
 }

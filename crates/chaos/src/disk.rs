@@ -1,11 +1,10 @@
 //! A small file system for one member: an ext4 image in memory behind a loop
 //! device, or a tmpfs where there are no loop devices.
 //!
-//! It can be filled, and with ext4 the power can go: the file system is shut
-//! down without writing anything more, then mounted again. What was synced is
-//! there, what was only written is not, exactly as the kernel has it.
+//! It can be filled. With ext4 it can also lose power: the file system is shut down without further writes and mounted
+//! again. Synced data survives, and data that was only in the page cache is lost.
 
-use crate::room::run;
+use crate::netns::run;
 use anyhow::{Context, Result};
 use rustix::fs::FallocateFlags;
 use std::collections::BTreeMap;
@@ -15,32 +14,31 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Room on a disk: two segments of the log and what else a member keeps.
+/// Enough for two log segments and the member's other files.
 const DISK_BYTES: u64 = 320 << 20;
 
-/// How often ext4 writes by itself: hardly ever, so that a loss of power takes
-/// all that was not synced.
+/// ext4's commit interval. It is long, so that a power loss drops everything that was not synced.
 const COMMIT_SECONDS: u32 = 300;
 
 /// One member's disk.
 pub struct Disk {
     image: Option<PathBuf>,
-    place: PathBuf,
+    mount_point: PathBuf,
     /// Faults that have filled it.
     fills: u32,
 }
 
 impl Disk {
-    /// A new one, mounted at `place`; the image lies in `images`.
-    pub fn new(images: &Path, place: &Path, powered: bool) -> Result<Disk> {
-        fs::create_dir_all(place)?;
-        let image = images.join(place.file_name().context("a disk has a name")?);
-        if powered {
+    /// Creates a disk mounted at `mount_point`, with its image in `images`.
+    pub fn new(images: &Path, mount_point: &Path, can_lose_power: bool) -> Result<Disk> {
+        fs::create_dir_all(mount_point)?;
+        let image = images.join(mount_point.file_name().context("a disk has a name")?);
+        if can_lose_power {
             File::create(&image)?.set_len(DISK_BYTES)?;
             let mut format = Command::new("mkfs.ext4");
             run(format.args(["-q", "-m", "0", "-E", "nodiscard", "-J", "size=8"]).arg(&image))?;
         }
-        let disk = Disk { image: powered.then_some(image), place: place.to_owned(), fills: 0 };
+        let disk = Disk { image: can_lose_power.then_some(image), mount_point: mount_point.to_owned(), fills: 0 };
         disk.mount()?;
         Ok(disk)
     }
@@ -51,23 +49,23 @@ impl Disk {
             Some(image) => mount.args(["-o", &format!("loop,commit={COMMIT_SECONDS}")]).arg(image),
             None => mount.args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"]),
         };
-        run(mount.arg(&self.place))
+        run(mount.arg(&self.mount_point))
     }
 
     /// Where it is mounted.
-    pub fn place(&self) -> &Path {
-        &self.place
+    pub fn mount_point(&self) -> &Path {
+        &self.mount_point
     }
 
     fn ballast(&self) -> PathBuf {
-        self.place.join("ballast")
+        self.mount_point.join("ballast")
     }
 
-    /// Takes all the room there is, also what another fault has left of it.
+    /// Uses up all free space, including any that an earlier fault has left.
     pub fn fill(&mut self) -> Result<()> {
         self.fills += 1;
-        let more = |path: PathBuf| File::options().create(true).append(true).open(path);
-        let mut file = more(self.ballast())?;
+        let open = |path: PathBuf| File::options().create(true).append(true).open(path);
+        let mut file = open(self.ballast())?;
         // Large pieces first, and then every last block.
         let (mut at, mut piece) = (file.metadata()?.len(), DISK_BYTES);
         while piece >= 4096 {
@@ -76,7 +74,7 @@ impl Disk {
                 Err(_) => piece /= 2,
             }
         }
-        let mut small = more(self.place.join("ballast-small"))?;
+        let mut small = open(self.mount_point.join("ballast-small"))?;
         for _ in 0..1024 {
             if file.write(&[0; 1024]).is_err() || small.write(&[0; 1024]).is_err() {
                 break;
@@ -85,7 +83,7 @@ impl Disk {
         Ok(())
     }
 
-    /// One fault less that has filled it; the last gives the room back.
+    /// Ends a disk-full fault. The last one frees the space.
     pub fn free(&mut self) {
         self.fills = self.fills.saturating_sub(1);
         if self.fills > 0 {
@@ -97,32 +95,31 @@ impl Disk {
     fn remove_ballast(&self) {
         // Whatever was not synced before a loss of power is gone already.
         let _ = fs::remove_file(self.ballast());
-        let _ = fs::remove_file(self.place.join("ballast-small"));
+        let _ = fs::remove_file(self.mount_point.join("ballast-small"));
     }
 
-    /// Deletes what the member has kept, for good: also a loss of power does not bring it back.
+    /// Deletes the member's data durably, so that a power loss does not bring it back.
     pub fn clear(&self) -> Result<()> {
-        match fs::remove_dir_all(self.place.join("data")) {
+        match fs::remove_dir_all(self.mount_point.join("data")) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
             _ => {}
         }
         self.sync()
     }
 
-    /// Writes all of it, whatever its members have asked for.
+    /// Syncs the whole file system.
     pub fn sync(&self) -> Result<()> {
-        run(Command::new("sync").arg("--file-system").arg(&self.place))
+        run(Command::new("sync").arg("--file-system").arg(&self.mount_point))
     }
 
-    /// The power goes and comes back. Nobody may have files open here. Whether
-    /// anything is not as it was: something was written, and not synced.
+    /// Simulates a power loss. No file may be open. Returns whether unsynced changes were lost.
     pub fn lose_power(&self) -> Result<bool> {
-        let before = contents(&self.place)?;
-        run(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(&self.place))?;
-        run(Command::new("umount").arg(&self.place))?;
+        let before = contents(&self.mount_point)?;
+        run(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(&self.mount_point))?;
+        run(Command::new("umount").arg(&self.mount_point))?;
         self.mount()?;
-        let lost = contents(&self.place)? != before;
-        // What was taken away and not synced is back: no fault would take that away again.
+        let lost = contents(&self.mount_point)? != before;
+        // The power loss may have undone the removal of the ballast, and no fault would remove it again.
         if self.fills == 0 {
             self.remove_ballast();
         }
@@ -130,9 +127,9 @@ impl Disk {
     }
 }
 
-/// Every file that is no ballast, with a hash of what is in it.
-fn contents(place: &Path) -> io::Result<BTreeMap<PathBuf, u64>> {
-    let (mut all, mut directories) = (BTreeMap::new(), vec![place.join("data")]);
+/// The hash of every file in the data directory.
+fn contents(mount_point: &Path) -> io::Result<BTreeMap<PathBuf, u64>> {
+    let (mut all, mut directories) = (BTreeMap::new(), vec![mount_point.join("data")]);
     while let Some(directory) = directories.pop() {
         let Ok(entries) = fs::read_dir(&directory) else { continue };
         for entry in entries {

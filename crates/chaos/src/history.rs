@@ -1,4 +1,4 @@
-//! What clients asked, were answered and were told, and when.
+//! The requests, responses and watch events of all clients, with their times.
 
 use proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, PutRequest,
@@ -13,21 +13,21 @@ pub type Nanos = u64;
 /// One request.
 #[derive(Clone, Debug)]
 pub struct Op {
-    /// Who asked.
+    /// The number of the client.
     pub client: usize,
     /// Before it was sent.
     pub begin: Nanos,
-    /// After the answer, or after it was given up.
+    /// After the response or the timeout.
     pub end: Nanos,
-    /// What.
-    pub ask: Ask,
-    /// And how it ended.
+    /// The request.
+    pub request: Request,
+    /// Its outcome.
     pub outcome: Outcome,
 }
 
-/// What can be asked.
+/// The kinds of requests.
 #[derive(Clone, Debug)]
-pub enum Ask {
+pub enum Request {
     /// A put.
     Put(PutRequest),
     /// A deletion.
@@ -48,16 +48,16 @@ pub enum Ask {
 #[derive(Clone, Debug)]
 pub enum Outcome {
     /// It was answered.
-    Answered(Answer),
+    Answered(Response),
     /// It was refused: it has no effect, ever.
     Refused(String),
-    /// Nobody knows: it may take effect, once, at any time from its begin on.
+    /// The request may take effect, once, at any time after it began.
     Unknown(String),
 }
 
-/// An answer as it came.
+/// A response as received.
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum Response {
     /// To a put.
     Put(PutResponse),
     /// To a deletion.
@@ -74,10 +74,10 @@ pub enum Answer {
     Renew(LeaseKeepAliveResponse),
 }
 
-/// What one watch was told, over all its connections.
+/// The responses of one watch, over all its connections.
 #[derive(Clone, Debug, Default)]
-pub struct Told {
-    /// Who watched.
+pub struct WatchRecord {
+    /// The number of the client.
     pub client: usize,
     /// First key.
     pub key: Vec<u8>,
@@ -87,29 +87,29 @@ pub struct Told {
     pub previous: bool,
     /// The first revision that was asked for.
     pub from: i64,
-    /// Whether it was told all of it at rest, from what members have kept.
-    pub again: bool,
-    /// Whether it was still there when all was over. It must have come to the end, then.
-    pub stays: bool,
+    /// Whether this is a final replay: a watch that reads a member's stored history after quiescence.
+    pub is_replay: bool,
+    /// Whether the watch was open at the end. It must then have reached the last revision.
+    pub is_open: bool,
     /// In order of arrival.
     pub responses: Vec<(Nanos, WatchResponse)>,
 }
 
-/// All of a run.
+/// The history of a round.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// In no order.
     pub ops: Vec<Op>,
     /// Every watch.
-    pub watches: Vec<Told>,
-    /// Compactions asked for, each before it was sent, in order of time.
+    pub watches: Vec<WatchRecord>,
+    /// Requested compactions in order of time, each recorded before it was sent.
     pub compactions: Vec<(Nanos, i64)>,
     /// How many of them were acknowledged.
     pub compactions_done: usize,
-    /// Renewals, each with a read, that were asked of a leader that a fault had taken away from the others.
-    pub asked_away: usize,
+    /// Renewals, each with a read, that were sent to an isolated leader.
+    pub isolated_renewals: usize,
     /// When each process of each member began, in order; the first of a member may be missing.
-    pub births: Vec<Vec<Nanos>>,
+    pub starts: Vec<Vec<Nanos>>,
 }
 
 impl History {
@@ -123,19 +123,19 @@ impl History {
 /// All keys, as first key and end of a range.
 pub const ALL: [u8; 1] = [0];
 
-impl Told {
-    /// Whether it watches all keys: such watches tell the history of the cluster.
+impl WatchRecord {
+    /// Whether it watches all keys. Such watches provide the commit order.
     pub fn is_witness(&self) -> bool {
         self.key == ALL && self.range_end == ALL
     }
 
-    /// The last revision that it was told of, or told that it knows all of.
+    /// The revision of the last event or progress notification.
     pub fn upto(&self) -> i64 {
         self.responses.iter().rev().find_map(|(_, response)| reached(response)).unwrap_or(self.from - 1)
     }
 }
 
-/// How far a response takes a watch.
+/// The revision to which a response advances its watch.
 pub fn reached(response: &WatchResponse) -> Option<i64> {
     if response.created || response.canceled {
         return None;
@@ -147,34 +147,33 @@ pub fn reached(response: &WatchResponse) -> Option<i64> {
 impl Op {
     /// The header of its answer.
     pub fn header(&self) -> Option<&ResponseHeader> {
-        let Outcome::Answered(answer) = &self.outcome else { return None };
-        match answer {
-            Answer::Put(answer) => answer.header.as_ref(),
-            Answer::Delete(answer) => answer.header.as_ref(),
-            Answer::Txn(answer) => answer.header.as_ref(),
-            Answer::Range(answer) => answer.header.as_ref(),
-            Answer::Grant(answer) => answer.header.as_ref(),
-            Answer::Revoke(header) => Some(header),
-            Answer::Renew(answer) => answer.header.as_ref(),
+        let Outcome::Answered(response) = &self.outcome else { return None };
+        match response {
+            Response::Put(response) => response.header.as_ref(),
+            Response::Delete(response) => response.header.as_ref(),
+            Response::Txn(response) => response.header.as_ref(),
+            Response::Range(response) => response.header.as_ref(),
+            Response::Grant(response) => response.header.as_ref(),
+            Response::Revoke(header) => Some(header),
+            Response::Renew(response) => response.header.as_ref(),
         }
     }
 
-    /// The revision that its answer is about.
+    /// The revision in the response header.
     pub fn revision(&self) -> Option<i64> {
         self.header().map(|header| header.revision)
     }
 
-    /// Whether it surely changed keys, as its answer has it. A revocation says
-    /// nothing of the kind.
+    /// Whether the response shows that keys changed. The response to a revocation never does.
     pub fn changed(&self) -> bool {
         match &self.outcome {
-            Outcome::Answered(Answer::Put(_)) => true,
-            Outcome::Answered(Answer::Delete(answer)) => answer.deleted > 0,
-            Outcome::Answered(Answer::Txn(answer)) => answer.responses.iter().any(|one| {
+            Outcome::Answered(Response::Put(_)) => true,
+            Outcome::Answered(Response::Delete(response)) => response.deleted > 0,
+            Outcome::Answered(Response::Txn(response)) => response.responses.iter().any(|one| {
                 use proto::etcdserverpb::response_op::Response::{ResponseDeleteRange, ResponsePut};
                 match &one.response {
                     Some(ResponsePut(_)) => true,
-                    Some(ResponseDeleteRange(answer)) => answer.deleted > 0,
+                    Some(ResponseDeleteRange(response)) => response.deleted > 0,
                     _ => false,
                 }
             }),
@@ -184,15 +183,15 @@ impl Op {
 
     /// Its kind, as the summary counts it.
     pub fn kind(&self) -> &'static str {
-        match &self.ask {
-            Ask::Put(_) => "put",
-            Ask::Delete(_) => "delete",
-            Ask::Txn(_) => "txn",
-            Ask::Range(ask) if ask.serializable => "serializable range",
-            Ask::Range(_) => "linearizable range",
-            Ask::Grant(_) => "lease grant",
-            Ask::Revoke(_) => "lease revoke",
-            Ask::Renew(_) => "lease renewal",
+        match &self.request {
+            Request::Put(_) => "put",
+            Request::Delete(_) => "delete",
+            Request::Txn(_) => "txn",
+            Request::Range(request) if request.serializable => "serializable range",
+            Request::Range(_) => "linearizable range",
+            Request::Grant(_) => "lease grant",
+            Request::Revoke(_) => "lease revoke",
+            Request::Renew(_) => "lease renewal",
         }
     }
 }
@@ -201,6 +200,6 @@ impl fmt::Display for Op {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |nanos| Duration::from_nanos(nanos).as_secs_f64();
         let (begin, end) = (seconds(self.begin), seconds(self.end));
-        write!(out, "client {} from {begin:.6} s to {end:.6} s: {:?} → {:?}", self.client, self.ask, self.outcome)
+        write!(out, "client {} from {begin:.6} s to {end:.6} s: {:?} → {:?}", self.client, self.request, self.outcome)
     }
 }

@@ -1,8 +1,8 @@
-//! One member: its room, disk, clock, and its process while it runs.
+//! One member: its network namespace, disk, clock and process.
 
 use crate::clock::Clock;
 use crate::disk::Disk;
-use crate::room::Room;
+use crate::netns::Netns;
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
@@ -10,47 +10,47 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// After a process has ended by itself, until the next one starts.
-const AGAIN: Duration = Duration::from_secs(1);
+/// Delay before a process that exited is restarted.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// One member.
 pub struct Member {
-    /// From 0 on.
+    /// Its index, starting at 0.
     pub number: usize,
     /// Its network namespace.
-    pub room: Room,
-    /// Where its data lies.
+    pub netns: Netns,
+    /// The disk with its data.
     pub disk: Disk,
     /// Its wall clock, where one can be moved.
     pub clock: Option<Clock>,
     /// The program, then its arguments.
     pub command: Vec<String>,
-    /// More libraries that stand between it and libc.
+    /// Additional libraries for `LD_PRELOAD`.
     pub preload: Vec<PathBuf>,
-    /// What it says.
+    /// The file for its stdout and stderr.
     pub log: PathBuf,
     child: Option<Child>,
     /// Faults that keep it down.
     down: u32,
     /// Faults that have stopped this process.
     frozen: u32,
-    /// Faults that have filled its disk: a process that finds no room may end.
+    /// Faults that have filled its disk. A process may exit when it runs out of space.
     full: u32,
-    /// It joins a cluster and may not be able to yet.
-    joins: bool,
-    /// When its process last ended by itself.
-    ended: Option<Instant>,
+    /// It is joining a cluster, which may fail at first.
+    is_joining: bool,
+    /// When its process last exited without being killed.
+    exited: Option<Instant>,
     /// When each process so far began.
-    pub births: Vec<Instant>,
-    /// Ends that had an excuse.
-    pub excused: u32,
+    pub starts: Vec<Instant>,
+    /// Exits that a full disk or a pending join explains.
+    pub expected_exits: u32,
 }
 
 impl Member {
     /// Without a process yet.
     pub fn new(
         number: usize,
-        room: Room,
+        netns: Netns,
         disk: Disk,
         clock: Option<Clock>,
         command: Vec<String>,
@@ -58,7 +58,7 @@ impl Member {
     ) -> Member {
         Member {
             number,
-            room,
+            netns,
             disk,
             clock,
             command,
@@ -68,15 +68,15 @@ impl Member {
             down: 0,
             frozen: 0,
             full: 0,
-            joins: false,
-            ended: None,
-            births: Vec::new(),
-            excused: 0,
+            is_joining: false,
+            exited: None,
+            starts: Vec::new(),
+            expected_exits: 0,
         }
     }
 
     /// Whether there is a process.
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
@@ -84,8 +84,8 @@ impl Member {
     pub fn start(&mut self) -> Result<()> {
         assert!(self.child.is_none(), "m{} runs already", self.number + 1);
         let log = File::options().create(true).append(true).open(&self.log)?;
-        // `env` becomes the program too.
-        let mut command = self.room.enter("env");
+        // `env` also execs the program, so the pid stays the same.
+        let mut command = self.netns.enter("env");
         let mut variables = self.clock.as_ref().map_or_else(Vec::new, Clock::environment);
         for library in &self.preload {
             match variables.first_mut() {
@@ -98,12 +98,12 @@ impl Member {
             command.env_remove(name);
         }
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        self.births.push(Instant::now());
-        self.child = Some(command.spawn().context("nsenter does not start")?);
+        self.starts.push(Instant::now());
+        self.child = Some(command.spawn().context("cannot start nsenter")?);
         Ok(())
     }
 
-    /// kill -9, and gone when this returns. Whether there was a process.
+    /// Sends SIGKILL and waits for the exit. Returns whether a process was running.
     pub fn kill(&mut self) -> bool {
         self.frozen = 0;
         let Some(mut child) = self.child.take() else { return false };
@@ -112,23 +112,23 @@ impl Member {
         true
     }
 
-    /// Killed, and kept down until [`Member::let_up`]. Whether there was a process.
+    /// Kills the process and keeps it down until [`Member::release`]. Returns whether it was running.
     pub fn hold_down(&mut self) -> bool {
         self.down += 1;
         self.kill()
     }
 
-    /// One fault less that keeps it down; it starts with the last.
-    pub fn let_up(&mut self) -> Result<()> {
-        assert!(self.down > 0, "who is let up was held down");
+    /// Undoes one [`Member::hold_down`]. The last call starts the process.
+    pub fn release(&mut self) -> Result<()> {
+        assert!(self.down > 0, "the member is held down");
         self.down -= 1;
-        if self.down == 0 && !self.runs() { self.start() } else { Ok(()) }
+        if self.down == 0 && !self.is_running() { self.start() } else { Ok(()) }
     }
 
-    /// Its next process joins the cluster that this value of `--initial-cluster` describes. Until [`Member::has_joined`] it may
-    /// end because others cannot be asked, or do not know of it yet.
-    pub fn joins(&mut self, cluster: &str) {
-        self.joins = true;
+    /// Makes the next process join with this `--initial-cluster`. Until [`Member::end_join`] it may exit because the
+    /// other members are unreachable or do not list it yet.
+    pub fn begin_join(&mut self, cluster: &str) {
+        self.is_joining = true;
         self.set("--initial-cluster", cluster);
         self.set("--initial-cluster-state", "existing");
     }
@@ -144,25 +144,25 @@ impl Member {
 
     /// The value of a flag.
     pub fn value(&self, flag: &str) -> &str {
-        &self.command[self.place(flag)]
+        &self.command[self.value_index(flag)]
     }
 
     fn set(&mut self, flag: &str, value: &str) {
-        let place = self.place(flag);
-        value.clone_into(&mut self.command[place]);
+        let value_index = self.value_index(flag);
+        value.clone_into(&mut self.command[value_index]);
     }
 
-    fn place(&self, flag: &str) -> usize {
+    fn value_index(&self, flag: &str) -> usize {
         self.command.iter().position(|word| word == flag).expect("it was started with this flag") + 1
     }
 
-    /// It belongs to the cluster.
-    pub fn has_joined(&mut self) {
-        self.joins = false;
+    /// Marks the join as finished.
+    pub fn end_join(&mut self) {
+        self.is_joining = false;
     }
 
-    /// Whether no fault holds it any more.
-    pub fn is_free(&self) -> bool {
+    /// Whether no fault keeps it down, stops it or fills its disk.
+    pub fn is_fault_free(&self) -> bool {
         self.down == 0 && self.frozen == 0 && self.full == 0
     }
 
@@ -171,16 +171,16 @@ impl Member {
         self.frozen > 0
     }
 
-    /// SIGSTOP. Returns whether there was a process to stop, and which one.
+    /// Sends SIGSTOP. Returns the generation of the process, if one is running.
     pub fn freeze(&mut self) -> Option<usize> {
         self.signal(Signal::STOP)?;
         self.frozen += 1;
-        Some(self.births.len())
+        Some(self.starts.len())
     }
 
     /// SIGCONT, if it is still the process that was stopped.
-    pub fn thaw(&mut self, birth: usize) {
-        if self.births.len() == birth && self.frozen > 0 {
+    pub fn thaw(&mut self, generation: usize) {
+        if self.starts.len() == generation && self.frozen > 0 {
             self.frozen -= 1;
             if self.frozen == 0 {
                 self.signal(Signal::CONT);
@@ -193,72 +193,73 @@ impl Member {
         kill_process(pid, signal).ok()
     }
 
-    /// One fault more that has filled its disk: a process may end for want of room.
-    pub fn excuse(&mut self) {
+    /// Starts a disk-full fault, during which the process may exit for lack of space.
+    pub fn begin_disk_full(&mut self) {
         self.full += 1;
     }
 
-    /// One less.
-    pub fn no_excuse(&mut self) {
-        assert!(self.full > 0, "who has no excuse any more had one");
+    /// Ends a disk-full fault.
+    pub fn end_disk_full(&mut self) {
+        assert!(self.full > 0, "a disk-full fault is active");
         self.full -= 1;
     }
 
-    /// Whether its process has ended by itself, what it said last, and whether it
-    /// had an excuse. It is down then; nobody keeps it there.
-    pub fn ended(&mut self) -> Option<Result<String, String>> {
+    /// If the process has exited, returns a description with the end of its log: `Ok` for an expected exit, otherwise
+    /// `Err`. The member can then be restarted.
+    pub fn exited(&mut self) -> Option<Result<String, String>> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         self.kill();
-        self.ended = Some(Instant::now());
-        let said = self.last_words(6);
-        let excused = (self.full > 0 && wants_room(&said)) || (self.joins && cannot_join(&said));
-        let why = match (excused, self.full) {
-            (true, _) if self.joins => "it could not join yet",
+        self.exited = Some(Instant::now());
+        let log_text = self.log_tail(6);
+        let is_expected =
+            (self.full > 0 && exited_for_no_space(&log_text)) || (self.is_joining && cannot_join(&log_text));
+        let why = match (is_expected, self.full) {
+            (true, _) if self.is_joining => "it could not join yet",
             (true, _) => "its disk was full",
             (false, 0) => "nothing explains it",
-            (false, _) => "its disk was full and that is not what it says",
+            (false, _) => "its disk was full but it logged another reason",
         };
-        let words = format!("m{} ended by itself with {status}, {why}; it said last:\n{said}", self.number + 1);
-        if !excused {
-            return Some(Err(words));
+        let message = format!("m{} exited with {status}, {why}; end of its log:\n{log_text}", self.number + 1);
+        if !is_expected {
+            return Some(Err(message));
         }
-        self.excused += 1;
-        Some(Ok(words))
+        self.expected_exits += 1;
+        Some(Ok(message))
     }
 
-    /// Starts it if nothing keeps it down. Who ended by itself is given a moment.
+    /// Starts the process unless a fault prevents it or it has only just exited.
     pub fn restart(&mut self) -> Result<()> {
-        let too_soon = self.ended.is_some_and(|when| when.elapsed() < AGAIN);
-        if self.runs() || self.down > 0 || self.full > 0 || too_soon { Ok(()) } else { self.start() }
+        let too_soon = self.exited.is_some_and(|when| when.elapsed() < RESTART_DELAY);
+        if self.is_running() || self.down > 0 || self.full > 0 || too_soon { Ok(()) } else { self.start() }
     }
 
-    /// How much it has said so far.
+    /// The size of its log.
     pub fn log_bytes(&self) -> usize {
         fs::metadata(&self.log).map_or(0, |log| log.len() as usize)
     }
 
-    /// Whether it has said, after so many bytes, that a write was refused for want of room.
-    pub fn lacked_room_since(&self, bytes: usize) -> bool {
-        let said = self.said();
-        says_no_room(said.get(bytes..).unwrap_or_default())
+    /// Whether the log after offset `bytes` reports a write failure for lack of space.
+    pub fn logged_no_space_since(&self, bytes: usize) -> bool {
+        let log_text = self.log_text();
+        reports_no_space(log_text.get(bytes..).unwrap_or_default())
     }
 
-    /// All that it has said, each byte that is no letter as one.
-    fn said(&self) -> String {
+    /// The whole log. Non-ASCII bytes become `?`, which preserves offsets.
+    fn log_text(&self) -> String {
         let bytes = fs::read(&self.log).unwrap_or_default();
         bytes.into_iter().map(|byte| if byte.is_ascii() { char::from(byte) } else { '?' }).collect()
     }
 
     /// The last lines of its log.
-    pub fn last_words(&self, count: usize) -> String {
-        let said = self.said();
-        let lines: Vec<&str> = said.lines().collect();
+    pub fn log_tail(&self, count: usize) -> String {
+        let log_text = self.log_text();
+        let lines: Vec<&str> = log_text.lines().collect();
         lines[lines.len().saturating_sub(count)..].join("\n")
     }
 
-    /// Lines of its log that tell of a panic.
+    /// The log lines that report a panic.
     pub fn panics(&self) -> Vec<String> {
-        self.said().lines().filter(|line| line.contains("panicked at")).map(str::to_owned).collect()
+        self.log_text().lines().filter(|line| line.contains("panicked at")).map(str::to_owned).collect()
     }
 }
 
@@ -268,21 +269,22 @@ impl Drop for Member {
     }
 }
 
-/// Whether the last line names missing room, as a process says what it ends of.
-fn wants_room(said: &str) -> bool {
-    says_no_room(said.lines().next_back().unwrap_or_default())
+/// Whether the last line, which gives the reason for an exit, reports a lack of space.
+fn exited_for_no_space(log_text: &str) -> bool {
+    reports_no_space(log_text.lines().next_back().unwrap_or_default())
 }
 
-/// Whether the last line says that a cluster cannot be joined: the others do not answer, or have not heard of it yet.
-fn cannot_join(said: &str) -> bool {
-    let last = said.lines().next_back().unwrap_or_default();
-    ["could not retrieve cluster information", "error validating peerURLs"].iter().any(|words| last.contains(words))
+/// Whether the last line reports a failed join: the other members are unreachable or do not list this one yet.
+fn cannot_join(log_text: &str) -> bool {
+    let last = log_text.lines().next_back().unwrap_or_default();
+    ["could not retrieve cluster information", "error validating peerURLs"].iter().any(|message| last.contains(message))
 }
 
-/// Whether this tells of a write that was refused for want of room: in the
-/// system's words, in a member's, or in those of its command line.
-fn says_no_room(said: &str) -> bool {
-    ["No space left on device", "no space left on device", "no storage space"].iter().any(|words| said.contains(words))
+/// Whether the text reports a lack of space, as the OS, the server or its command line phrases it.
+fn reports_no_space(log_text: &str) -> bool {
+    ["No space left on device", "no space left on device", "no storage space"]
+        .iter()
+        .any(|message| log_text.contains(message))
 }
 
 #[cfg(test)]
@@ -290,9 +292,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_says_that_room_is_missing_is_excused() {
-        assert!(wants_room("begins\nfailed to start etcd: m/log: No space left on device (os error 28)\n"));
-        assert!(!wants_room("No space left on device (os error 28)\nfailed: segment 3 is corrupt at 4096"));
-        assert!(!wants_room(""));
+    fn only_the_last_log_line_explains_an_exit() {
+        assert!(exited_for_no_space("begins\nfailed to start etcd: m/log: No space left on device (os error 28)\n"));
+        assert!(!exited_for_no_space("No space left on device (os error 28)\nfailed: segment 3 is corrupt at 4096"));
+        assert!(!exited_for_no_space(""));
     }
 }

@@ -1,4 +1,4 @@
-//! One round: a cluster, faults and load, rest, checks, and what came of it.
+//! One round: starts a cluster, injects faults under load, waits for quiescence, checks the history and reports.
 
 mod leaders;
 
@@ -6,14 +6,14 @@ use crate::Arguments;
 use crate::backup;
 use crate::check::{self, Verdict};
 use crate::faults::{KINDS, Kind};
-use crate::found::{Found, Late};
+use crate::findings::{Findings, TimedOut};
 use crate::history::{History, Outcome};
+use crate::injector::{self, Injected};
 use crate::load::Load;
 use crate::member::Member;
-use crate::rest::{self, Checkers};
+use crate::quiesce::{self, Checkers};
 use crate::schedule;
-use crate::stage::{Means, Stage, means};
-use crate::trouble::{self, Done};
+use crate::setup::{Capabilities, Setup, capabilities};
 use anyhow::{Context, Result};
 use sim::model::Model;
 use std::collections::BTreeMap;
@@ -23,18 +23,16 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// How often what was demanded and had no effect is tried once more, alone.
-const ONCE_MORE: u64 = 2;
-/// Of so many kinds at most: where more met nobody the schedule is to blame, and a round has its time.
-const ONCE_MORE_KINDS: usize = 4;
-/// Until a new cluster serves.
-const START: Duration = Duration::from_secs(30);
-/// The guard has so many writes acknowledged before its sync, and again between
-/// that and the loss of power.
+/// How often a required fault without an effect is retried alone.
+const RETRIES: u64 = 2;
+/// No retries happen if more kinds had no effect: that indicates a bad schedule, and would take too long.
+const RETRIED_KINDS_MAX: usize = 4;
+/// Time for a new cluster to start serving.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The writes that `--guard` waits for before its sync, and again before the power loss.
 const GUARD_WRITES: u64 = 100;
-/// A cluster that has lost what it said does not come to rest: its watches wait
-/// for revisions that were.
-const GUARD_PATIENCE: Duration = Duration::from_secs(10);
+/// Short, because a cluster that has lost writes never quiesces: its watches wait for the lost revisions.
+const GUARD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs a round in namespaces that were made for it.
 pub fn inside(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
@@ -44,30 +42,30 @@ pub fn inside(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
     let members = arguments.members.context("a round has members")? as usize;
     let _inside = runtime.enter();
     let mut round = Round::new(arguments, seed, members)?;
-    let ended = match arguments.leaders {
+    let result = match arguments.leaders {
         Some(count) => round.leaders(&runtime, seed, count),
         None if arguments.guard => round.guard(&runtime),
         None => round.run(&runtime, seed, seconds),
     };
-    let found = ended.or_else(|error| match error.downcast::<Late>() {
-        Ok(Late(words)) => Ok(Found { broken: Vec::new(), unmet: vec![words] }),
+    let findings = result.or_else(|error| match error.downcast::<TimedOut>() {
+        Ok(TimedOut(message)) => Ok(Findings { violations: Vec::new(), inconclusive: vec![message] }),
         Err(error) => Err(error),
     })?;
-    if !found.broken.is_empty() {
+    if !findings.violations.is_empty() {
         println!("VIOLATED, seed {seed}:");
-    } else if !found.unmet.is_empty() {
-        println!("TOO SLOW OR TOO LITTLE, seed {seed}:");
+    } else if !findings.inconclusive.is_empty() {
+        println!("INCONCLUSIVE, seed {seed}:");
     }
-    for words in found.all() {
-        println!("• {words}");
+    for message in findings.all() {
+        println!("• {message}");
     }
-    if arguments.keep || found.all().next().is_some() {
-        round.keep(&found)?;
+    if arguments.keep || findings.all().next().is_some() {
+        round.keep(&findings)?;
     }
-    Ok(found.code())
+    Ok(findings.code())
 }
 
-/// When whoever began this is gone, so are we, and with us all in here.
+/// Exits when the parent does. The kernel then kills all processes in the namespace.
 fn end_with_parent() -> Result<()> {
     std::thread::Builder::new().name("lifeline".to_owned()).spawn(|| {
         let mut nothing = [0];
@@ -85,192 +83,202 @@ struct Round<'a> {
     tell: bool,
     /// Backups are taken whatever the seed is.
     backups: bool,
-    stage: Stage,
-    means: Means,
+    setup: Setup,
+    capabilities: Capabilities,
     history: History,
 }
 
 impl<'a> Round<'a> {
     fn new(arguments: &'a Arguments, seed: u64, members: usize) -> Result<Round<'a>> {
-        let (means, _) = means(!arguments.same_members);
-        let mut stage = Stage::new(members, seed, &arguments.etcd, &arguments.directory, &means)?;
+        let (capabilities, _) = capabilities(!arguments.same_members);
+        let mut setup = Setup::new(members, seed, &arguments.etcd, &arguments.directory, &capabilities)?;
         if arguments.guard {
-            let library = means.no_sync.clone().context("libeatmydata.so is missing")?;
-            stage.members.iter_mut().for_each(|member| member.preload.push(library.clone()));
+            let library = capabilities.no_sync.clone().context("libeatmydata.so is missing")?;
+            setup.members.iter_mut().for_each(|member| member.preload.push(library.clone()));
         }
-        stage.start()?;
+        setup.start()?;
         let Arguments { etcd: program, directory, demand, tell, backups, .. } = arguments;
         let (tell, backups, history) = (*tell, *backups, History::default());
-        Ok(Round { program, directory, demand, tell, backups, stage, means, history })
+        Ok(Round { program, directory, demand, tell, backups, setup, capabilities, history })
     }
 
-    /// Faults, load, rest and checks; what does not hold.
-    fn run(&mut self, runtime: &tokio::runtime::Runtime, seed: u64, seconds: u64) -> Result<Found> {
-        runtime.block_on(serves(&mut self.stage))?;
-        let mut load = Load::start(&self.stage, seed, true)?;
+    /// Runs faults, load, quiescence and checks.
+    fn run(&mut self, runtime: &tokio::runtime::Runtime, seed: u64, seconds: u64) -> Result<Findings> {
+        runtime.block_on(wait_until_serving(&mut self.setup))?;
+        let mut load = Load::start(&self.setup, seed, true)?;
         let backups = (self.backups || backup::are_taken(seed)).then(|| {
-            let members = self.stage.members.len();
-            backup::Operator::start(self.program, self.directory, members, load.notebook.clone(), seed)
+            let members = self.setup.members.len();
+            backup::Operator::start(self.program, self.directory, members, load.recorder.clone(), seed)
         });
         let backups = backups.transpose()?;
         let began = Instant::now();
         let length = Duration::from_secs(seconds);
         let mut faults = BufWriter::new(File::create(self.directory.join("faults.log"))?);
-        let done = self.faults(seed, began, length, &mut faults)?;
-        let (healthy_after, mut found) =
-            self.come_to_rest(runtime, &mut load, length.saturating_sub(began.elapsed()))?;
+        let injected = self.faults(seed, began, length, &mut faults)?;
+        let (healthy_after, mut findings) = self.quiesce(runtime, &mut load, length.saturating_sub(began.elapsed()))?;
         let taken = backups.map(|operator| runtime.block_on(operator.end())).transpose()?;
-        for words in std::mem::take(&mut self.stage.excused) {
-            writeln!(faults, "{words}")?;
+        for message in std::mem::take(&mut self.setup.expected_exits) {
+            writeln!(faults, "{message}")?;
             if self.tell {
-                println!("  {words}");
+                println!("  {message}");
             }
         }
-        for (name, felt) in &done.faults {
-            writeln!(faults, "{name}: {}", felt.times())?;
+        for (name, effects) in &injected.faults {
+            writeln!(faults, "{name}: {}", effects.count())?;
         }
         faults.flush()?;
-        let model = self.judge(load, &done, healthy_after, &mut found);
-        // A history that does not hold has no state to compare with.
-        if let Some(taken) = taken.filter(|_| found.broken.is_empty()) {
-            let births = &self.history.births;
-            found.add(backup::check(&mut self.stage, self.program, self.directory, taken, births, &model)?);
+        let model = self.check_history(load, &injected, healthy_after, &mut findings);
+        // An invalid history has no state to compare with.
+        if let Some(taken) = taken.filter(|_| findings.violations.is_empty()) {
+            let starts = &self.history.starts;
+            findings.add(backup::check(&mut self.setup, self.program, self.directory, taken, starts, &model)?);
         }
-        found.unmet.extend(check::enough::check(&self.history, length));
-        let missed = self.missed(&done).into_iter();
-        found.unmet.extend(missed.map(|kind| format!("no fault had an effect of those called: {}", kind.name)));
-        Ok(found)
+        findings.inconclusive.extend(check::activity::check(&self.history, length));
+        let missed = self.missed(&injected).into_iter();
+        findings.inconclusive.extend(missed.map(|kind| format!("required fault had no effect: {}", kind.name)));
+        Ok(findings)
     }
 
-    /// Waits until all members serve, lets the load go on for so long and ends it. How long they took to serve, and what does
-    /// not hold at rest.
-    fn come_to_rest(
+    /// Waits until all members serve, runs the load for `more`, and stops it. Returns the recovery time and the
+    /// findings of the final checks.
+    fn quiesce(
         &mut self,
         runtime: &tokio::runtime::Runtime,
         load: &mut Load,
         more: Duration,
-    ) -> Result<(Duration, Found)> {
-        let checkers = Checkers::new(self.stage.members.len(), rest::PATIENCE)?;
-        let served = runtime.block_on(checkers.serve(&mut self.stage, load))?;
-        runtime.block_on(load.go_on(more))?;
+    ) -> Result<(Duration, Findings)> {
+        let checkers = Checkers::new(self.setup.members.len(), quiesce::TIMEOUT)?;
+        let served = runtime.block_on(checkers.serve(&mut self.setup, load))?;
+        runtime.block_on(load.run_for(more))?;
         runtime.block_on(load.stop())?;
         Ok(match served {
-            Ok(after) => (after, runtime.block_on(checkers.rest(&mut self.stage, load))?),
-            Err(words) => {
-                let mut found = runtime.block_on(checkers.compare());
-                found.unmet.push(words);
-                (rest::PATIENCE, found)
+            Ok(after) => (after, runtime.block_on(checkers.quiesce(&mut self.setup, load))?),
+            Err(message) => {
+                let mut findings = runtime.block_on(checkers.compare());
+                findings.inconclusive.push(message);
+                (quiesce::TIMEOUT, findings)
             }
         })
     }
 
     /// Takes the history and checks it. Returns the model that it was replayed on.
-    fn judge(&mut self, load: Load, done: &Done, healthy_after: Duration, found: &mut Found) -> Model {
-        found.broken.append(&mut self.stage.wrong);
-        found.broken.extend(self.stage.members.iter().chain([&self.stage.spare]).flat_map(Member::panics));
-        self.history = load.notebook.take();
-        let births = |member: &Member| member.births.iter().map(|&birth| load.notebook.at(birth)).collect();
-        self.history.births = self.stage.members.iter().map(births).collect();
+    fn check_history(
+        &mut self,
+        load: Load,
+        injected: &Injected,
+        healthy_after: Duration,
+        findings: &mut Findings,
+    ) -> Model {
+        findings.violations.append(&mut self.setup.violations);
+        findings.violations.extend(self.setup.members.iter().chain([&self.setup.spare]).flat_map(Member::panics));
+        self.history = load.recorder.take();
+        let starts = |member: &Member| member.starts.iter().map(|&start| load.recorder.at(start)).collect();
+        self.history.starts = self.setup.members.iter().map(starts).collect();
         drop(load);
         let checked = Instant::now();
         let verdict = check::check(&self.history);
-        self.summary(done, healthy_after, &verdict, checked.elapsed());
-        found.broken.extend(verdict.wrong);
+        self.summary(injected, healthy_after, &verdict, checked.elapsed());
+        findings.violations.extend(verdict.violations);
         verdict.model
     }
 
-    /// Carries out the seed's schedule; then what was demanded and had no effect, as often as that may take; then the
-    /// leader is taken away. What was done.
-    fn faults(&mut self, seed: u64, began: Instant, length: Duration, log: &mut impl Write) -> Result<Done> {
-        let tells = self.tell;
-        let mut tell = |line: &str| {
-            if tells {
+    /// Runs the seed's schedule, retries required faults that had no effect, and finally isolates the leader.
+    fn faults(&mut self, seed: u64, began: Instant, length: Duration, log: &mut impl Write) -> Result<Injected> {
+        let verbose = self.tell;
+        let mut report = |line: &str| {
+            if verbose {
                 println!("  {line}");
             }
             Ok(writeln!(log, "{line}")?)
         };
-        let mut done = Done::default();
-        trouble::carry_out(&mut self.stage, began, schedule::draw(seed, length, &self.means), &mut done, &mut tell)?;
-        for again in 0..ONCE_MORE {
-            let missed = self.missed(&done);
-            if missed.is_empty() || missed.len() > ONCE_MORE_KINDS {
+        let mut injected = Injected::default();
+        injector::execute(
+            &mut self.setup,
+            began,
+            schedule::draw(seed, length, &self.capabilities),
+            &mut injected,
+            &mut report,
+        )?;
+        for retry in 0..RETRIES {
+            let missed = self.missed(&injected);
+            if missed.is_empty() || missed.len() > RETRIED_KINDS_MAX {
                 break;
             }
             let names: Vec<&str> = missed.iter().map(|kind| kind.name).collect();
-            tell(&format!("once more, since they met nobody: {}", names.join(", ")))?;
-            done.once_more.extend(names);
-            let plan = schedule::once_more(&missed, seed ^ (again + 1), began.elapsed());
-            trouble::carry_out(&mut self.stage, began, plan, &mut done, &mut tell)?;
+            report(&format!("retrying faults without effect: {}", names.join(", ")))?;
+            injected.retries.extend(names);
+            let plan = schedule::retries(&missed, seed ^ (retry + 1), began.elapsed());
+            injector::execute(&mut self.setup, began, plan, &mut injected, &mut report)?;
         }
-        let plan = schedule::leaders_away(length, began.elapsed());
-        trouble::carry_out(&mut self.stage, began, plan, &mut done, &mut tell)?;
-        Ok(done)
+        let plan = schedule::leader_isolations(length, began.elapsed());
+        injector::execute(&mut self.setup, began, plan, &mut injected, &mut report)?;
+        Ok(injected)
     }
 
-    /// Syncs do nothing here. After all have lost power the checks must find
-    /// that acknowledged writes are lost.
-    fn guard(&mut self, runtime: &tokio::runtime::Runtime) -> Result<Found> {
-        runtime.block_on(serves(&mut self.stage))?;
-        // Nobody compacts: what is lost could not be told from what is compacted.
-        let mut load = Load::start(&self.stage, 1, false)?;
+    /// Tests the checks: with syncs disabled, a power loss on all members must be reported as lost writes.
+    fn guard(&mut self, runtime: &tokio::runtime::Runtime) -> Result<Findings> {
+        runtime.block_on(wait_until_serving(&mut self.setup))?;
+        // No compactions: lost revisions would be indistinguishable from compacted ones.
+        let mut load = Load::start(&self.setup, 1, false)?;
         runtime.block_on(more_writes(&load, GUARD_WRITES))?;
-        // What was written so far is there, as if it had been synced; what comes
-        // now is not, unless somebody really syncs.
-        for member in &self.stage.members {
+        // Make the writes so far durable. Later ones are not, because the members' syncs are disabled.
+        for member in &self.setup.members {
             member.disk.sync()?;
         }
         runtime.block_on(more_writes(&load, GUARD_WRITES))?;
-        for member in &mut self.stage.members {
+        for member in &mut self.setup.members {
             member.hold_down();
             member.disk.lose_power()?;
         }
-        for member in &mut self.stage.members {
-            member.let_up()?;
+        for member in &mut self.setup.members {
+            member.release()?;
         }
-        let checkers = Checkers::new(self.stage.members.len(), GUARD_PATIENCE)?;
-        let served = runtime.block_on(checkers.serve(&mut self.stage, &load))?;
+        let checkers = Checkers::new(self.setup.members.len(), GUARD_TIMEOUT)?;
+        let served = runtime.block_on(checkers.serve(&mut self.setup, &load))?;
         runtime.block_on(load.stop())?;
-        let unrest = match served {
-            Ok(_) => runtime.block_on(checkers.rest(&mut self.stage, &load))?,
-            Err(words) => Found { broken: Vec::new(), unmet: vec![words] },
+        let final_checks = match served {
+            Ok(_) => runtime.block_on(checkers.quiesce(&mut self.setup, &load))?,
+            Err(message) => Findings { violations: Vec::new(), inconclusive: vec![message] },
         };
-        self.history = load.notebook.take();
+        self.history = load.recorder.take();
         let verdict = check::check(&self.history);
-        println!("syncs did nothing and all lost power: {} acknowledged writes lost", verdict.lost);
+        println!("power loss with syncs disabled: {} acknowledged writes lost", verdict.lost);
         if verdict.lost > 0 {
-            return Ok(Found::default());
+            return Ok(Findings::default());
         }
         // The kernel may have written everything by itself before the power was lost.
-        let mut found = Found { broken: verdict.wrong, unmet: vec!["the checks find no lost write".to_owned()] };
-        found.add(unrest);
-        Ok(found)
+        let mut findings =
+            Findings { violations: verdict.violations, inconclusive: vec!["the checks find no lost write".to_owned()] };
+        findings.add(final_checks);
+        Ok(findings)
     }
 
-    /// Kinds that were demanded, that this machine can do, and that had no effect.
-    fn missed(&self, done: &Done) -> Vec<&'static Kind> {
-        let missed = done.missed(self.demand);
-        let kinds = KINDS.iter().filter(|kind| schedule::can(kind.needs, &self.means));
+    /// Required kinds that this machine supports and that had no effect.
+    fn missed(&self, injected: &Injected) -> Vec<&'static Kind> {
+        let missed = injected.missed(self.demand);
+        let kinds = KINDS.iter().filter(|kind| schedule::is_supported(kind.needs, &self.capabilities));
         kinds.filter(|kind| missed.contains(&kind.name)).collect()
     }
 
-    fn summary(&self, done: &Done, healthy_after: Duration, verdict: &Verdict, checking: Duration) {
-        let counts = done.counts();
-        let (felt, without): (Vec<_>, Vec<_>) = counts.iter().partition(|(_, (had, _))| *had > 0);
-        let of: Vec<String> = felt.iter().map(|(name, (had, began))| format!("{name} {had} of {began}")).collect();
-        let total: u32 = felt.iter().map(|(_, (had, _))| had).sum();
+    fn summary(&self, injected: &Injected, healthy_after: Duration, verdict: &Verdict, checking: Duration) {
+        let counts = injected.counts();
+        let (effective, without): (Vec<_>, Vec<_>) = counts.iter().partition(|(_, (with_effect, _))| *with_effect > 0);
+        let per_kind: Vec<String> =
+            effective.iter().map(|(name, (with_effect, began))| format!("{name} {with_effect} of {began}")).collect();
+        let total: u32 = effective.iter().map(|(_, (with_effect, _))| with_effect).sum();
         println!(
-            "  {total} of {} faults had an effect, of {} kinds, {} began beside others: {}",
-            done.faults.len(),
-            felt.len(),
-            done.overlapped,
-            of.join(", ")
+            "  {total} of {} faults had an effect, of {} kinds, {} overlapped others: {}",
+            injected.faults.len(),
+            effective.len(),
+            injected.overlapped,
+            per_kind.join(", ")
         );
         if !without.is_empty() {
             let names: Vec<&str> = without.iter().map(|(name, _)| **name).collect();
             println!("  without effect: {}", names.join(", "));
         }
-        if !done.once_more.is_empty() {
-            println!("  once more, alone, since they met nobody: {}", done.once_more.join(", "));
+        if !injected.retries.is_empty() {
+            println!("  retried alone for lack of effect: {}", injected.retries.join(", "));
         }
         let mut ops: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
         for op in &self.history.ops {
@@ -281,21 +289,21 @@ impl<'a> Round<'a> {
             };
             ops.entry(op.kind()).or_default()[column] += 1;
         }
-        let told: Vec<String> =
+        let by_kind: Vec<String> =
             ops.iter().map(|(kind, [yes, no, unknown])| format!("{kind} {yes}/{no}/{unknown}")).collect();
-        println!("  {} requests (answered/refused/unknown): {}", self.history.ops.len(), told.join(", "));
+        println!("  {} requests (answered/refused/unknown): {}", self.history.ops.len(), by_kind.join(", "));
         println!(
-            "  {} renewals and reads asked of leaders that were away; {} of {} compactions acknowledged",
-            self.history.asked_away,
+            "  {} renewals and reads sent to isolated leaders; {} of {} compactions acknowledged",
+            self.history.isolated_renewals,
             self.history.compactions_done,
             self.history.compactions.len()
         );
         let (without, from) = unavailable(&self.history);
-        let (carried, harmed) = self.stage.wire.counts();
-        let births: usize = self.stage.members.iter().map(|member| member.births.len()).sum();
-        let excused: u32 = self.stage.members.iter().map(|member| member.excused).sum();
+        let (forwarded, affected) = self.setup.network.counts();
+        let processes: usize = self.setup.members.iter().map(|member| member.starts.len()).sum();
+        let expected_exits: u32 = self.setup.members.iter().map(|member| member.expected_exits).sum();
         println!(
-            "  {births} processes, {excused} ended by themselves on full disks; {carried} packets, {harmed} of them lost, late or doubled"
+            "  {processes} processes, {expected_exits} expected exits; {forwarded} packets, {affected} of them lost, delayed or duplicated"
         );
         println!(
             "  no write was acknowledged for {:.1} s at most, from {:.1} s on; all served {:.1} s after the last fault",
@@ -313,28 +321,28 @@ impl<'a> Round<'a> {
         );
     }
 
-    /// Keeps what the run leaves: what was found, the history and the data.
-    fn keep(&mut self, found: &Found) -> Result<()> {
+    /// Saves the findings, the history and the data.
+    fn keep(&mut self, findings: &Findings) -> Result<()> {
         fs::write(
             self.directory.join("violations.txt"),
-            found.all().map(String::as_str).collect::<Vec<_>>().join("\n\n"),
+            findings.all().map(String::as_str).collect::<Vec<_>>().join("\n\n"),
         )?;
         let mut file = BufWriter::new(File::create(self.directory.join("history.txt"))?);
         self.history.ops.sort_by_key(|op| op.begin);
         for op in &self.history.ops {
             writeln!(file, "{op}")?;
         }
-        for told in &self.history.watches {
-            writeln!(file, "watch of client {} from {}: {:?}", told.client, told.from, told.responses)?;
+        for record in &self.history.watches {
+            writeln!(file, "watch of client {} from {}: {:?}", record.client, record.from, record.responses)?;
         }
         file.flush()?;
-        for member in &mut self.stage.members {
+        for member in &mut self.setup.members {
             member.kill();
             let to = self.directory.join("data").join(format!("m{}", member.number + 1));
             fs::create_dir_all(&to)?;
-            // The mounts go with us; a copy stays.
-            crate::room::run(
-                Command::new("cp").args(["-a", "--sparse=always"]).arg(member.disk.place().join("data")).arg(to),
+            // The mounts disappear with the namespace, so copy the data.
+            crate::netns::run(
+                Command::new("cp").args(["-a", "--sparse=always"]).arg(member.disk.mount_point().join("data")).arg(to),
             )?;
         }
         Ok(())
@@ -342,20 +350,20 @@ impl<'a> Round<'a> {
 }
 
 /// Waits until the new cluster serves.
-async fn serves(stage: &mut Stage) -> Result<()> {
-    let count = stage.members.len();
-    let deadline = Instant::now() + START;
+async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
+    let count = setup.members.len();
+    let deadline = Instant::now() + START_TIMEOUT;
     for number in 0..count {
         let client = crate::load::client(&[number], count, Duration::from_secs(1))?;
         while client.range(proto::etcdserverpb::RangeRequest { key: "r".into(), ..Default::default() }).await.is_err() {
-            stage.look()?;
-            let words = || {
-                let (wrong, last) = (stage.wrong.join("\n"), stage.members[number].last_words(10));
-                format!("m{} does not serve: {wrong}\n{last}", number + 1)
+            setup.supervise()?;
+            let message = || {
+                let (violations, last) = (setup.violations.join("\n"), setup.members[number].log_tail(10));
+                format!("m{} does not serve: {violations}\n{last}", number + 1)
             };
-            anyhow::ensure!(stage.wrong.is_empty(), words());
+            anyhow::ensure!(setup.violations.is_empty(), message());
             if Instant::now() > deadline {
-                return Err(Late(words()).into());
+                return Err(TimedOut(message()).into());
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -363,12 +371,14 @@ async fn serves(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-/// Waits until so many more writes are acknowledged.
+/// Waits until `count` more writes are acknowledged.
 async fn more_writes(load: &Load, count: u64) -> Result<()> {
-    let (from, deadline) = (load.notebook.acknowledged(), Instant::now() + START);
-    while load.notebook.acknowledged() < from + count {
+    let (from, deadline) = (load.recorder.acknowledged(), Instant::now() + START_TIMEOUT);
+    while load.recorder.acknowledged() < from + count {
         if Instant::now() > deadline {
-            return Err(Late(format!("no {count} writes were acknowledged within {START:?}")).into());
+            return Err(
+                TimedOut(format!("fewer than {count} writes were acknowledged within {START_TIMEOUT:?}")).into()
+            );
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

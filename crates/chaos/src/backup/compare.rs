@@ -1,4 +1,4 @@
-//! Compares the keys of a restored member with those that were there.
+//! Compares the keys of a restored member with the expected ones.
 
 use proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;

@@ -1,21 +1,21 @@
-//! A snapshot of one member, received until it is complete or breaks off.
+//! Downloads a snapshot from one member.
 
 use client::Client;
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 
-/// Length of the SHA-256 behind the data.
+/// Length of the SHA-256 after the data.
 pub const HASH_BYTES: usize = 32;
-/// A download that takes longer is given up: a fault may have stopped the member.
-const PATIENCE: Duration = Duration::from_secs(8);
+/// Limits a download, because a fault may have stopped the member.
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// How a download ended.
 #[derive(Debug)]
 pub enum Download {
-    /// All bytes are there.
+    /// The whole snapshot.
     Complete(Vec<u8>),
-    /// What had arrived before the error, which may be nothing.
-    BrokenOff(Vec<u8>),
+    /// The bytes received before the error, possibly none.
+    Interrupted(Vec<u8>),
     /// The member reported success, and the bytes do not match their hash.
     Damaged(Vec<u8>),
 }
@@ -23,11 +23,11 @@ pub enum Download {
 /// Asks this member for a snapshot.
 pub async fn download(member: &Client) -> Download {
     let mut bytes = Vec::new();
-    let received = tokio::time::timeout(PATIENCE, receive(member, &mut bytes)).await;
+    let received = tokio::time::timeout(TIMEOUT, receive(member, &mut bytes)).await;
     match received {
         _ if is_complete(&bytes) => Download::Complete(bytes),
         Ok(Ok(())) => Download::Damaged(bytes),
-        Ok(Err(_)) | Err(_) => Download::BrokenOff(bytes),
+        Ok(Err(_)) | Err(_) => Download::Interrupted(bytes),
     }
 }
 

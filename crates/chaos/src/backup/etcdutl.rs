@@ -41,13 +41,13 @@ pub fn restore(program: &Path, restore: &Restore) -> Result<()> {
     run(program, &arguments).map(drop)
 }
 
-/// What it prints.
+/// Runs `etcdutl` and returns its stdout.
 fn run(program: &Path, arguments: &[&str]) -> Result<String> {
     let output = Command::new(program).arg0("etcdutl").args(arguments).output();
-    let output = output.with_context(|| format!("{} does not start", program.display()))?;
+    let output = output.with_context(|| format!("cannot start {}", program.display()))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        bail!("etcdutl {} ended with {}: {}", arguments.join(" "), output.status, said.trim());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("etcdutl {} ended with {}: {}", arguments.join(" "), output.status, stderr.trim());
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

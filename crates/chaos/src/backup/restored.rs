@@ -4,12 +4,12 @@ mod changed;
 mod content;
 
 use super::etcdutl::{Restore, restore};
-use super::{Image, Taken};
-use crate::found::Found;
+use super::{Backups, Image};
+use crate::findings::Findings;
 use crate::history::Nanos;
 use crate::member::Member;
-use crate::rest::refused;
-use crate::stage::Stage;
+use crate::quiesce::record_error;
+use crate::setup::Setup;
 use anyhow::Result;
 use client::Client;
 use sim::model::Model;
@@ -17,14 +17,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// By how much etcd's documentation lets the revision rise, so that no client sees it go back.
+/// The revision bump that etcd's documentation suggests, so that no client sees the revision decrease.
 const BUMP: i64 = 1_000_000_000;
-/// Until a restored member serves.
-const START: Duration = Duration::from_secs(30);
-/// One request to it.
-const REQUEST: Duration = Duration::from_secs(3);
-/// Nothing tells when a process serves: it is asked so often.
-const POLL: Duration = Duration::from_millis(50);
+/// Time for a restored member to start serving.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Readiness of a process can only be polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// One snapshot that is restored in one way.
 struct Trial<'a> {
@@ -39,36 +38,36 @@ struct Trial<'a> {
 }
 
 /// Restores all snapshots, the last one also with a higher revision, and once with a changed value. The members of the round
-/// are stopped, and the restored ones run in their namespaces. `births` are the starts of the processes of each member,
+/// are stopped, and the restored ones run in their namespaces. `starts` are the starts of the processes of each member,
 /// `model` is the replayed history.
 pub fn check(
-    stage: &mut Stage,
+    setup: &mut Setup,
     program: &Path,
     directory: &Path,
-    taken: Taken,
-    births: &[Vec<Nanos>],
+    taken: Backups,
+    starts: &[Vec<Nanos>],
     model: &Model,
-) -> Result<Found> {
+) -> Result<Findings> {
     let began = Instant::now();
-    let Taken { images, complete, broken_off, part, wrong } = taken;
-    let mut found = Found { broken: wrong, unmet: Vec::new() };
-    found.broken.extend(images.iter().filter_map(|image| is_behind(image, births)));
-    for member in &mut stage.members {
+    let Backups { images, complete, interrupted, part, violations } = taken;
+    let mut findings = Findings { violations, inconclusive: Vec::new() };
+    findings.violations.extend(images.iter().filter_map(|image| is_behind(image, starts)));
+    for member in &mut setup.members {
         member.kill();
     }
     let Some(last) = images.back() else {
-        found.unmet.push(format!("no snapshot was complete, and {broken_off} broke off"));
-        return Ok(found);
+        findings.inconclusive.push(format!("no snapshot was complete, and {interrupted} were interrupted"));
+        return Ok(findings);
     };
     // Most downloads are over before a fault can break them.
     let part = part.map_or_else(|| changed::cut(&last.path), Ok)?;
-    if restore_as(&stage.members[0], program, &part, &directory.join("images/part"), 0).is_ok() {
-        found.broken.push(format!("an incomplete snapshot was restored without an error: {}", part.display()));
+    if restore_as(&setup.members[0], program, &part, &directory.join("images/part"), 0).is_ok() {
+        findings.violations.push(format!("an incomplete snapshot was restored without an error: {}", part.display()));
     }
-    let mut ways: Vec<(&Image, PathBuf, i64)> = images.iter().map(|image| (image, image.path.clone(), 0)).collect();
-    ways.push((last, last.path.clone(), BUMP));
-    ways.extend(changed::with_other_value(last, model)?.map(|file| (last, file, 0)));
-    let trials = ways.into_iter().enumerate().map(|(number, (image, file, bump))| Trial {
+    let mut variants: Vec<(&Image, PathBuf, i64)> = images.iter().map(|image| (image, image.path.clone(), 0)).collect();
+    variants.push((last, last.path.clone(), BUMP));
+    variants.extend(changed::with_other_value(last, model)?.map(|file| (last, file, 0)));
+    let trials = variants.into_iter().enumerate().map(|(number, (image, file, bump))| Trial {
         image,
         is_changed: file != image.path,
         file,
@@ -78,44 +77,46 @@ pub fn check(
         log: directory.join(format!("restored-{number}.log")),
     });
     let (trials, mut hashes) = (trials.collect::<Vec<_>>(), 0);
-    for trials in trials.chunks(stage.members.len()) {
-        hashes += run(stage, program, trials, model, &mut found)?;
+    for trials in trials.chunks(setup.members.len()) {
+        hashes += run(setup, program, trials, model, &mut findings)?;
     }
     println!(
-        "  {complete} snapshots saved, {broken_off} broke off; {} restored in {:.1} s, {hashes} of them compared by HashKV",
+        "  {complete} snapshots saved, {interrupted} interrupted; {} restored in {:.1} s, {hashes} of them compared by HashKV",
         trials.len(),
         began.elapsed().as_secs_f64()
     );
-    Ok(found)
+    Ok(findings)
 }
 
 /// Runs a member for each of these, all at the same time. Returns how many could be compared by HashKV.
-fn run(stage: &mut Stage, program: &Path, trials: &[Trial], model: &Model, found: &mut Found) -> Result<usize> {
-    let (count, mut hashes) = (stage.members.len(), 0);
-    for (trial, member) in trials.iter().zip(&mut stage.members) {
+fn run(setup: &mut Setup, program: &Path, trials: &[Trial], model: &Model, findings: &mut Findings) -> Result<usize> {
+    let (count, mut hashes) = (setup.members.len(), 0);
+    for (trial, member) in trials.iter().zip(&mut setup.members) {
         if let Err(error) = start(member, program, trial) {
-            found.broken.push(format!("{}: {error:#}", trial.name()));
+            findings.violations.push(format!("{}: {error:#}", trial.name()));
         }
     }
-    for (trial, member) in trials.iter().zip(&mut stage.members).filter(|(_, member)| member.runs()) {
-        let client = crate::load::client(&[member.number], count, REQUEST)?;
-        let checked = stage.runtime.block_on(async {
-            let serves = serves(member, &client, &trial.name(), found).await;
+    for (trial, member) in trials.iter().zip(&mut setup.members).filter(|(_, member)| member.is_running()) {
+        let client = crate::load::client(&[member.number], count, REQUEST_TIMEOUT)?;
+        let checked = setup.runtime.block_on(async {
+            let serves = wait_until_serving(member, &client, &trial.name(), findings).await;
             if serves { Some(content::check(&client, trial.image, trial.bump, model).await) } else { None }
         });
         match checked {
             Some(Ok(checked)) if trial.is_changed && checked.finds_one_difference() => {}
             Some(Ok(_)) if trial.is_changed => {
-                found.broken.push(format!("{}: the comparison does not find the changed value", trial.name()));
+                findings.violations.push(format!("{}: the comparison does not find the changed value", trial.name()));
             }
             Some(Ok(checked)) => {
                 hashes += usize::from(checked.has_hash);
-                found.broken.extend(checked.wrong.iter().map(|words| format!("{}: {words}", trial.name())));
+                findings
+                    .violations
+                    .extend(checked.violations.iter().map(|message| format!("{}: {message}", trial.name())));
             }
-            Some(Err(error)) => refused(&error, &format!("a request to {}", trial.name()), found),
+            Some(Err(error)) => record_error(&error, &format!("a request to {}", trial.name()), findings),
             None => {}
         }
-        found.broken.extend(member.panics());
+        findings.violations.extend(member.panics());
         member.kill();
         fs::remove_dir_all(&trial.data_dir)?;
     }
@@ -131,9 +132,9 @@ impl Trial<'_> {
 }
 
 /// Why a snapshot is older than what its member had reported before, if it is. After a restart a member may be behind.
-fn is_behind(image: &Image, births: &[Vec<Nanos>]) -> Option<String> {
+fn is_behind(image: &Image, starts: &[Vec<Nanos>]) -> Option<String> {
     let (from, to) = image.during;
-    let restarted = births[image.member].iter().any(|birth| (from..=to).contains(birth));
+    let restarted = starts[image.member].iter().any(|start| (from..=to).contains(start));
     let Image { member, reported, revision, .. } = image;
     (revision < reported && !restarted).then(|| {
         format!("m{} reported revision {reported}, and then sent a snapshot of revision {revision}", member + 1)
@@ -151,19 +152,19 @@ fn start(member: &mut Member, program: &Path, trial: &Trial) -> Result<()> {
     member.start()
 }
 
-/// Waits until the member serves, and says why if it does not.
-async fn serves(member: &mut Member, client: &Client, name: &str, found: &mut Found) -> bool {
-    let deadline = Instant::now() + START;
+/// Waits until the member serves. Otherwise adds the reason to `findings`.
+async fn wait_until_serving(member: &mut Member, client: &Client, name: &str, findings: &mut Findings) -> bool {
+    let deadline = Instant::now() + START_TIMEOUT;
     while let Err(error) = client.range(super::all_at(0)).await {
-        if let Some(Ok(words) | Err(words)) = member.ended() {
-            found.broken.push(format!("{name} does not start: {words}"));
+        if let Some(Ok(message) | Err(message)) = member.exited() {
+            findings.violations.push(format!("{name} does not start: {message}"));
             return false;
         }
         if Instant::now() > deadline {
-            found.unmet.push(format!("{name} does not serve within {START:?}: {error}"));
+            findings.inconclusive.push(format!("{name} does not serve within {START_TIMEOUT:?}: {error}"));
             return false;
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     true
 }
@@ -173,14 +174,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_is_as_new_as_what_its_process_had_reported() {
+    fn a_snapshot_is_not_older_than_the_reported_revision() {
         let image = |reported, revision| Image {
             path: PathBuf::new(),
             member: 1,
             during: (100, 200),
             reported,
             revision,
-            held: None,
+            expected: None,
         };
         assert_eq!(is_behind(&image(7, 7), &[vec![], vec![50]]), None);
         assert!(is_behind(&image(8, 7), &[vec![150], vec![50, 300]]).is_some());

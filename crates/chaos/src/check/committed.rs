@@ -1,5 +1,4 @@
-//! What was committed, revision by revision, as all witnesses were told it, and
-//! when anybody first knew of it.
+//! The committed changes as the witnesses received them, and the time at which each revision was first observed.
 
 use crate::history::{History, Nanos, reached};
 use proto::mvccpb::Event;
@@ -10,44 +9,43 @@ use std::collections::BTreeMap;
 pub struct Committed {
     /// The events of each revision, without previous values.
     pub events: BTreeMap<i64, Vec<Event>>,
-    /// (revision, when), ascending in both: from then on somebody knew that the
-    /// revision was committed.
+    /// (revision, time of its first observation), ascending in both.
     known: Vec<(i64, Nanos)>,
 }
 
 impl Committed {
-    /// Puts together what all witnesses were told; they must not differ, and no
-    /// revision may be missing. What members have kept is what counts.
-    pub fn of(history: &History, wrong: &mut Vec<String>) -> Committed {
+    /// Merges the events of all witnesses. They must agree, and no revision may be missing. The final replays take
+    /// precedence, because they show what the members have stored.
+    pub fn of(history: &History, violations: &mut Vec<String>) -> Committed {
         let mut events: BTreeMap<i64, Vec<Event>> = BTreeMap::new();
-        let (again, live) =
-            history.watches.iter().filter(|told| told.is_witness()).partition::<Vec<_>, _>(|told| told.again);
-        let kept = again.iter().map(|told| told.upto()).max();
-        for told in again.into_iter().chain(live) {
-            let mut of_this: BTreeMap<i64, Vec<Event>> = BTreeMap::new();
-            for event in told.responses.iter().flat_map(|(_, response)| &response.events) {
+        let (replays, live) =
+            history.watches.iter().filter(|watch| watch.is_witness()).partition::<Vec<_>, _>(|watch| watch.is_replay);
+        let kept = replays.iter().map(|watch| watch.upto()).max();
+        for watch in replays.into_iter().chain(live) {
+            let mut by_revision: BTreeMap<i64, Vec<Event>> = BTreeMap::new();
+            for event in watch.responses.iter().flat_map(|(_, response)| &response.events) {
                 let revision = event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
-                of_this.entry(revision).or_default().push(Event { prev_kv: None, ..event.clone() });
+                by_revision.entry(revision).or_default().push(Event { prev_kv: None, ..event.clone() });
             }
-            for (revision, told_events) in of_this {
-                let first = events.entry(revision).or_insert_with(|| told_events.clone());
-                if *first != told_events {
-                    wrong.push(format!(
-                        "revision {revision} is {told_events:?} to the witness on m{}, and {first:?} to one before it",
-                        told.client + 1
+            for (revision, received) in by_revision {
+                let first = events.entry(revision).or_insert_with(|| received.clone());
+                if *first != received {
+                    violations.push(format!(
+                        "revision {revision} is {received:?} to the witness on m{}, and {first:?} to one before it",
+                        watch.client + 1
                     ));
                 }
             }
         }
         let last = events.keys().next_back().copied().unwrap_or(1);
         if let Some(kept) = kept.filter(|kept| *kept < last) {
-            wrong.push(format!("witnesses were told of revision {last}, and no member has one above {kept}"));
+            violations.push(format!("witnesses received revision {last}, and no member has one above {kept}"));
             events.retain(|revision, _| *revision <= kept);
         }
         let last = last.min(kept.unwrap_or(last));
         let missing: Vec<i64> = (2..=last).filter(|revision| !events.contains_key(revision)).collect();
         if let (Some(first), count) = (missing.first(), missing.len()) {
-            wrong.push(format!("no witness was told of {count} revisions, the first of them {first}"));
+            violations.push(format!("no witness received {count} revisions, the first of them {first}"));
         }
         Committed { events, known: known(history) }
     }
@@ -57,26 +55,25 @@ impl Committed {
         self.events.keys().next_back().copied().unwrap_or(1)
     }
 
-    /// When anybody first knew that this revision was committed.
+    /// When a client first observed this revision or a later one.
     pub fn known(&self, revision: i64) -> Option<Nanos> {
-        let place = self.known.partition_point(|(other, _)| *other < revision);
-        self.known.get(place).map(|(_, when)| *when)
+        let index = self.known.partition_point(|(other, _)| *other < revision);
+        self.known.get(index).map(|(_, when)| *when)
     }
 
-    /// The highest revision that anybody knew of before `when`.
+    /// The highest revision that any client observed before `when`.
     pub fn floor(&self, when: Nanos) -> i64 {
-        let place = self.known.partition_point(|(_, known)| *known < when);
-        place.checked_sub(1).map_or(1, |place| self.known[place].0)
+        let index = self.known.partition_point(|(_, known)| *known < when);
+        index.checked_sub(1).map_or(1, |index| self.known[index].0)
     }
 }
 
-/// Whoever is told a revision knows that it is committed: by an answer, also a
-/// serializable one, or by a watch.
+/// Any response proves that its revision is committed, including serializable reads and watch responses.
 fn known(history: &History) -> Vec<(i64, Nanos)> {
-    let answers = history.ops.iter().filter_map(|op| Some((op.end, op.revision()?)));
-    let told = history.watches.iter().filter(|told| !told.again).flat_map(|told| &told.responses);
-    let told = told.filter_map(|(when, response)| Some((*when, reached(response)?)));
-    let mut all: Vec<(Nanos, i64)> = answers.chain(told).collect();
+    let responses = history.ops.iter().filter_map(|op| Some((op.end, op.revision()?)));
+    let watch = history.watches.iter().filter(|watch| !watch.is_replay).flat_map(|watch| &watch.responses);
+    let watch = watch.filter_map(|(when, response)| Some((*when, reached(response)?)));
+    let mut all: Vec<(Nanos, i64)> = responses.chain(watch).collect();
     all.sort_unstable();
     let mut known: Vec<(i64, Nanos)> = Vec::new();
     for (when, revision) in all {

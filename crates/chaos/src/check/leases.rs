@@ -1,60 +1,59 @@
-//! Leases: none is granted for less than was asked, or renewed for another time
-//! than granted; none ends before the time that was promised last, none is
-//! renewed after its end, what was revoked is gone, and at rest all are.
+//! Lease checks. A grant gives at least the requested TTL, and a renewal gives the granted TTL. No lease expires early
+//! or is renewed after its end. Revoking a lease deletes its keys. No leased key remains after quiescence.
 
 use super::committed::Committed;
 use super::replay::Replayed;
-use crate::history::{ALL, Answer, Ask, History, Nanos, Op, Outcome};
+use crate::history::{ALL, History, Nanos, Op, Outcome, Request, Response};
 use proto::etcdserverpb::RangeRequest;
 use sim::model::Model;
 use std::collections::BTreeMap;
 
-/// Checks all leases; of those that took keys with them it is known when.
-pub fn check(history: &History, committed: &Committed, replayed: &Replayed, wrong: &mut Vec<String>) {
-    let mut of: BTreeMap<i64, Vec<&Op>> = BTreeMap::new();
+/// Checks all leases. The time of expiry is known only for leases that had keys.
+pub fn check(history: &History, committed: &Committed, replayed: &Replayed, violations: &mut Vec<String>) {
+    let mut by_lease: BTreeMap<i64, Vec<&Op>> = BTreeMap::new();
     for op in &history.ops {
-        let id = match &op.ask {
-            Ask::Grant(grant) => grant.id,
-            Ask::Renew(id) | Ask::Revoke(id) => *id,
+        let id = match &op.request {
+            Request::Grant(grant) => grant.id,
+            Request::Renew(id) | Request::Revoke(id) => *id,
             _ => continue,
         };
-        of.entry(id).or_default().push(op);
+        by_lease.entry(id).or_default().push(op);
     }
-    for (&id, ops) in &of {
-        promises(id, ops, wrong);
-        let revoked = ops.iter().filter(|op| matches!(op.outcome, Outcome::Answered(Answer::Revoke(_))));
+    for (&id, ops) in &by_lease {
+        check_ttls(id, ops, violations);
+        let revoked = ops.iter().filter(|op| matches!(op.outcome, Outcome::Answered(Response::Revoke(_))));
         let revoked = revoked.map(|op| op.end).min();
         let end = replayed.ends.get(&id).and_then(|&revision| committed.known(revision));
         if let Some(gone) = revoked.into_iter().chain(end).min() {
-            renewed_since(gone, id, ops, wrong);
+            renewed_since(gone, id, ops, violations);
         }
     }
-    survivors(history, &replayed.model, wrong);
+    check_no_leased_keys(history, &replayed.model, violations);
     for (id, &revision) in &replayed.ends {
         let Some(known) = committed.known(revision) else { continue };
-        let ops = of.get(id).map_or(&[][..], Vec::as_slice);
+        let ops = by_lease.get(id).map_or(&[][..], Vec::as_slice);
         for op in ops {
-            if let (Ask::Revoke(_), Outcome::Answered(Answer::Revoke(header))) = (&op.ask, &op.outcome)
+            if let (Request::Revoke(_), Outcome::Answered(Response::Revoke(header))) = (&op.request, &op.outcome)
                 && header.revision < revision
             {
-                wrong.push(format!("lease {id:x} was revoked, and its keys were there until {revision}:\n  {op}"));
+                violations.push(format!("lease {id:x} was revoked, but its keys existed until {revision}:\n  {op}"));
             }
         }
-        // Also one that was refused: clients repeat a revocation whose answer is lost, and the lease is gone by then.
-        if ops.iter().any(|op| matches!(op.ask, Ask::Revoke(_)) && op.begin < known) {
+        // Refused revocations count too: a client retries after a lost response, and the lease is gone by then.
+        if ops.iter().any(|op| matches!(op.request, Request::Revoke(_)) && op.begin < known) {
             continue;
         }
         for op in ops {
             let seconds = match &op.outcome {
-                Outcome::Answered(Answer::Grant(answer)) => answer.ttl,
-                Outcome::Answered(Answer::Renew(answer)) => answer.ttl,
+                Outcome::Answered(Response::Grant(response)) => response.ttl,
+                Outcome::Answered(Response::Renew(response)) => response.ttl,
                 _ => continue,
             };
-            // Its time runs from the moment a member took the request, which was after it was sent.
-            let promised = op.begin + seconds.unsigned_abs() * 1_000_000_000;
-            if seconds > 0 && known < promised {
-                let early = (promised - known) as f64 / 1e9;
-                wrong.push(format!(
+            // The TTL starts when a member receives the request, which is after `op.begin`.
+            let deadline = op.begin + seconds.unsigned_abs() * 1_000_000_000;
+            if seconds > 0 && known < deadline {
+                let early = (deadline - known) as f64 / 1e9;
+                violations.push(format!(
                     "lease {id:x} ended {early:.3} s early, at revision {revision}, known {:.6} s after the start:\n  {op}",
                     known as f64 / 1e9
                 ));
@@ -63,49 +62,49 @@ pub fn check(history: &History, committed: &Committed, replayed: &Replayed, wron
     }
 }
 
-/// Once it is known that a lease has ended nobody can renew it.
-fn renewed_since(gone: Nanos, id: i64, ops: &[&Op], wrong: &mut Vec<String>) {
+/// No renewal may succeed after the end of the lease was observed.
+fn renewed_since(gone: Nanos, id: i64, ops: &[&Op], violations: &mut Vec<String>) {
     for op in ops.iter().filter(|op| op.begin > gone) {
-        if let Outcome::Answered(Answer::Renew(answer)) = &op.outcome
-            && answer.ttl > 0
+        if let Outcome::Answered(Response::Renew(response)) = &op.outcome
+            && response.ttl > 0
         {
-            wrong.push(format!("lease {id:x} was renewed after it was known to have ended:\n  {op}"));
+            violations.push(format!("lease {id:x} was renewed after it was known to have ended:\n  {op}"));
         }
     }
 }
 
-/// Members tell again what they have kept when all leases have ended.
-fn survivors(history: &History, model: &Model, wrong: &mut Vec<String>) {
-    if !history.watches.iter().any(|told| told.again) {
+/// Reports keys that outlive their lease. The final replays run after all leases have expired.
+fn check_no_leased_keys(history: &History, model: &Model, violations: &mut Vec<String>) {
+    if !history.watches.iter().any(|watch| watch.is_replay) {
         return;
     }
     let all = RangeRequest { key: ALL.to_vec().into(), range_end: ALL.to_vec().into(), ..RangeRequest::default() };
-    let there = model.range(&all).map_or_else(|_| Vec::new(), |answer| answer.kvs);
-    for kv in there.iter().filter(|kv| kv.lease != 0) {
+    let kvs = model.range(&all).map_or_else(|_| Vec::new(), |response| response.kvs);
+    for kv in kvs.iter().filter(|kv| kv.lease != 0) {
         let (key, lease) = (String::from_utf8_lossy(&kv.key), kv.lease);
-        wrong.push(format!("key {key:?} is still there at rest, and lease {lease:x} has ended"));
+        violations.push(format!("key {key:?} still exists after quiescence, but lease {lease:x} has ended"));
     }
 }
 
-/// A member may grant more time than was asked for, and never less; each
-/// renewal promises the time granted, or says that the lease has ended.
-fn promises(id: i64, ops: &[&Op], wrong: &mut Vec<String>) {
+/// The granted TTL is at least the requested one. A renewal returns the granted TTL, or 0 if the lease has ended.
+fn check_ttls(id: i64, ops: &[&Op], violations: &mut Vec<String>) {
     let mut granted = None;
     for op in ops {
-        if let (Ask::Grant(asked), Outcome::Answered(Answer::Grant(answer))) = (&op.ask, &op.outcome) {
-            granted = Some(answer.ttl);
-            if answer.ttl < asked.ttl {
-                wrong.push(format!("lease {id:x} was granted for {} s, less than was asked:\n  {op}", answer.ttl));
+        if let (Request::Grant(asked), Outcome::Answered(Response::Grant(response))) = (&op.request, &op.outcome) {
+            granted = Some(response.ttl);
+            if response.ttl < asked.ttl {
+                violations
+                    .push(format!("lease {id:x} was granted for {} s, less than requested:\n  {op}", response.ttl));
             }
         }
     }
     let Some(granted) = granted else { return };
     for op in ops {
-        if let Outcome::Answered(Answer::Renew(answer)) = &op.outcome
-            && answer.ttl != granted
-            && answer.ttl != 0
+        if let Outcome::Answered(Response::Renew(response)) = &op.outcome
+            && response.ttl != granted
+            && response.ttl != 0
         {
-            wrong.push(format!("lease {id:x} was granted for {granted} s, and renewed for another time:\n  {op}"));
+            violations.push(format!("lease {id:x} was granted for {granted} s, but renewed with another TTL:\n  {op}"));
         }
     }
 }

@@ -1,14 +1,13 @@
-//! What a history must hold to, one file per promise.
+//! Checks of a history, one file per guarantee.
 //!
-//! Every change has a revision and witnesses were told of all of them, so the
-//! commit order is known and nothing is searched: the order is replayed on the
-//! simulator's model, each answer and each read is compared with it, and real
-//! time must agree with it. That is linearizability, in n log n.
+//! A witness is a watch of all keys on one member. The witnesses receive every change with its revision, so the commit
+//! order is known and needs no search. It is replayed on the simulator's model, every response is compared with the
+//! model, and the order must agree with real time. This checks linearizability in O(n log n).
 
-mod backwards;
+pub mod activity;
 mod committed;
-pub mod enough;
 mod leases;
+mod monotonic;
 mod order;
 mod owners;
 mod replay;
@@ -22,19 +21,19 @@ use committed::Committed;
 use owners::Owners;
 use sim::model::Model;
 
-/// Violations that are told in full.
-const TOLD_MAX: usize = 12;
+/// Violations that are reported in full.
+const REPORTED_MAX: usize = 12;
 
-/// What a history came to.
+/// The result of checking a history.
 #[derive(Debug, Default)]
 pub struct Verdict {
-    /// What does not hold, with the requests concerned.
-    pub wrong: Vec<String>,
-    /// Writes that were acknowledged and are not there.
+    /// The violations, with the requests concerned.
+    pub violations: Vec<String>,
+    /// Acknowledged writes that are missing.
     pub lost: usize,
     /// The last revision.
     pub revisions: i64,
-    /// Events that all watches together were told.
+    /// Events received by all watches together.
     pub events: usize,
     /// Reads that were compared with the model.
     pub reads: usize,
@@ -44,25 +43,25 @@ pub struct Verdict {
 
 /// Checks everything.
 pub fn check(history: &History) -> Verdict {
-    let mut wrong = Vec::new();
-    let committed = Committed::of(history, &mut wrong);
-    let (mut owners, lost) = Owners::of(history, &committed, &mut wrong);
-    let replayed = replay::replay(history, &committed, &mut owners, &mut wrong);
-    order::check(history, &committed, &owners, &mut wrong);
-    watches::check(history, &replayed.model, committed.last(), &mut wrong);
-    leases::check(history, &committed, &replayed, &mut wrong);
-    backwards::check(history, &committed, &mut wrong);
-    if wrong.len() > TOLD_MAX {
-        let more = wrong.len() - TOLD_MAX;
-        wrong.truncate(TOLD_MAX);
-        wrong.push(format!("… and {more} more"));
+    let mut violations = Vec::new();
+    let committed = Committed::of(history, &mut violations);
+    let (mut owners, lost) = Owners::of(history, &committed, &mut violations);
+    let replayed = replay::replay(history, &committed, &mut owners, &mut violations);
+    order::check(history, &committed, &owners, &mut violations);
+    watches::check(history, &replayed.model, committed.last(), &mut violations);
+    leases::check(history, &committed, &replayed, &mut violations);
+    monotonic::check(history, &committed, &mut violations);
+    if violations.len() > REPORTED_MAX {
+        let more = violations.len() - REPORTED_MAX;
+        violations.truncate(REPORTED_MAX);
+        violations.push(format!("… and {more} more"));
     }
-    let told = history.watches.iter().flat_map(|told| &told.responses);
+    let responses = history.watches.iter().flat_map(|watch| &watch.responses);
     Verdict {
-        wrong,
+        violations,
         lost,
         revisions: committed.last(),
-        events: told.map(|(_, response)| response.events.len()).sum(),
+        events: responses.map(|(_, response)| response.events.len()).sum(),
         reads: replayed.reads,
         model: replayed.model,
     }

@@ -1,18 +1,18 @@
-//! Whose change each revision is. Answers say so; of what nobody answered, the
-//! values do, each of which was written once.
+//! Maps each revision to its owner: the request or lease that caused it. Responses contain the revision. Unanswered
+//! writes are identified by their values, which are unique.
 
 use super::committed::Committed;
-use crate::history::{Ask, History, Op, Outcome};
+use crate::history::{History, Op, Outcome, Request};
 use bytes::Bytes;
 use proto::etcdserverpb::{TxnRequest, request_op};
 use proto::mvccpb::Event;
 use proto::mvccpb::event::EventType;
 use std::collections::BTreeMap;
 
-/// Who has made a change.
+/// The cause of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// The request with this place in the history.
+    /// The request with this index in the history.
     Op(usize),
     /// A lease that ended, or was revoked.
     Lease(i64),
@@ -23,44 +23,45 @@ pub enum Owner {
 pub struct Owners {
     /// By revision.
     pub of: BTreeMap<i64, Owner>,
-    /// Deletions that nobody answered, by key; the earliest last.
+    /// Unanswered deletions by key, the earliest last.
     deletions: BTreeMap<Bytes, Vec<usize>>,
 }
 
 impl Owners {
     /// Finds owners. Returns them, and how many acknowledged writes are lost.
-    pub fn of(history: &History, committed: &Committed, wrong: &mut Vec<String>) -> (Owners, usize) {
+    pub fn of(history: &History, committed: &Committed, violations: &mut Vec<String>) -> (Owners, usize) {
         let (mut owners, mut lost) = (Owners::default(), 0);
-        for (place, op) in history.ops.iter().enumerate().filter(|(_, op)| op.changed()) {
+        for (index, op) in history.ops.iter().enumerate().filter(|(_, op)| op.changed()) {
             let revision = op.revision().unwrap_or(0);
-            if let Some(Owner::Op(other)) = owners.of.insert(revision, Owner::Op(place)) {
-                wrong.push(format!("revision {revision} was answered twice, to\n  {}\n  {op}", history.ops[other]));
+            if let Some(Owner::Op(other)) = owners.of.insert(revision, Owner::Op(index)) {
+                violations
+                    .push(format!("revision {revision} was answered twice, to\n  {}\n  {op}", history.ops[other]));
             }
             let events = committed.events.get(&revision).map_or(&[][..], Vec::as_slice);
-            if !holds(op, events) {
+            if !contains_write(op, events) {
                 lost += 1;
-                wrong.push(format!(
-                    "an acknowledged write is lost: revision {revision} should be its, and is {events:?}\n  {op}"
+                violations.push(format!(
+                    "an acknowledged write is lost: revision {revision} should contain it, but is {events:?}\n  {op}"
                 ));
             }
         }
-        owners.find_by_value(history, committed, wrong);
-        for (place, op) in history.ops.iter().enumerate() {
-            if let (Ask::Delete(ask), Outcome::Unknown(_)) = (&op.ask, &op.outcome) {
-                owners.deletions.entry(ask.key.clone()).or_default().push(place);
+        owners.find_by_value(history, committed, violations);
+        for (index, op) in history.ops.iter().enumerate() {
+            if let (Request::Delete(request), Outcome::Unknown(_)) = (&op.request, &op.outcome) {
+                owners.deletions.entry(request.key.clone()).or_default().push(index);
             }
         }
-        for places in owners.deletions.values_mut() {
-            places.sort_by_key(|&place| std::cmp::Reverse(history.ops[place].begin));
+        for indexes in owners.deletions.values_mut() {
+            indexes.sort_by_key(|&index| std::cmp::Reverse(history.ops[index].begin));
         }
         (owners, lost)
     }
 
-    fn find_by_value(&mut self, history: &History, committed: &Committed, wrong: &mut Vec<String>) {
+    fn find_by_value(&mut self, history: &History, committed: &Committed, violations: &mut Vec<String>) {
         let mut writer_of: BTreeMap<&Bytes, usize> = BTreeMap::new();
-        for (place, op) in history.ops.iter().enumerate() {
-            written(&op.ask, |value| {
-                writer_of.insert(value, place);
+        for (index, op) in history.ops.iter().enumerate() {
+            written(&op.request, |value| {
+                writer_of.insert(value, index);
             });
         }
         let mut revision_of: BTreeMap<usize, i64> = BTreeMap::new();
@@ -68,42 +69,43 @@ impl Owners {
             let puts = events.iter().filter(|event| event.r#type() == EventType::Put);
             for event in puts {
                 let Some(kv) = &event.kv else { continue };
-                let Some(&place) = writer_of.get(&kv.value) else {
-                    wrong.push(format!("revision {revision} is invented, nobody wrote {event:?}"));
+                let Some(&index) = writer_of.get(&kv.value) else {
+                    violations.push(format!("revision {revision} matches no write: {event:?}"));
                     continue;
                 };
-                let op = &history.ops[place];
-                if let Some(other) = revision_of.insert(place, revision)
+                let op = &history.ops[index];
+                if let Some(other) = revision_of.insert(index, revision)
                     && other != revision
                 {
-                    wrong.push(format!("a write took effect twice, at revisions {other} and {revision}:\n  {op}"));
+                    violations.push(format!("a write took effect twice, at revisions {other} and {revision}:\n  {op}"));
                 }
                 match (&op.outcome, op.revision()) {
-                    (Outcome::Refused(words), _) => {
-                        wrong.push(format!("a write was refused ({words}) and took effect at {revision}:\n  {op}"));
+                    (Outcome::Refused(message), _) => {
+                        violations
+                            .push(format!("a write was refused ({message}) and took effect at {revision}:\n  {op}"));
                     }
                     (Outcome::Answered(_), answered) if answered != Some(revision) => {
-                        wrong.push(format!("a write was answered with {answered:?}, and is at {revision}:\n  {op}"));
+                        violations
+                            .push(format!("a write was answered with {answered:?}, and is at {revision}:\n  {op}"));
                     }
                     _ => {}
                 }
-                self.of.entry(revision).or_insert(Owner::Op(place));
+                self.of.entry(revision).or_insert(Owner::Op(index));
             }
         }
     }
 
-    /// A deletion of this key that nobody answered and that is not taken for
-    /// another revision yet. The earliest is the one that fits wherever any does.
+    /// Takes the earliest unanswered deletion of this key. If any of them satisfies real-time order, the earliest does.
     pub fn take_deletion(&mut self, key: &Bytes) -> Option<usize> {
         self.deletions.get_mut(key)?.pop()
     }
 }
 
 /// The values that a request may write.
-fn written<'a>(ask: &'a Ask, mut found: impl FnMut(&'a Bytes)) {
-    match ask {
-        Ask::Put(put) => found(&put.value),
-        Ask::Txn(txn) => puts(txn).for_each(|(_, value)| found(value)),
+fn written<'a>(request: &'a Request, mut found: impl FnMut(&'a Bytes)) {
+    match request {
+        Request::Put(put) => found(&put.value),
+        Request::Txn(txn) => puts(txn).for_each(|(_, value)| found(value)),
         _ => {}
     }
 }
@@ -115,18 +117,18 @@ fn puts(txn: &TxnRequest) -> impl Iterator<Item = (&Bytes, &Bytes)> {
     })
 }
 
-/// Whether events hold what an acknowledged write has written.
-fn holds(op: &Op, events: &[Event]) -> bool {
+/// Whether `events` contain the change of an acknowledged write.
+fn contains_write(op: &Op, events: &[Event]) -> bool {
     let has = |key: &Bytes, value: Option<&Bytes>| {
         events.iter().filter_map(|event| Some((event, event.kv.as_ref()?))).any(|(event, kv)| match value {
             Some(value) => event.r#type() == EventType::Put && kv.key == key && kv.value == value,
             None => event.r#type() == EventType::Delete && kv.key == key,
         })
     };
-    match &op.ask {
-        Ask::Put(put) => has(&put.key, Some(&put.value)),
-        Ask::Delete(delete) => has(&delete.key, None),
-        Ask::Txn(txn) => puts(txn).any(|(key, value)| has(key, Some(value))),
+    match &op.request {
+        Request::Put(put) => has(&put.key, Some(&put.value)),
+        Request::Delete(delete) => has(&delete.key, None),
+        Request::Txn(txn) => puts(txn).any(|(key, value)| has(key, Some(value))),
         _ => true,
     }
 }

@@ -1,57 +1,59 @@
-//! The committed changes, one after another, on the simulator's model of etcd:
-//! each must be what its owner asked for, each answer what the model says, each
-//! read the state at its revision.
+//! Replays the committed changes on the simulator's model of etcd. Each change must match its request, each response
+//! must match the model's, and each read must return the state at its revision.
 
 use super::committed::Committed;
 use super::owners::{Owner, Owners};
-use crate::history::{Answer, Ask, History, Op, Outcome};
+use crate::history::{History, Op, Outcome, Request, Response};
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest, RangeResponse, ResponseHeader};
 use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
 use sim::model::{Change, Model, Said};
 use std::collections::BTreeMap;
 
-/// What came of it.
+/// The result of a replay.
 pub struct Replayed {
     /// The model, as far as could be replayed.
     pub model: Model,
-    /// At which revision each lease took its keys with it.
+    /// The revision at which the keys of each lease were deleted.
     pub ends: BTreeMap<i64, i64>,
     /// How many reads were compared.
     pub reads: usize,
 }
 
-/// Replays until the end, or until nothing makes sense any more.
-pub fn replay(history: &History, committed: &Committed, owners: &mut Owners, wrong: &mut Vec<String>) -> Replayed {
+/// Replays to the end, or until the model diverges from the history.
+pub fn replay(history: &History, committed: &Committed, owners: &mut Owners, violations: &mut Vec<String>) -> Replayed {
     let mut replayed = Replayed { model: Model::default(), ends: BTreeMap::new(), reads: 0 };
     for op in &history.ops {
-        if let Ask::Grant(grant) = &op.ask {
-            // When a lease began is not in the order of revisions; that it is
-            // there while keys hang on it is.
+        if let Request::Grant(grant) = &op.request {
+            // Grants have no revision, so all are applied first. A lease only has to exist while keys are attached to
+            // it.
             let _ = replayed.model.apply(&InternalRaftRequest { lease_grant: Some(*grant), ..Default::default() });
         }
     }
     let mut reads = reads_by_revision(history);
-    read_all(&mut replayed, reads.remove(&1).unwrap_or_default(), wrong);
+    read_all(&mut replayed, reads.remove(&1).unwrap_or_default(), violations);
     for (&revision, events) in &committed.events {
-        let owner =
-            owners.of.get(&revision).copied().or_else(|| guess(&replayed.model, revision, events, owners, history));
+        let owner = owners
+            .of
+            .get(&revision)
+            .copied()
+            .or_else(|| infer_owner(&replayed.model, revision, events, owners, history));
         let Some(owner) = owner else {
-            wrong.push(format!("revision {revision} is invented, nobody asked for {events:?}"));
+            violations.push(format!("revision {revision} matches no request: {events:?}"));
             return replayed;
         };
         owners.of.insert(revision, owner);
-        if let Err(words) = carry_out(&mut replayed, revision, owner, events, history) {
-            wrong.push(words);
+        if let Err(message) = apply(&mut replayed, revision, owner, events, history) {
+            violations.push(message);
             return replayed;
         }
-        read_all(&mut replayed, reads.remove(&revision).unwrap_or_default(), wrong);
+        read_all(&mut replayed, reads.remove(&revision).unwrap_or_default(), violations);
         if replayed.model.revision != revision {
             return replayed;
         }
     }
     for (revision, op) in reads.into_iter().filter_map(|(revision, ops)| Some((revision, *ops.first()?))) {
-        wrong.push(format!("nobody committed revision {revision}, and it was answered to\n  {op}"));
+        violations.push(format!("a response reports the uncommitted revision {revision}:\n  {op}"));
     }
     replayed
 }
@@ -60,16 +62,23 @@ pub fn replay(history: &History, committed: &Committed, owners: &mut Owners, wro
 fn reads_by_revision(history: &History) -> BTreeMap<i64, Vec<&Op>> {
     let mut reads: BTreeMap<i64, Vec<&Op>> = BTreeMap::new();
     for op in history.ops.iter().filter(|op| !op.changed()) {
-        if let (Ask::Range(_) | Ask::Txn(_) | Ask::Delete(_), Some(revision)) = (&op.ask, op.revision()) {
+        if let (Request::Range(_) | Request::Txn(_) | Request::Delete(_), Some(revision)) = (&op.request, op.revision())
+        {
             reads.entry(revision).or_default().push(op);
         }
     }
     reads
 }
 
-/// Whose deletions nobody answered and no value tells: a lease's, if all keys
-/// hung on it, or else the earliest deletion of that key.
-fn guess(model: &Model, revision: i64, events: &[Event], owners: &mut Owners, history: &History) -> Option<Owner> {
+/// Infers the owner of deletions without a response: a lease if all keys were attached to it, otherwise the earliest
+/// unanswered deletion of the key.
+fn infer_owner(
+    model: &Model,
+    revision: i64,
+    events: &[Event],
+    owners: &mut Owners,
+    history: &History,
+) -> Option<Owner> {
     let mut leases = events.iter().map(|event| {
         let key = &event.kv.as_ref()?.key;
         Some(model.kv_at(key, revision - 1)?.lease)
@@ -80,12 +89,12 @@ fn guess(model: &Model, revision: i64, events: &[Event], owners: &mut Owners, hi
     }
     let [event] = events else { return None };
     let key = &event.kv.as_ref()?.key;
-    let place = owners.take_deletion(key)?;
-    debug_assert!(matches!(history.ops[place].ask, Ask::Delete(_)));
-    Some(Owner::Op(place))
+    let index = owners.take_deletion(key)?;
+    debug_assert!(matches!(history.ops[index].request, Request::Delete(_)));
+    Some(Owner::Op(index))
 }
 
-fn carry_out(
+fn apply(
     replayed: &mut Replayed,
     revision: i64,
     owner: Owner,
@@ -94,82 +103,86 @@ fn carry_out(
 ) -> Result<(), String> {
     let model = &mut replayed.model;
     let before = model.changes.len();
-    let request = match owner {
-        Owner::Op(place) => request(&history.ops[place].ask),
+    let raft_request = match owner {
+        Owner::Op(index) => raft_request(&history.ops[index].request),
         Owner::Lease(id) => {
             if let Some(other) = replayed.ends.insert(id, revision) {
-                return Err(format!("lease {id:x} took keys with it at revision {other}, and again at {revision}"));
+                return Err(format!(
+                    "the keys of lease {id:x} were deleted at revision {other}, and again at {revision}"
+                ));
             }
             InternalRaftRequest { lease_revoke: Some(LeaseRevokeRequest { id }), ..Default::default() }
         }
     };
-    let who = |words: String| match owner {
-        Owner::Op(place) => format!("{words}\n  {}", history.ops[place]),
-        Owner::Lease(id) => format!("{words}\n  the end of lease {id:x}"),
+    let with_owner = |message: String| match owner {
+        Owner::Op(index) => format!("{message}\n  {}", history.ops[index]),
+        Owner::Lease(id) => format!("{message}\n  the end of lease {id:x}"),
     };
-    let said = model.apply(&request);
+    let result = model.apply(&raft_request);
     let changes = &model.changes[before..];
     if model.revision != revision || !same(changes, events) {
-        return Err(who(format!("revision {revision} is {events:?}, and the request makes it {changes:?} ({said:?})")));
+        return Err(with_owner(format!(
+            "revision {revision} is {events:?}, but the request produces {changes:?} ({result:?})"
+        )));
     }
-    let Owner::Op(place) = owner else { return Ok(()) };
-    match (&history.ops[place].outcome, said) {
-        (Outcome::Answered(answer), Ok(said)) if !answers(answer, &said) => {
-            Err(who(format!("the answer at revision {revision} should be {said:?}")))
+    let Owner::Op(index) = owner else { return Ok(()) };
+    match (&history.ops[index].outcome, result) {
+        (Outcome::Answered(response), Ok(result)) if !matches_model(response, &result) => {
+            Err(with_owner(format!("the answer at revision {revision} should be {result:?}")))
         }
         _ => Ok(()),
     }
 }
 
 /// Compares reads with the state that the model is in.
-fn read_all(replayed: &mut Replayed, ops: Vec<&Op>, wrong: &mut Vec<String>) {
+fn read_all(replayed: &mut Replayed, ops: Vec<&Op>, violations: &mut Vec<String>) {
     let model = &mut replayed.model;
     let revision = model.revision;
     for op in ops {
         replayed.reads += 1;
-        let Outcome::Answered(answer) = &op.outcome else { continue };
-        let right = match (&op.ask, answer) {
-            (Ask::Range(ask), Answer::Range(got)) => {
-                let expected = model.range(ask);
+        let Outcome::Answered(response) = &op.outcome else { continue };
+        let is_correct = match (&op.request, response) {
+            (Request::Range(request), Response::Range(got)) => {
+                let expected = model.range(request);
                 let got = RangeResponse { header: only_revision(got.header.as_ref()), ..got.clone() };
                 expected.as_ref().is_ok_and(|expected| *expected == got)
             }
             _ => {
-                let said = model.apply(&request(&op.ask));
-                said.is_ok_and(|said| answers(answer, &said))
+                let result = model.apply(&raft_request(&op.request));
+                result.is_ok_and(|result| matches_model(response, &result))
             }
         };
-        if !right {
-            let state: Vec<(i64, KeyValue)> = match &op.ask {
-                Ask::Range(ask) => {
-                    let kvs = model.range(ask).map(|answer| answer.kvs).unwrap_or_default();
+        if !is_correct {
+            let state: Vec<(i64, KeyValue)> = match &op.request {
+                Request::Range(request) => {
+                    let kvs = model.range(request).map(|response| response.kvs).unwrap_or_default();
                     kvs.into_iter().map(|kv| (kv.mod_revision, kv)).collect()
                 }
                 _ => Vec::new(),
             };
-            wrong.push(format!("a read at revision {revision} is not the state there, {state:?}:\n  {op}"));
+            violations.push(format!("a read at revision {revision} differs from the model, {state:?}:\n  {op}"));
         }
         if model.revision != revision {
-            wrong.push(format!("a request was answered as if it changed nothing at revision {revision}:\n  {op}"));
+            violations.push(format!("a request was answered as if it changed nothing at revision {revision}:\n  {op}"));
             return;
         }
     }
 }
 
-fn request(ask: &Ask) -> InternalRaftRequest {
-    let mut request = InternalRaftRequest::default();
-    match ask {
-        Ask::Put(ask) => request.put = Some(ask.clone()),
-        Ask::Delete(ask) => request.delete_range = Some(ask.clone()),
-        Ask::Txn(ask) => request.txn = Some(ask.clone()),
-        Ask::Grant(ask) => request.lease_grant = Some(*ask),
-        Ask::Revoke(id) => request.lease_revoke = Some(LeaseRevokeRequest { id: *id }),
-        Ask::Range(_) | Ask::Renew(_) => {}
+fn raft_request(request: &Request) -> InternalRaftRequest {
+    let mut raft_request = InternalRaftRequest::default();
+    match request {
+        Request::Put(request) => raft_request.put = Some(request.clone()),
+        Request::Delete(request) => raft_request.delete_range = Some(request.clone()),
+        Request::Txn(request) => raft_request.txn = Some(request.clone()),
+        Request::Grant(request) => raft_request.lease_grant = Some(*request),
+        Request::Revoke(id) => raft_request.lease_revoke = Some(LeaseRevokeRequest { id: *id }),
+        Request::Range(_) | Request::Renew(_) => {}
     }
-    request
+    raft_request
 }
 
-/// Whether changes are what events tell.
+/// Whether the model's changes equal the events.
 fn same(changes: &[Change], events: &[Event]) -> bool {
     changes.len() == events.len()
         && changes.iter().zip(events).all(|(change, event)| {
@@ -183,21 +196,21 @@ fn same(changes: &[Change], events: &[Event]) -> bool {
         })
 }
 
-/// Whether an answer is what the model said. Of the outer header only the
-/// revision is the cluster's; the rest is the member's.
-fn answers(answer: &Answer, said: &Said) -> bool {
-    match (answer, said) {
-        (Answer::Put(got), Said::Put(expected)) => {
+/// Whether a response equals the model's. Only the revision of the outer header is compared: the other fields depend on
+/// the member.
+fn matches_model(response: &Response, result: &Said) -> bool {
+    match (response, result) {
+        (Response::Put(got), Said::Put(expected)) => {
             let mut got = got.clone();
             got.header = only_revision(got.header.as_ref());
             got == *expected
         }
-        (Answer::Delete(got), Said::Delete(expected)) => {
+        (Response::Delete(got), Said::Delete(expected)) => {
             let mut got = got.clone();
             got.header = only_revision(got.header.as_ref());
             got == *expected
         }
-        (Answer::Txn(got), Said::Txn(expected)) => {
+        (Response::Txn(got), Said::Txn(expected)) => {
             let mut got = got.clone();
             got.header = only_revision(got.header.as_ref());
             got == *expected

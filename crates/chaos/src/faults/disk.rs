@@ -1,100 +1,99 @@
 //! Disks that are full or lose their power, and wall clocks that jump.
 
-use super::{Fault, Later, leader, then};
-use crate::stage::Stage;
+use super::{Fault, FollowUps, leader, then};
+use crate::setup::Setup;
 use std::time::Duration;
 
 /// A year, in seconds.
 const YEAR: i64 = 365 * 24 * 3600;
 
-pub fn full_one(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = vec![stage.any(&mut fault.chance)];
-    full(stage, victims, fault, fault.lasts)
+pub fn full_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = vec![setup.any(&mut fault.rng)];
+    full(setup, victims, fault, fault.duration)
 }
 
-pub fn full_leader(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = vec![leader(stage, fault)];
-    full(stage, victims, fault, fault.lasts)
+pub fn full_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = vec![leader(setup, fault)];
+    full(setup, victims, fault, fault.duration)
 }
 
-pub fn full_all(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = (0..stage.members.len()).collect();
-    full(stage, victims, fault, fault.lasts / 2)
+pub fn full_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = (0..setup.members.len()).collect();
+    full(setup, victims, fault, fault.duration / 2)
 }
 
-/// Felt by each member of which a write was refused: it says so, once, and once
-/// more if it ends of it.
-fn full(stage: &mut Stage, victims: Vec<usize>, fault: &Fault, lasts: Duration) -> Later {
-    let mut said = Vec::new();
+/// Counts one effect for each member that logs a write failure for lack of space.
+fn full(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duration) -> FollowUps {
+    let mut log_offsets = Vec::new();
     for &victim in &victims {
-        let member = &mut stage.members[victim];
-        said.push((victim, member.log_bytes()));
-        member.excuse();
+        let member = &mut setup.members[victim];
+        log_offsets.push((victim, member.log_bytes()));
+        member.begin_disk_full();
         let filled = member.disk.fill();
-        stage.must("a disk is filled", filled);
+        setup.record_error("cannot fill a disk", filled);
     }
-    let felt = fault.felt.clone();
-    then(lasts, move |stage| {
-        for (victim, before) in said {
-            // It may have ended just now, of this.
-            let _ = stage.look();
-            let member = &mut stage.members[victim];
-            felt.note(u64::from(member.lacked_room_since(before)));
+    let effects = fault.effects.clone();
+    then(duration, move |setup| {
+        for (victim, before) in log_offsets {
+            // Detect an exit while the full disk still explains it.
+            let _ = setup.supervise();
+            let member = &mut setup.members[victim];
+            effects.add(u64::from(member.logged_no_space_since(before)));
             member.disk.free();
-            member.no_excuse();
+            member.end_disk_full();
         }
     })
 }
 
-pub fn power_of_one(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = vec![stage.any(&mut fault.chance)];
-    power(stage, victims, fault, fault.lasts)
+pub fn power_of_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = vec![setup.any(&mut fault.rng)];
+    power(setup, victims, fault, fault.duration)
 }
 
-pub fn power_of_all(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = (0..stage.members.len()).collect();
-    power(stage, victims, fault, fault.lasts / 3)
+pub fn power_of_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = (0..setup.members.len()).collect();
+    power(setup, victims, fault, fault.duration / 3)
 }
 
-/// Felt by each disk that has less than was written to it.
-fn power(stage: &mut Stage, victims: Vec<usize>, fault: &Fault, lasts: Duration) -> Later {
+/// Counts one effect for each disk that loses data.
+fn power(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duration) -> FollowUps {
     for &victim in &victims {
-        stage.members[victim].hold_down();
+        setup.members[victim].hold_down();
     }
     for &victim in &victims {
-        match stage.members[victim].disk.lose_power() {
-            Ok(lost) => fault.felt.note(u64::from(lost)),
-            Err(error) => stage.must("a disk loses its power", Err(error)),
+        match setup.members[victim].disk.lose_power() {
+            Ok(lost) => fault.effects.add(u64::from(lost)),
+            Err(error) => setup.record_error("cannot simulate a power loss", Err(error)),
         }
     }
-    then(lasts, move |stage| {
+    then(duration, move |setup| {
         for victim in victims {
-            let started = stage.members[victim].let_up();
-            stage.must("a member starts", started);
+            let started = setup.members[victim].release();
+            setup.record_error("cannot start a member", started);
         }
     })
 }
 
-pub fn clock_forward(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let seconds = [1, 30, 3_600, YEAR][fault.chance.usize(0..4)];
-    jump(stage, fault, seconds)
+pub fn clock_forward(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let seconds = [1, 30, 3_600, YEAR][fault.rng.usize(0..4)];
+    jump(setup, fault, seconds)
 }
 
-pub fn clock_back(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let seconds = [-1, -30, -3_600, -YEAR][fault.chance.usize(0..4)];
-    jump(stage, fault, seconds)
+pub fn clock_back(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let seconds = [-1, -30, -3_600, -YEAR][fault.rng.usize(0..4)];
+    jump(setup, fault, seconds)
 }
 
-/// The leader's clock one time in two, and back again at the end: two jumps.
-/// Felt if its process has looked at the clock in between.
-fn jump(stage: &mut Stage, fault: &mut Fault, seconds: i64) -> Later {
-    let victim = if fault.chance.bool() { stage.leader() } else { stage.any(&mut fault.chance) };
-    let Some(clock) = &mut stage.members[victim].clock else { return Later::new() };
-    let moved = clock.jump(seconds, fault.felt.clone());
-    stage.must("a clock is moved", moved.map_err(Into::into));
-    then(fault.lasts, move |stage| {
-        let Some(clock) = &mut stage.members[victim].clock else { return };
+/// Moves a clock, the leader's half of the time, and resets it at the end. Counts an effect if the process reads the
+/// clock in between.
+fn jump(setup: &mut Setup, fault: &mut Fault, seconds: i64) -> FollowUps {
+    let victim = if fault.rng.bool() { setup.leader() } else { setup.any(&mut fault.rng) };
+    let Some(clock) = &mut setup.members[victim].clock else { return FollowUps::new() };
+    let moved = clock.jump(seconds, fault.effects.clone());
+    setup.record_error("cannot move a clock", moved.map_err(Into::into));
+    then(fault.duration, move |setup| {
+        let Some(clock) = &mut setup.members[victim].clock else { return };
         let moved = clock.jump_back();
-        stage.must("a clock is moved back", moved.map_err(Into::into));
+        setup.record_error("cannot reset a clock", moved.map_err(Into::into));
     })
 }

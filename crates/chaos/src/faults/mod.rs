@@ -1,4 +1,4 @@
-//! The kinds of faults: a row each, what they do beside them by what is harmed.
+//! The table of fault kinds. The submodules implement them, grouped by target.
 
 mod disk;
 mod members;
@@ -6,61 +6,60 @@ mod network;
 mod operator;
 mod process;
 
-use crate::felt::Felt;
-use crate::stage::Stage;
+use crate::effect::EffectCounter;
+use crate::setup::Setup;
 use fastrand::Rng;
 use std::time::Duration;
 
 /// What a kind needs beyond namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needs {
-    /// Only those.
+    /// Only namespaces.
     Nothing,
-    /// A disk whose power can go.
+    /// A disk that can lose power.
     Power,
     /// A wall clock that can be moved.
     Clock,
-    /// Operators who change the members.
+    /// Membership changes are enabled.
     Operators,
 }
 
-/// What is done later, and when, counted from the beginning of the fault. The
-/// last of it ends the fault.
-pub type Later = Vec<(Duration, Box<dyn FnOnce(&mut Stage) + Send>)>;
+/// Follow-up actions, with their delays from the start of the fault. The last one ends the fault.
+pub type FollowUps = Vec<(Duration, Box<dyn FnOnce(&mut Setup) + Send>)>;
 
-/// A fault that begins.
+/// One instance of a fault.
 pub struct Fault {
-    /// On whom, and whatever else is left to chance.
-    pub chance: Rng,
-    /// How long.
-    pub lasts: Duration,
-    /// What shows that it had an effect.
-    pub felt: Felt,
-    /// The leader that it harms, if it is meant for one.
+    /// Chooses the targets and other parameters.
+    pub rng: Rng,
+    /// How long the fault lasts.
+    pub duration: Duration,
+    /// Counts its observed effects.
+    pub effects: EffectCounter,
+    /// The targeted leader, if any.
     pub leader: Option<usize>,
 }
 
 /// One kind of fault.
 pub struct Kind {
-    /// As the summary has it.
+    /// The name in the summary and on the command line.
     pub name: &'static str,
     /// What it needs.
     pub needs: Needs,
-    /// Whether a minute of it is worth trying.
+    /// Whether the fault may last up to a minute.
     pub may_be_long: bool,
-    /// Begins it. Whoever is harmed is drawn here.
-    pub begin: fn(&mut Stage, &mut Fault) -> Later,
+    /// Chooses the targets and starts the fault.
+    pub begin: fn(&mut Setup, &mut Fault) -> FollowUps,
 }
 
-const fn kind(name: &'static str, begin: fn(&mut Stage, &mut Fault) -> Later) -> Kind {
+const fn kind(name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
     Kind { name, needs: Needs::Nothing, may_be_long: false, begin }
 }
 
-const fn long(name: &'static str, begin: fn(&mut Stage, &mut Fault) -> Later) -> Kind {
+const fn long(name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
     Kind { name, needs: Needs::Nothing, may_be_long: true, begin }
 }
 
-const fn needing(needs: Needs, name: &'static str, begin: fn(&mut Stage, &mut Fault) -> Later) -> Kind {
+const fn needing(needs: Needs, name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
     Kind { name, needs, may_be_long: false, begin }
 }
 
@@ -79,16 +78,16 @@ pub const KINDS: [Kind; 35] = [
     long("majority and minority split", network::split),
     kind("all apart", network::all_apart),
     kind("ring: each hears only its neighbours", network::ring),
-    long("leader cannot speak", network::leader_dumb),
-    long("leader cannot hear", network::leader_deaf),
+    long("leader cannot speak", network::leader_cannot_send),
+    long("leader cannot hear", network::leader_cannot_receive),
     kind("one link, one way", network::one_way),
     kind("one link comes and goes", network::flapping),
     kind("delay and jitter", network::slow),
     kind("loss", network::loss),
-    kind("packets doubled and out of order", network::doubled),
+    kind("packets doubled and out of order", network::duplicated),
     kind("connections reset within a message", network::resets),
     kind("clients cut off from one", network::clients_cut),
-    kind("clients hear nothing", network::clients_deaf),
+    kind("clients hear nothing", network::clients_cannot_receive),
     long("one disk full", disk::full_one),
     kind("leader's disk full", disk::full_leader),
     kind("all disks full", disk::full_all),
@@ -103,25 +102,25 @@ pub const KINDS: [Kind; 35] = [
     needing(Needs::Operators, "two members updated at once", members::two_at_once),
 ];
 
-/// One thing later.
-fn then(after: Duration, act: impl FnOnce(&mut Stage) + Send + 'static) -> Later {
-    vec![(after, Box::new(act))]
+/// A single follow-up action.
+fn then(after: Duration, action: impl FnOnce(&mut Setup) + Send + 'static) -> FollowUps {
+    vec![(after, Box::new(action))]
 }
 
-/// Who leads. Where nobody says so just now the last one known is harmed, and
-/// that does not count: no leader was.
-fn leader(stage: &Stage, fault: &mut Fault) -> usize {
-    fault.leader = stage.who_leads();
+/// The current leader. If no member claims to lead, returns the last known leader, and the fault's effects are not
+/// counted.
+fn leader(setup: &Setup, fault: &mut Fault) -> usize {
+    fault.leader = setup.query_leader();
     fault.leader.unwrap_or_else(|| {
-        fault.felt = Felt::default();
-        stage.leader()
+        fault.effects = EffectCounter::default();
+        setup.leader()
     })
 }
 
-/// Who leads is taken away from the others by this, until the last of it: who asks there is told.
-fn away(stage: &Stage, leader: usize, mut later: Later) -> Later {
-    stage.away.set(leader, true);
-    let last = later.iter().map(|(after, _)| *after).max().unwrap_or_default();
-    later.extend(then(last, move |stage| stage.away.set(leader, false)));
-    later
+/// Marks `leader` as isolated until the last follow-up action, which notifies the clients of that member.
+fn mark_isolated(setup: &Setup, leader: usize, mut follow_ups: FollowUps) -> FollowUps {
+    setup.isolation.set(leader, true);
+    let last = follow_ups.iter().map(|(after, _)| *after).max().unwrap_or_default();
+    follow_ups.extend(then(last, move |setup| setup.isolation.set(leader, false)));
+    follow_ups
 }

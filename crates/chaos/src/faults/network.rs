@@ -1,10 +1,9 @@
-//! Links that are cut, one way or both, slow, lossy, or come and go. Felt is
-//! each packet that a fault has dropped, held back or doubled.
+//! Network faults: cut, slow, lossy and flapping links. Each dropped, delayed or duplicated packet counts as an effect.
 
-use super::{Fault, Later, away, leader, then};
-use crate::felt::Felt;
-use crate::stage::Stage;
-use crate::wire::{Effect, Trouble};
+use super::{Fault, FollowUps, leader, mark_isolated, then};
+use crate::effect::EffectCounter;
+use crate::network::{Action, Rule};
+use crate::setup::Setup;
 use std::time::Duration;
 
 type Links = Vec<(usize, usize)>;
@@ -15,145 +14,147 @@ fn between(left: &[usize], right: &[usize]) -> Links {
     pairs.filter(|(from, to)| from != to).flat_map(|(from, to)| [(from, to), (to, from)]).collect()
 }
 
-fn members(stage: &Stage) -> Vec<usize> {
-    (0..stage.members.len()).collect()
+fn members(setup: &Setup) -> Vec<usize> {
+    (0..setup.members.len()).collect()
 }
 
 fn without(all: &[usize], some: &[usize]) -> Vec<usize> {
     all.iter().copied().filter(|node| !some.contains(node)).collect()
 }
 
-fn harm(stage: &mut Stage, links: Links, effect: Effect, felt: &Felt, lasts: Duration) -> Later {
-    let number = stage.wire.harm(Trouble { links, effect, felt: felt.clone() });
-    then(lasts, move |stage| stage.wire.lift(number))
+fn add_rule(setup: &mut Setup, links: Links, action: Action, effects: &EffectCounter, duration: Duration) -> FollowUps {
+    let number = setup.network.add_rule(Rule { links, action, effects: effects.clone() });
+    then(duration, move |setup| setup.network.remove_rule(number))
 }
 
-fn cut(stage: &mut Stage, links: Links, fault: &Fault, lasts: Duration) -> Later {
-    harm(stage, links, Effect::Cut, &fault.felt, lasts)
+fn cut(setup: &mut Setup, links: Links, fault: &Fault, duration: Duration) -> FollowUps {
+    add_rule(setup, links, Action::Cut, &fault.effects, duration)
 }
 
-fn isolate(stage: &mut Stage, group: &[usize], fault: &Fault) -> Later {
-    let links = between(group, &without(&members(stage), group));
-    cut(stage, links, fault, fault.lasts)
+fn isolate(setup: &mut Setup, group: &[usize], fault: &Fault) -> FollowUps {
+    let links = between(group, &without(&members(setup), group));
+    cut(setup, links, fault, fault.duration)
 }
 
-pub fn isolate_one(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let one = stage.any(&mut fault.chance);
-    isolate(stage, &[one], fault)
+pub fn isolate_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let one = setup.any(&mut fault.rng);
+    isolate(setup, &[one], fault)
 }
 
-/// Clients still reach it, and must not believe it.
-pub fn isolate_leader(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let leader = leader(stage, fault);
-    let later = isolate(stage, &[leader], fault);
-    away(stage, leader, later)
+/// Clients still reach the leader, which must not give them stale responses.
+pub fn isolate_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let leader = leader(setup, fault);
+    let follow_ups = isolate(setup, &[leader], fault);
+    mark_isolated(setup, leader, follow_ups)
 }
 
-pub fn split(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let group = stage.some(stage.majority(), &mut fault.chance);
-    isolate(stage, &group, fault)
+pub fn split(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let group = setup.some(setup.majority(), &mut fault.rng);
+    isolate(setup, &group, fault)
 }
 
-pub fn all_apart(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let all = members(stage);
+pub fn all_apart(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let all = members(setup);
     let links = between(&all, &all);
-    cut(stage, links, fault, fault.lasts / 2)
+    cut(setup, links, fault, fault.duration / 2)
 }
 
-/// With three members: one link is cut, and only one member sees a majority
-/// whose members all see each other.
-pub fn ring(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let order = stage.some(stage.members.len(), &mut fault.chance);
+/// Each member reaches only its neighbours. With three members one link is cut, so only one member reaches both others.
+pub fn ring(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let order = setup.some(setup.members.len(), &mut fault.rng);
     let count = order.len();
     let mut links = between(&order, &order);
     links.retain(|(from, to)| {
-        let place = |node| order.iter().position(|other| *other == node).expect("each has its place");
-        let (from, to) = (place(*from), place(*to));
+        let index = |node| order.iter().position(|other| *other == node).expect("every member is in the ring");
+        let (from, to) = (index(*from), index(*to));
         let neighbours =
             if count <= 3 { from.abs_diff(to) == 1 } else { (from + 1) % count == to || (to + 1) % count == from };
         !neighbours
     });
-    cut(stage, links, fault, fault.lasts)
+    cut(setup, links, fault, fault.duration)
 }
 
-pub fn leader_dumb(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let leader = leader(stage, fault);
-    let links = members(stage).into_iter().filter(|&to| to != leader).map(|to| (leader, to)).collect();
-    let later = cut(stage, links, fault, fault.lasts);
-    away(stage, leader, later)
+pub fn leader_cannot_send(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let leader = leader(setup, fault);
+    let links = members(setup).into_iter().filter(|&to| to != leader).map(|to| (leader, to)).collect();
+    let follow_ups = cut(setup, links, fault, fault.duration);
+    mark_isolated(setup, leader, follow_ups)
 }
 
-pub fn leader_deaf(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let leader = leader(stage, fault);
-    let links = members(stage).into_iter().filter(|&from| from != leader).map(|from| (from, leader)).collect();
-    let later = cut(stage, links, fault, fault.lasts);
-    away(stage, leader, later)
+pub fn leader_cannot_receive(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let leader = leader(setup, fault);
+    let links = members(setup).into_iter().filter(|&from| from != leader).map(|from| (from, leader)).collect();
+    let follow_ups = cut(setup, links, fault, fault.duration);
+    mark_isolated(setup, leader, follow_ups)
 }
 
-pub fn one_way(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let two = stage.some(2, &mut fault.chance);
-    cut(stage, vec![(two[0], two[1])], fault, fault.lasts)
+pub fn one_way(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let two = setup.some(2, &mut fault.rng);
+    cut(setup, vec![(two[0], two[1])], fault, fault.duration)
 }
 
-pub fn flapping(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let two = stage.some(2, &mut fault.chance);
+pub fn flapping(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let two = setup.some(2, &mut fault.rng);
     let links = between(&two[..1], &two[1..]);
-    let mut later = Later::new();
-    let (mut at, lasts_ms) = (0, fault.lasts.as_millis() as u64);
-    while at < lasts_ms {
-        let (cut, whole) = (fault.chance.u64(20..600), fault.chance.u64(20..400));
-        let trouble = Trouble { links: links.clone(), effect: Effect::Cut, felt: fault.felt.clone() };
-        // Cut until the next whole time; each cut ends by itself.
-        let until = Duration::from_millis(cut.min(lasts_ms - at));
-        later.push((Duration::from_millis(at), Box::new(move |stage: &mut Stage| stage.wire.harm_for(trouble, until))));
-        at += cut + whole;
+    let mut follow_ups = FollowUps::new();
+    let (mut at, duration_ms) = (0, fault.duration.as_millis() as u64);
+    while at < duration_ms {
+        let (cut, connected) = (fault.rng.u64(20..600), fault.rng.u64(20..400));
+        let rule = Rule { links: links.clone(), action: Action::Cut, effects: fault.effects.clone() };
+        // Each cut expires by itself.
+        let until = Duration::from_millis(cut.min(duration_ms - at));
+        follow_ups.push((
+            Duration::from_millis(at),
+            Box::new(move |setup: &mut Setup| setup.network.add_rule_for(rule, until)),
+        ));
+        at += cut + connected;
     }
-    later
+    follow_ups
 }
 
-fn everywhere(stage: &Stage) -> Links {
-    let nodes: Vec<usize> = (0..stage.wire.nodes()).collect();
+fn all_links(setup: &Setup) -> Links {
+    let nodes: Vec<usize> = (0..setup.network.nodes()).collect();
     nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| (from, to))).collect()
 }
 
-pub fn slow(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let base = Duration::from_millis(fault.chance.u64(5..150));
-    let jitter = Duration::from_millis(fault.chance.u64(1..100));
-    let links = everywhere(stage);
-    harm(stage, links, Effect::Late { base, jitter }, &fault.felt, fault.lasts)
+pub fn slow(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let base = Duration::from_millis(fault.rng.u64(5..150));
+    let jitter = Duration::from_millis(fault.rng.u64(1..100));
+    let links = all_links(setup);
+    add_rule(setup, links, Action::Delay { base, jitter }, &fault.effects, fault.duration)
 }
 
-pub fn loss(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let (links, percent) = (everywhere(stage), fault.chance.u8(2..30));
-    harm(stage, links, Effect::Lost(percent), &fault.felt, fault.lasts)
+pub fn loss(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let (links, percent) = (all_links(setup), fault.rng.u8(2..30));
+    add_rule(setup, links, Action::Lost(percent), &fault.effects, fault.duration)
 }
 
-/// Felt only if there were packets of both kinds.
-pub fn doubled(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let jitter = Effect::Late { base: Duration::ZERO, jitter: Duration::from_millis(fault.chance.u64(2..60)) };
-    let (links, percent) = (everywhere(stage), fault.chance.u8(10..60));
-    let (twice, late) = (Felt::default(), Felt::default());
-    let mut later = harm(stage, links.clone(), Effect::Doubled(percent), &twice, fault.lasts);
-    later.extend(harm(stage, links, jitter, &late, fault.lasts));
-    let felt = fault.felt.clone();
-    later.extend(then(fault.lasts, move |_| felt.note(twice.times().min(late.times()))));
-    later
+/// Counts an effect only if packets were both duplicated and delayed.
+pub fn duplicated(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let jitter = Action::Delay { base: Duration::ZERO, jitter: Duration::from_millis(fault.rng.u64(2..60)) };
+    let (links, percent) = (all_links(setup), fault.rng.u8(10..60));
+    let (twice, late) = (EffectCounter::default(), EffectCounter::default());
+    let mut follow_ups = add_rule(setup, links.clone(), Action::Duplicated(percent), &twice, fault.duration);
+    follow_ups.extend(add_rule(setup, links, jitter, &late, fault.duration));
+    let effects = fault.effects.clone();
+    follow_ups.extend(then(fault.duration, move |_| effects.add(twice.count().min(late.count()))));
+    follow_ups
 }
 
-/// Felt is each connection that was reset.
-pub fn resets(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let (links, percent) = (everywhere(stage), fault.chance.u8(1..6));
-    harm(stage, links, Effect::Reset(percent), &fault.felt, fault.lasts)
+/// Each connection reset counts as an effect.
+pub fn resets(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let (links, percent) = (all_links(setup), fault.rng.u8(1..6));
+    add_rule(setup, links, Action::Reset(percent), &fault.effects, fault.duration)
 }
 
-pub fn clients_cut(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let (one, clients) = (stage.any(&mut fault.chance), stage.members.len());
-    cut(stage, between(&[one], &[clients]), fault, fault.lasts)
+pub fn clients_cut(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let (one, clients) = (setup.any(&mut fault.rng), setup.members.len());
+    cut(setup, between(&[one], &[clients]), fault, fault.duration)
 }
 
 /// Requests arrive, answers do not.
-pub fn clients_deaf(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let clients = stage.members.len();
-    let links = members(stage).into_iter().map(|from| (from, clients)).collect();
-    cut(stage, links, fault, fault.lasts / 2)
+pub fn clients_cannot_receive(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let clients = setup.members.len();
+    let links = members(setup).into_iter().map(|from| (from, clients)).collect();
+    cut(setup, links, fault, fault.duration / 2)
 }

@@ -1,17 +1,16 @@
-//! What an operator does at the wrong moment.
+//! Operator actions during other faults.
 
-use super::{Fault, Later, leader};
-use crate::stage::{Stage, endpoint};
+use super::{Fault, FollowUps, leader};
+use crate::setup::{Setup, endpoint};
 use client::{Client, Config};
 use std::time::Duration;
 
-/// The leader is asked to hand over to another, and may be unable to. Felt if it
-/// says that it has.
-pub fn move_leader(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let (leader, members) = (leader(stage, fault), stage.members.len());
-    let target = (leader + fault.chance.usize(1..members)) % members;
-    let felt = fault.felt.clone();
-    stage.runtime.spawn(async move {
+/// Requests a leadership transfer. Counts an effect if the request succeeds.
+pub fn move_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let (leader, members) = (leader(setup, fault), setup.members.len());
+    let target = (leader + fault.rng.usize(1..members)) % members;
+    let effects = fault.effects.clone();
+    setup.runtime.spawn(async move {
         let at = |number| {
             let mut config = Config::to([endpoint(number, members)]);
             config.timeout = Some(Duration::from_secs(2));
@@ -23,8 +22,8 @@ pub fn move_leader(stage: &mut Stage, fault: &mut Fault) -> Later {
             && let Some(header) = status.header
         {
             let moved = leader.move_leader(header.member_id).await.is_ok();
-            felt.note(u64::from(moved));
+            effects.add(u64::from(moved));
         }
     });
-    Later::new()
+    FollowUps::new()
 }

@@ -1,97 +1,98 @@
-//! Processes that are killed and stopped. Felt is each process that ran until
-//! then.
+//! Kills and stops processes. Each process that was running counts as an effect.
 
-use super::{Fault, Later, away, leader, then};
-use crate::felt::Felt;
-use crate::stage::Stage;
+use super::{Fault, FollowUps, leader, mark_isolated, then};
+use crate::effect::EffectCounter;
+use crate::setup::Setup;
 use std::time::Duration;
 
-/// How long a process lives at most that is killed again and again.
-const LIVES_MAX: Duration = Duration::from_millis(250);
+/// The longest lifetime of a process in a crash loop.
+const LIFETIME_MAX: Duration = Duration::from_millis(250);
 
-pub fn kill_one(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = vec![stage.any(&mut fault.chance)];
-    kill(stage, victims, fault, fault.lasts)
+pub fn kill_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = vec![setup.any(&mut fault.rng)];
+    kill(setup, victims, fault, fault.duration)
 }
 
-pub fn kill_leader(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = vec![leader(stage, fault)];
-    kill(stage, victims, fault, fault.lasts)
+pub fn kill_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = vec![leader(setup, fault)];
+    kill(setup, victims, fault, fault.duration)
 }
 
-pub fn kill_majority(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = stage.some(stage.majority(), &mut fault.chance);
-    kill(stage, victims, fault, fault.lasts)
+pub fn kill_majority(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = setup.some(setup.majority(), &mut fault.rng);
+    kill(setup, victims, fault, fault.duration)
 }
 
-pub fn kill_all(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = (0..stage.members.len()).collect();
-    // Nothing happens meanwhile: not for long.
-    kill(stage, victims, fault, fault.lasts / 3)
+pub fn kill_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = (0..setup.members.len()).collect();
+    // The cluster does nothing during this fault, so keep it short.
+    kill(setup, victims, fault, fault.duration / 3)
 }
 
-fn kill(stage: &mut Stage, victims: Vec<usize>, fault: &Fault, lasts: Duration) -> Later {
-    victims.iter().for_each(|&victim| hold_down(stage, victim, &fault.felt));
-    then(lasts, move |stage| let_up(stage, &victims))
+fn kill(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duration) -> FollowUps {
+    victims.iter().for_each(|&victim| hold_down(setup, victim, &fault.effects));
+    then(duration, move |setup| release(setup, &victims))
 }
 
-fn hold_down(stage: &mut Stage, victim: usize, felt: &Felt) {
-    let ran = stage.members[victim].hold_down();
-    felt.note(u64::from(ran));
+fn hold_down(setup: &mut Setup, victim: usize, effects: &EffectCounter) {
+    let ran = setup.members[victim].hold_down();
+    effects.add(u64::from(ran));
 }
 
-fn let_up(stage: &mut Stage, victims: &[usize]) {
+fn release(setup: &mut Setup, victims: &[usize]) {
     for &victim in victims {
-        let started = stage.members[victim].let_up();
-        stage.must("a member starts", started);
+        let started = setup.members[victim].release();
+        setup.record_error("cannot start a member", started);
     }
 }
 
-/// Killed soon after each start: in the middle of recovery, if that takes long.
-/// The first time is like any other kill; felt are those that come after it.
-pub fn crash_loop(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let (chance, lasts) = (&mut fault.chance, fault.lasts);
-    let victim = stage.any(chance);
-    let times = chance.u32(2..6);
-    stage.members[victim].hold_down();
-    let mut later = Later::new();
+/// Kills a member soon after each start, possibly during recovery. The first kill is an ordinary one and does not count
+/// as an effect.
+pub fn crash_loop(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let (rng, duration) = (&mut fault.rng, fault.duration);
+    let victim = setup.any(rng);
+    let times = rng.u32(2..6);
+    setup.members[victim].hold_down();
+    let mut follow_ups = FollowUps::new();
     for turn in 1..=times {
-        let at = lasts * turn / times;
-        later.push((at, Box::new(move |stage: &mut Stage| let_up(stage, &[victim]))));
+        let at = duration * turn / times;
+        follow_ups.push((at, Box::new(move |setup: &mut Setup| release(setup, &[victim]))));
         if turn < times {
-            // Dead before the next start, so that each end has its start.
-            let lives = (lasts / times).min(LIVES_MAX).mul_f64(chance.f64());
-            let felt = fault.felt.clone();
-            later.push((at + lives, Box::new(move |stage: &mut Stage| hold_down(stage, victim, &felt))));
+            // The kill precedes the next start, so kills and starts alternate.
+            let lifetime = (duration / times).min(LIFETIME_MAX).mul_f64(rng.f64());
+            let effects = fault.effects.clone();
+            follow_ups.push((at + lifetime, Box::new(move |setup: &mut Setup| hold_down(setup, victim, &effects))));
         }
     }
-    later
+    follow_ups
 }
 
-pub fn stop_one(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = vec![stage.any(&mut fault.chance)];
-    stop(stage, victims, fault, fault.lasts)
+pub fn stop_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = vec![setup.any(&mut fault.rng)];
+    stop(setup, victims, fault, fault.duration)
 }
 
-pub fn stop_leader(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let leader = leader(stage, fault);
-    let later = stop(stage, vec![leader], fault, fault.lasts);
-    away(stage, leader, later)
+pub fn stop_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let leader = leader(setup, fault);
+    let follow_ups = stop(setup, vec![leader], fault, fault.duration);
+    mark_isolated(setup, leader, follow_ups)
 }
 
-pub fn stop_most(stage: &mut Stage, fault: &mut Fault) -> Later {
-    let victims = stage.some(stage.members.len() - 1, &mut fault.chance);
-    stop(stage, victims, fault, fault.lasts / 2)
+pub fn stop_most(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+    let victims = setup.some(setup.members.len() - 1, &mut fault.rng);
+    stop(setup, victims, fault, fault.duration / 2)
 }
 
-fn stop(stage: &mut Stage, victims: Vec<usize>, fault: &Fault, lasts: Duration) -> Later {
-    let mut births = Vec::new();
+fn stop(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duration) -> FollowUps {
+    let mut stopped = Vec::new();
     for victim in victims {
-        let member = &mut stage.members[victim];
+        let member = &mut setup.members[victim];
         let ran = !member.is_frozen();
-        let Some(birth) = member.freeze() else { continue };
-        fault.felt.note(u64::from(ran));
-        births.push((victim, birth));
+        let Some(generation) = member.freeze() else { continue };
+        fault.effects.add(u64::from(ran));
+        stopped.push((victim, generation));
     }
-    then(lasts, move |stage| births.into_iter().for_each(|(victim, birth)| stage.members[victim].thaw(birth)))
+    then(duration, move |setup| {
+        stopped.into_iter().for_each(|(victim, generation)| setup.members[victim].thaw(generation))
+    })
 }

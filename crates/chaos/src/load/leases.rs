@@ -1,9 +1,8 @@
-//! Clients with leases: granted, held for a while, and then left to end, or
-//! revoked.
+//! Clients that grant leases, renew them for a while, and then revoke them or let them expire.
 
 use super::writers::send;
-use crate::history::{Answer, Ask, Outcome};
-use crate::notebook::Notebook;
+use crate::history::{Outcome, Request, Response};
+use crate::recorder::Recorder;
 use client::Client;
 use fastrand::Rng;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
@@ -12,54 +11,55 @@ use std::time::Duration;
 
 /// Renewals of one lease, at most.
 const RENEWALS_MAX: u32 = 8;
-/// Until another lease is asked for.
-const AFTER_REFUSAL: Duration = Duration::from_millis(100);
+/// Pause after a failed grant.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How long a renewal may take: the library repeats it until it is answered.
-const RENEWAL: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Holds lease after lease until the load ends.
-pub async fn hold(number: usize, client: Client, notebook: Arc<Notebook>, seed: u64) {
-    let mut chance = Rng::with_seed(seed ^ (number as u64) << 48);
+pub async fn hold(number: usize, client: Client, recorder: Arc<Recorder>, seed: u64) {
+    let mut rng = Rng::with_seed(seed ^ (number as u64) << 48);
     let mut count = 0;
-    while !notebook.stopped() {
+    while !recorder.stopped() {
         count += 1;
         let id = ((number as i64 + 1) << 32) | count;
-        hold_one(id, number, &client, &notebook, &mut chance).await;
+        hold_one(id, number, &client, &recorder, &mut rng).await;
     }
 }
 
-async fn hold_one(id: i64, number: usize, client: &Client, notebook: &Notebook, chance: &mut Rng) {
-    let (keys, seconds) = (chance.u32(1..4), chance.i64(1..5));
-    let Some(granted) = grant(id, keys, seconds, number, client, notebook).await else { return };
+async fn hold_one(id: i64, number: usize, client: &Client, recorder: &Recorder, rng: &mut Rng) {
+    let (keys, seconds) = (rng.u32(1..4), rng.i64(1..5));
+    let Some(granted) = grant(id, keys, seconds, number, client, recorder).await else { return };
     let third = granted.unsigned_abs() * 1_000 / 3;
-    for _ in 0..chance.u32(0..RENEWALS_MAX) {
+    for _ in 0..rng.u32(0..RENEWALS_MAX) {
         // Mostly in time, now and then at the last moment.
-        let late = if chance.u8(0..6) == 0 { 3 * third } else { third };
-        notebook.pause(Duration::from_millis(chance.u64(third / 2..late + 1))).await;
-        if notebook.stopped() {
+        let late = if rng.u8(0..6) == 0 { 3 * third } else { third };
+        recorder.pause(Duration::from_millis(rng.u64(third / 2..late + 1))).await;
+        if recorder.stopped() {
             return;
         }
-        if !renew(id, number, client, notebook).await {
+        if !renew(id, number, client, recorder).await {
             break;
         }
     }
-    if chance.u8(0..5) == 0 {
-        ask(number, client, notebook, Ask::Revoke(id), RENEWAL).await;
+    if rng.u8(0..5) == 0 {
+        request(number, client, recorder, Request::Revoke(id), REQUEST_TIMEOUT).await;
     }
 }
 
-/// A lease with so many keys. The seconds granted; none if it was not, after a pause.
+/// Grants a lease and attaches `keys` keys. Returns the granted TTL, or None after a pause if the grant fails.
 pub async fn grant(
     id: i64,
     keys: u32,
     seconds: i64,
     number: usize,
     client: &Client,
-    notebook: &Notebook,
+    recorder: &Recorder,
 ) -> Option<i64> {
-    let grant = Ask::Grant(LeaseGrantRequest { ttl: seconds, id });
-    let Outcome::Answered(Answer::Grant(granted)) = ask(number, client, notebook, grant, RENEWAL).await else {
-        notebook.pause(AFTER_REFUSAL).await;
+    let grant = Request::Grant(LeaseGrantRequest { ttl: seconds, id });
+    let Outcome::Answered(Response::Grant(granted)) = request(number, client, recorder, grant, REQUEST_TIMEOUT).await
+    else {
+        recorder.pause(RETRY_PAUSE).await;
         return None;
     };
     for key in 0..keys {
@@ -69,23 +69,29 @@ pub async fn grant(
             lease: id,
             ..PutRequest::default()
         };
-        ask(number, client, notebook, Ask::Put(put), RENEWAL).await;
+        request(number, client, recorder, Request::Put(put), REQUEST_TIMEOUT).await;
     }
     Some(granted.ttl)
 }
 
-/// Whether it was answered.
-pub async fn renew(id: i64, number: usize, client: &Client, notebook: &Notebook) -> bool {
-    matches!(ask(number, client, notebook, Ask::Renew(id), RENEWAL).await, Outcome::Answered(_))
+/// Renews a lease. Returns whether the request was answered.
+pub async fn renew(id: i64, number: usize, client: &Client, recorder: &Recorder) -> bool {
+    matches!(request(number, client, recorder, Request::Renew(id), REQUEST_TIMEOUT).await, Outcome::Answered(_))
 }
 
-/// Asks, and writes down what came of it within so long.
-pub async fn ask(number: usize, client: &Client, notebook: &Notebook, ask: Ask, patience: Duration) -> Outcome {
-    let begin = notebook.now();
-    let outcome = match tokio::time::timeout(patience, send(client, &ask)).await {
+/// Sends a request with a timeout and records its outcome.
+pub async fn request(
+    number: usize,
+    client: &Client,
+    recorder: &Recorder,
+    request: Request,
+    timeout: Duration,
+) -> Outcome {
+    let begin = recorder.now();
+    let outcome = match tokio::time::timeout(timeout, send(client, &request)).await {
         Ok(outcome) => outcome,
-        Err(_) => Outcome::Unknown("given up".to_owned()),
+        Err(_) => Outcome::Unknown("timed out".to_owned()),
     };
-    notebook.ended(number, begin, ask, outcome.clone());
+    recorder.record_op(number, begin, request, outcome.clone());
     outcome
 }

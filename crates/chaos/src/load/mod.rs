@@ -1,13 +1,13 @@
-//! Clients: what they ask while faults happen, written down.
+//! The clients that send and record requests during the faults.
 
+mod idle_clients;
 mod leases;
-mod sitters;
 mod watches;
 mod writers;
 
 use crate::history::Outcome;
-use crate::notebook::Notebook;
-use crate::stage::{Stage, endpoint};
+use crate::recorder::Recorder;
+use crate::setup::{Setup, endpoint};
 use anyhow::{Context, Result, bail};
 use client::{Client, Code, Config, Error};
 use std::collections::BTreeMap;
@@ -16,34 +16,34 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-pub use watches::tell_again;
+pub use watches::replay_history;
 pub use writers::send;
 
-/// How long one request may take, with what the client library repeats.
-const REQUEST: Duration = Duration::from_secs(3);
-/// How long a member may take to say who leads.
-const STATUS: Duration = Duration::from_millis(400);
-/// Who leads is asked so often.
-const ASKS_EVERY: Duration = Duration::from_millis(200);
+/// Includes the retries of the client library.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout of the status requests that find the leader.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(400);
+/// Interval between those requests.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Clients of each kind.
 const WRITERS: usize = 9;
 const LEASE_HOLDERS: usize = 6;
-/// Clients that know one member, for each member.
-const KNOW_ONE: usize = 2;
-/// How long they wait: longer than a member lets a request wait, so that they hear of what has failed.
-const LONGER: Duration = Duration::from_secs(12);
-/// One of the keys that writers want, one of those with leases, one of a single key.
+/// Single-endpoint writers per member.
+const PINNED_WRITERS: usize = 2;
+/// Longer than the server's request timeout, so that these writers receive its errors.
+const PINNED_WRITER_TIMEOUT: Duration = Duration::from_secs(12);
+/// One each for the writers' keys, the leased keys and a single key.
 const LATE_WATCHERS: usize = 3;
-/// The operator compacts about so often, and leaves so many revisions behind the slowest witness.
-const COMPACTS_EVERY: Duration = Duration::from_secs(4);
-const KEPT: i64 = 100;
+/// The interval of compactions, and the revisions that they keep below the slowest witness.
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(4);
+const KEPT_REVISIONS: i64 = 100;
 
 /// All clients of a run.
 pub struct Load {
-    /// What they do.
-    pub notebook: Arc<Notebook>,
-    asking: JoinSet<()>,
-    watching: JoinSet<()>,
+    /// Records their requests.
+    pub recorder: Arc<Recorder>,
+    requesters: JoinSet<()>,
+    watchers: JoinSet<()>,
 }
 
 /// A client of these members.
@@ -55,15 +55,15 @@ pub fn client(which: &[usize], members: usize, timeout: Duration) -> Result<Clie
 }
 
 impl Load {
-    /// Clients begin, and with them an operator, if there is one, who compacts.
-    pub fn start(stage: &Stage, seed: u64, operator: bool) -> Result<Load> {
-        let (members, leader) = (stage.members.len(), stage.leader.clone());
-        let notebook = Arc::new(Notebook::default());
-        let (mut asking, mut watching) = (JoinSet::new(), JoinSet::new());
+    /// Starts the clients. With `compacts`, one of them compacts periodically.
+    pub fn start(setup: &Setup, seed: u64, compacts: bool) -> Result<Load> {
+        let (members, leader) = (setup.members.len(), setup.leader.clone());
+        let recorder = Arc::new(Recorder::default());
+        let (mut requesters, mut watchers) = (JoinSet::new(), JoinSet::new());
         let all: Vec<usize> = (0..members).collect();
         for number in 0..members {
-            let client = client(&[number], members, REQUEST)?;
-            watching.spawn(watches::witness(number, client, notebook.clone()));
+            let client = client(&[number], members, REQUEST_TIMEOUT)?;
+            watchers.spawn(watches::witness(number, client, recorder.clone()));
         }
         for number in 0..WRITERS {
             // Some know all members, some only one or two.
@@ -72,62 +72,64 @@ impl Load {
                 1 => vec![number % members],
                 _ => vec![number % members, (number + 1) % members],
             };
-            let client = client(&known, members, REQUEST)?;
-            asking.spawn(writers::write(members + number, client, notebook.clone(), seed));
+            let client = client(&known, members, REQUEST_TIMEOUT)?;
+            requesters.spawn(writers::write(members + number, client, recorder.clone(), seed));
         }
         for number in 0..LEASE_HOLDERS {
-            let client = client(&all, members, REQUEST)?;
-            asking.spawn(leases::hold(members + WRITERS + number, client, notebook.clone(), seed));
+            let client = client(&all, members, REQUEST_TIMEOUT)?;
+            requesters.spawn(leases::hold(members + WRITERS + number, client, recorder.clone(), seed));
         }
         for number in 0..LATE_WATCHERS {
-            let client = client(&all, members, REQUEST)?;
-            watching.spawn(watches::come_late(
+            let client = client(&all, members, REQUEST_TIMEOUT)?;
+            watchers.spawn(watches::late_watcher(
                 number,
                 members + WRITERS + LEASE_HOLDERS + number,
                 client,
-                notebook.clone(),
+                recorder.clone(),
                 seed,
             ));
         }
         for member in 0..members {
             let number = members + WRITERS + LEASE_HOLDERS + LATE_WATCHERS + member;
-            let (here, all) = (client(&[member], members, sitters::PATIENCE)?, client(&all, members, REQUEST)?);
-            let seat = sitters::Seat { number, member, here, all };
-            asking.spawn(sitters::sit(seat, stage.away.clone(), notebook.clone(), seed));
+            let (direct, all) =
+                (client(&[member], members, idle_clients::TIMEOUT)?, client(&all, members, REQUEST_TIMEOUT)?);
+            let client = idle_clients::IdleClient { number, member, direct, all };
+            requesters.spawn(idle_clients::run(client, setup.isolation.clone(), recorder.clone(), seed));
         }
-        if operator {
-            asking.spawn(compact(client(&all, members, REQUEST)?, notebook.clone()));
+        if compacts {
+            requesters.spawn(compact(client(&all, members, REQUEST_TIMEOUT)?, recorder.clone()));
         }
-        let asked = all.iter().map(|&number| client(&[number], members, STATUS)).collect::<Result<Vec<_>>>()?;
-        asking.spawn(look_for_leader(asked, leader, notebook.clone()));
-        Ok(Load { notebook, asking, watching })
+        let probes =
+            all.iter().map(|&number| client(&[number], members, STATUS_TIMEOUT)).collect::<Result<Vec<_>>>()?;
+        requesters.spawn(track_leader(probes, leader, recorder.clone()));
+        Ok(Load { recorder, requesters, watchers })
     }
 
-    /// More writers, each of which knows one member only; which, by the number of the client.
-    pub fn know_one_each(&mut self, stage: &Stage, seed: u64) -> Result<BTreeMap<usize, usize>> {
-        let members = stage.members.len();
+    /// Adds writers that each use a single member. Returns the member for each client number.
+    pub fn add_pinned_writers(&mut self, setup: &Setup, seed: u64) -> Result<BTreeMap<usize, usize>> {
+        let members = setup.members.len();
         let first = 2 * members + WRITERS + LEASE_HOLDERS + LATE_WATCHERS;
         let mut known = BTreeMap::new();
-        for number in 0..members * KNOW_ONE {
+        for number in 0..members * PINNED_WRITERS {
             let member = number % members;
-            let client = client(&[member], members, LONGER)?;
-            self.asking.spawn(writers::write(first + number, client, self.notebook.clone(), seed));
+            let client = client(&[member], members, PINNED_WRITER_TIMEOUT)?;
+            self.requesters.spawn(writers::write(first + number, client, self.recorder.clone(), seed));
             known.insert(first + number, member);
         }
         Ok(known)
     }
 
-    /// Lets the load go on for so long. Fails as soon as one of its clients has ended.
-    pub async fn go_on(&mut self, length: Duration) -> Result<()> {
-        let Ok(ended) = tokio::time::timeout(length, self.asking.join_next()).await else { return Ok(()) };
+    /// Lets the load run for `length`. Fails as soon as one of its clients exits.
+    pub async fn run_for(&mut self, length: Duration) -> Result<()> {
+        let Ok(ended) = tokio::time::timeout(length, self.requesters.join_next()).await else { return Ok(()) };
         ended.context("a load has clients")?.context("a client of the load")?;
         bail!("a client ended before the load did")
     }
 
-    /// Clients end what they have begun; watches go on.
+    /// Stops the clients after their current requests. Watches stay open.
     pub async fn stop(&mut self) -> Result<()> {
-        self.notebook.stop();
-        while let Some(ended) = self.asking.join_next().await {
+        self.recorder.stop();
+        while let Some(ended) = self.requesters.join_next().await {
             ended.context("a client of the load")?;
         }
         Ok(())
@@ -136,14 +138,14 @@ impl Load {
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.asking.abort_all();
-        self.watching.abort_all();
+        self.requesters.abort_all();
+        self.watchers.abort_all();
     }
 }
 
-/// A request has failed: surely without effect, or nobody knows.
-pub fn failed(error: &Error) -> Outcome {
-    /// Words that a member says before it changes anything, or instead of it.
+/// Classifies an error: the request had no effect, or its outcome is unknown.
+pub fn error_outcome(error: &Error) -> Outcome {
+    /// Errors that a member returns without changing anything.
     const WITHOUT_EFFECT: [&str; 6] = [
         "etcdserver: requested lease not found",
         "etcdserver: mvcc: database space exceeded",
@@ -152,7 +154,7 @@ pub fn failed(error: &Error) -> Outcome {
         "etcdserver: mvcc: required revision is a future revision",
         "etcdserver: lease already exists",
     ];
-    let refused = WITHOUT_EFFECT.iter().any(|words| error.says(words));
+    let refused = WITHOUT_EFFECT.iter().any(|message| error.says(message));
     match error.code() {
         _ if refused => Outcome::Refused(error.to_string()),
         Some(Code::InvalidArgument) | None => Outcome::Refused(error.to_string()),
@@ -161,30 +163,30 @@ pub fn failed(error: &Error) -> Outcome {
 }
 
 /// Compacts what all witnesses have seen.
-async fn compact(client: Client, notebook: Arc<Notebook>) {
+async fn compact(client: Client, recorder: Arc<Recorder>) {
     loop {
-        notebook.pause(COMPACTS_EVERY).await;
-        if notebook.stopped() {
+        recorder.pause(COMPACTION_INTERVAL).await;
+        if recorder.stopped() {
             return;
         }
-        let seen = notebook.witnesses().into_iter().map(|(_, upto)| upto).min().unwrap_or(0);
-        if seen > KEPT {
-            notebook.compacts(seen - KEPT);
-            let request = proto::etcdserverpb::CompactionRequest { revision: seen - KEPT, physical: false };
-            // Whether it succeeds is no promise; what it does to watches is.
+        let seen = recorder.witnesses().into_iter().map(|(_, upto)| upto).min().unwrap_or(0);
+        if seen > KEPT_REVISIONS {
+            recorder.record_compaction(seen - KEPT_REVISIONS);
+            let request = proto::etcdserverpb::CompactionRequest { revision: seen - KEPT_REVISIONS, physical: false };
+            // A compaction may fail. Only its effect on watches is checked.
             if client.compact(request).await.is_ok() {
-                notebook.has_compacted();
+                recorder.count_compaction();
             }
         }
     }
 }
 
-/// Keeps the number of the leader up to date. Members tell it only when they are asked.
-async fn look_for_leader(members: Vec<Client>, leader: Arc<AtomicUsize>, notebook: Arc<Notebook>) {
-    while !notebook.stopped() {
-        let asked = members.iter().map(Client::status);
+/// Polls the members to keep `leader` up to date.
+async fn track_leader(members: Vec<Client>, leader: Arc<AtomicUsize>, recorder: Arc<Recorder>) {
+    while !recorder.stopped() {
+        let probes = members.iter().map(Client::status);
         let mut best = None;
-        for (number, one) in asked.enumerate() {
+        for (number, one) in probes.enumerate() {
             let Ok(status) = one.await else { continue };
             let id = status.header.as_ref().map_or(0, |header| header.member_id);
             if status.leader == id && best.is_none_or(|(term, _)| status.raft_term > term) {
@@ -194,7 +196,7 @@ async fn look_for_leader(members: Vec<Client>, leader: Arc<AtomicUsize>, noteboo
         if let Some((_, number)) = best {
             leader.store(number, Ordering::Relaxed);
         }
-        notebook.pause(ASKS_EVERY).await;
+        recorder.pause(LEADER_POLL_INTERVAL).await;
     }
 }
 
@@ -204,13 +206,13 @@ mod tests {
     use client::Status;
 
     #[test]
-    fn what_surely_has_no_effect_is_told_from_what_nobody_knows() {
-        let says = |code, words: &str| failed(&Error::Status(Status::new(code, words)));
-        let refused = says(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
+    fn refusals_are_distinguished_from_unknown_outcomes() {
+        let classify = |code, message: &str| error_outcome(&Error::Status(Status::new(code, message)));
+        let refused = classify(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
         assert!(matches!(refused, Outcome::Refused(_)));
-        assert!(matches!(says(Code::NotFound, "etcdserver: requested lease not found"), Outcome::Refused(_)));
-        assert!(matches!(says(Code::Unavailable, "etcdserver: request timed out"), Outcome::Unknown(_)));
-        assert!(matches!(says(Code::Unavailable, "etcdserver: leader changed"), Outcome::Unknown(_)));
-        assert!(matches!(failed(&Error::Deadline { troubles: Vec::new() }), Outcome::Unknown(_)));
+        assert!(matches!(classify(Code::NotFound, "etcdserver: requested lease not found"), Outcome::Refused(_)));
+        assert!(matches!(classify(Code::Unavailable, "etcdserver: request timed out"), Outcome::Unknown(_)));
+        assert!(matches!(classify(Code::Unavailable, "etcdserver: leader changed"), Outcome::Unknown(_)));
+        assert!(matches!(error_outcome(&Error::Deadline { troubles: Vec::new() }), Outcome::Unknown(_)));
     }
 }

@@ -1,9 +1,8 @@
-//! Clients that watch: witnesses, one on each member, that see everything from
-//! the first revision to the last, and some that come late, look for a while
-//! at what has been, and go.
+//! Watch clients. Each member has a witness, which watches all keys from the first revision to the last. Late watchers
+//! repeatedly open short watches, mostly at past revisions.
 
-use crate::history::{ALL, Nanos, Told};
-use crate::notebook::Notebook;
+use crate::history::{ALL, Nanos, WatchRecord};
+use crate::recorder::Recorder;
 use bytes::Bytes;
 use client::Client;
 use client::range::prefix_end;
@@ -15,72 +14,68 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
-/// A watch that cannot go on is begun again so often: nothing tells when a member serves again.
+/// Interval between attempts to reopen a failed watch.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How far back those look who come late, at most, in revisions.
+/// How many revisions in the past a late watcher starts, at most.
 const BACK_MAX: i64 = 600;
-/// How long they stay, in milliseconds.
-const STAYS_MS: std::ops::Range<u64> = 500..5_000;
+/// How long its watch stays open.
+const LIFETIME_MS: std::ops::Range<u64> = 500..5_000;
 
-/// Watches all keys on one member until it is dropped. Begins again where it
-/// was when its watch cannot go on.
-pub async fn witness(number: usize, client: Client, notebook: Arc<Notebook>) {
-    let watch = notebook.watches(told(number, &all_from(1)));
-    follow(&client, &all_from(1), &notebook, watch, pending()).await;
+/// Watches all keys on one member until it is dropped. Resumes after errors.
+pub async fn witness(number: usize, client: Client, recorder: Arc<Recorder>) {
+    let watch = recorder.add_watch(new_record(number, &all_from(1)));
+    follow(&client, &all_from(1), &recorder, watch, pending()).await;
 }
 
-/// Notes what this watch is told, until it is cancelled or has come as far as
-/// `enough` says, once that says so. Where it cannot go on it begins again. One
-/// that did not ask for notices asks how far it is, again and again, as soon as
-/// it is to leave.
+/// Records the responses of a watch until it is cancelled or reaches the revision that `target` resolves to. Resumes
+/// after errors. Once the target is known, a watch without `progress_notify` requests progress periodically.
 async fn follow(
     client: &Client,
     create: &WatchCreateRequest,
-    notebook: &Notebook,
+    recorder: &Recorder,
     watch: usize,
-    enough: impl Future<Output = i64>,
+    target: impl Future<Output = i64>,
 ) {
     let mut watcher = client.watch(create.clone());
-    let mut pace = tokio::time::interval(PAUSE);
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut enough = pin!(enough);
+    let mut ticker = tokio::time::interval(PAUSE);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut target = pin!(target);
     let mut wanted = None;
-    while wanted.is_none_or(|wanted| notebook.upto(watch) < wanted) {
+    while wanted.is_none_or(|wanted| recorder.upto(watch) < wanted) {
         tokio::select! {
-            told = watcher.next() => match told {
-                Ok(Some(response)) => notebook.told(watch, response),
+            next = watcher.next() => match next {
+                Ok(Some(response)) => recorder.record_response(watch, response),
                 Ok(None) => return,
                 Err(_) => {
-                    let owed = notebook.upto(watch) + 1;
-                    watcher = client.watch(WatchCreateRequest { start_revision: owed, ..create.clone() });
-                    pace.tick().await;
+                    let required = recorder.upto(watch) + 1;
+                    watcher = client.watch(WatchCreateRequest { start_revision: required, ..create.clone() });
+                    ticker.tick().await;
                 }
             },
-            revision = &mut enough, if wanted.is_none() => wanted = Some(revision),
-            _ = pace.tick(), if wanted.is_some() && !create.progress_notify => watcher.request_progress().await,
+            revision = &mut target, if wanted.is_none() => wanted = Some(revision),
+            _ = ticker.tick(), if wanted.is_some() && !create.progress_notify => watcher.request_progress().await,
         }
     }
 }
 
-/// Has this member tell everything that it has kept, up to this revision.
-/// None if it does not within `patience`.
-pub async fn tell_again(number: usize, client: Client, upto: i64, patience: Duration) -> Option<Told> {
+/// Reads the member's stored history up to `upto`. None after an error or `timeout`.
+pub async fn replay_history(number: usize, client: Client, upto: i64, timeout: Duration) -> Option<WatchRecord> {
     let mut create = all_from(1);
-    let mut again = Told { again: true, stays: false, ..told(number, &create) };
+    let mut replay = WatchRecord { is_replay: true, is_open: false, ..new_record(number, &create) };
     let mut watcher = client.watch(create.clone());
-    let until = tokio::time::Instant::now() + patience;
-    while again.upto() < upto {
+    let until = tokio::time::Instant::now() + timeout;
+    while replay.upto() < upto {
         let response = tokio::time::timeout_at(until, watcher.next()).await.ok()?.ok()??;
         if response.canceled && response.compact_revision > 0 {
-            // The rest of that revision may be gone; those after it are whole.
+            // The compacted revision may be incomplete. Later ones are complete.
             create.start_revision = response.compact_revision + 1;
-            again.from = create.start_revision;
+            replay.from = create.start_revision;
             watcher = client.watch(create.clone());
         } else {
-            again.responses.push((Nanos::MAX, response));
+            replay.responses.push((Nanos::MAX, response));
         }
     }
-    Some(again)
+    Some(replay)
 }
 
 fn all_from(start_revision: i64) -> WatchCreateRequest {
@@ -94,49 +89,49 @@ fn all_from(start_revision: i64) -> WatchCreateRequest {
     }
 }
 
-/// Watches some keys (by `which`) from some revision on, again and again, for a
-/// while and until it was told what it came for. The last one stays.
-pub async fn come_late(which: usize, number: usize, client: Client, notebook: Arc<Notebook>, seed: u64) {
-    let mut chance = Rng::with_seed(seed ^ (number as u64) << 52);
-    while !notebook.stopped() {
-        let from = (notebook.latest() - chance.i64(-5..BACK_MAX)).max(1);
+/// Repeatedly watches the keys selected by `which`, each time for a while and until the watch has caught up. The last
+/// watch stays open.
+pub async fn late_watcher(which: usize, number: usize, client: Client, recorder: Arc<Recorder>, seed: u64) {
+    let mut rng = Rng::with_seed(seed ^ (number as u64) << 52);
+    while !recorder.stopped() {
+        let from = (recorder.latest() - rng.i64(-5..BACK_MAX)).max(1);
         let (key, range_end) = match which {
             0 => (Bytes::from_static(b"r/"), prefix_end(b"r/")),
             1 => (Bytes::from_static(b"l/"), prefix_end(b"l/")),
-            _ => (Bytes::from(format!("r/{}", chance.u8(0..10))), Bytes::new()),
+            _ => (Bytes::from(format!("r/{}", rng.u8(0..10))), Bytes::new()),
         };
         let create = WatchCreateRequest {
             key,
             range_end,
             start_revision: from,
-            progress_notify: chance.bool(),
-            prev_kv: chance.bool(),
-            fragment: chance.bool(),
+            progress_notify: rng.bool(),
+            prev_kv: rng.bool(),
+            fragment: rng.bool(),
             ..WatchCreateRequest::default()
         };
-        let watch = notebook.watches(told(number, &create));
-        // What is known now it must have been told before it leaves, and the revision that it begins with.
-        let (owed, stays) = (notebook.latest().max(from), Duration::from_millis(chance.u64(STAYS_MS)));
-        let enough = async {
-            notebook.pause(stays).await;
-            // When the load ends, those that are there stay until all is over.
-            if notebook.stopped() { i64::MAX } else { owed }
+        let watch = recorder.add_watch(new_record(number, &create));
+        // Before it closes, the watch must reach its start revision and the latest revision known now.
+        let (required, lifetime) = (recorder.latest().max(from), Duration::from_millis(rng.u64(LIFETIME_MS)));
+        let target = async {
+            recorder.pause(lifetime).await;
+            // Watches that are open when the load stops stay open until the round ends.
+            if recorder.stopped() { i64::MAX } else { required }
         };
-        follow(&client, &create, &notebook, watch, enough).await;
-        notebook.leaves(watch);
-        notebook.pause(PAUSE).await;
+        follow(&client, &create, &recorder, watch, target).await;
+        recorder.close_watch(watch);
+        recorder.pause(PAUSE).await;
     }
 }
 
-fn told(client: usize, create: &WatchCreateRequest) -> Told {
-    Told {
+fn new_record(client: usize, create: &WatchCreateRequest) -> WatchRecord {
+    WatchRecord {
         client,
         key: create.key.to_vec(),
         range_end: create.range_end.to_vec(),
         previous: create.prev_kv,
         from: create.start_revision,
-        again: false,
-        stays: true,
+        is_replay: false,
+        is_open: true,
         responses: Vec::new(),
     }
 }

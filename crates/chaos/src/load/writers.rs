@@ -1,9 +1,8 @@
-//! Clients that read and write a few keys which all of them want. Every value
-//! is written once in a run, so that it tells who wrote it.
+//! Clients that contend for a few keys. Every value is unique within a round, so it identifies its request.
 
-use super::failed;
-use crate::history::{Answer, Ask, Outcome};
-use crate::notebook::Notebook;
+use super::error_outcome;
+use crate::history::{Outcome, Request, Response};
+use crate::recorder::Recorder;
 use bytes::Bytes;
 use client::Client;
 use client::range::prefix_end;
@@ -15,7 +14,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Keys that all writers want.
+/// The number of keys that the writers share.
 const KEYS: u8 = 10;
 /// Between two requests of one client, at most, in milliseconds.
 const PAUSE_MAX_MS: u64 = 15;
@@ -24,74 +23,74 @@ const PADDING_MAX: usize = 400;
 
 struct Writer {
     number: usize,
-    chance: Rng,
+    rng: Rng,
     written: u64,
     /// The revision at which each key was last seen to change; 0 for a key that was not there.
     seen: HashMap<Bytes, i64>,
 }
 
-/// Asks until the load ends.
-pub async fn write(number: usize, client: Client, notebook: Arc<Notebook>, seed: u64) {
-    let chance = Rng::with_seed(seed ^ (number as u64) << 40);
-    let mut writer = Writer { number, chance, written: 0, seen: HashMap::new() };
-    while !notebook.stopped() {
-        let ask = writer.draw();
-        let begin = notebook.now();
-        let outcome = send(&client, &ask).await;
+/// Sends requests until the load ends.
+pub async fn write(number: usize, client: Client, recorder: Arc<Recorder>, seed: u64) {
+    let rng = Rng::with_seed(seed ^ (number as u64) << 40);
+    let mut writer = Writer { number, rng, written: 0, seen: HashMap::new() };
+    while !recorder.stopped() {
+        let request = writer.draw();
+        let begin = recorder.now();
+        let outcome = send(&client, &request).await;
         writer.learn(&outcome);
-        notebook.ended(number, begin, ask, outcome);
-        notebook.pause(Duration::from_millis(writer.chance.u64(0..PAUSE_MAX_MS))).await;
+        recorder.record_op(number, begin, request, outcome);
+        recorder.pause(Duration::from_millis(writer.rng.u64(0..PAUSE_MAX_MS))).await;
     }
 }
 
-/// Sends a request for keys.
-pub async fn send(client: &Client, ask: &Ask) -> Outcome {
-    let answer = match ask {
-        Ask::Put(ask) => client.put(ask.clone()).await.map(Answer::Put),
-        Ask::Delete(ask) => client.delete(ask.clone()).await.map(Answer::Delete),
-        Ask::Txn(ask) => client.txn(ask.clone()).await.map(Answer::Txn),
-        Ask::Range(ask) => client.range(ask.clone()).await.map(Answer::Range),
-        Ask::Grant(ask) => client.lease_grant(*ask).await.map(Answer::Grant),
-        Ask::Revoke(id) => {
-            client.lease_revoke(*id).await.map(|answer| Answer::Revoke(answer.header.unwrap_or_default()))
+/// Sends a request and returns its outcome.
+pub async fn send(client: &Client, request: &Request) -> Outcome {
+    let response = match request {
+        Request::Put(request) => client.put(request.clone()).await.map(Response::Put),
+        Request::Delete(request) => client.delete(request.clone()).await.map(Response::Delete),
+        Request::Txn(request) => client.txn(request.clone()).await.map(Response::Txn),
+        Request::Range(request) => client.range(request.clone()).await.map(Response::Range),
+        Request::Grant(request) => client.lease_grant(*request).await.map(Response::Grant),
+        Request::Revoke(id) => {
+            client.lease_revoke(*id).await.map(|response| Response::Revoke(response.header.unwrap_or_default()))
         }
-        Ask::Renew(id) => client.lease_keep_alive_once(*id).await.map(Answer::Renew),
+        Request::Renew(id) => client.lease_keep_alive_once(*id).await.map(Response::Renew),
     };
-    answer.map_or_else(|error| failed(&error), Outcome::Answered)
+    response.map_or_else(|error| error_outcome(&error), Outcome::Answered)
 }
 
 impl Writer {
     fn key(&mut self) -> Bytes {
-        format!("r/{}", self.chance.u8(0..KEYS)).into()
+        format!("r/{}", self.rng.u8(0..KEYS)).into()
     }
 
     fn value(&mut self) -> Bytes {
         self.written += 1;
-        let padding = "-".repeat(self.chance.usize(0..PADDING_MAX));
+        let padding = "-".repeat(self.rng.usize(0..PADDING_MAX));
         format!("{}.{} {padding}", self.number, self.written).into()
     }
 
-    fn draw(&mut self) -> Ask {
-        match self.chance.u8(0..100) {
-            0..35 => Ask::Put(self.put()),
-            35..55 => Ask::Txn(self.compare_and_swap()),
-            55..63 => Ask::Txn(self.several()),
-            63..71 => Ask::Delete(DeleteRangeRequest { prev_kv: self.chance.bool(), ..self.delete() }),
-            71..86 => Ask::Range(RangeRequest { key: self.key(), ..RangeRequest::default() }),
-            86..91 => Ask::Range(RangeRequest { limit: self.chance.i64(0..6), ..everything() }),
-            _ => Ask::Range(RangeRequest { serializable: true, ..everything() }),
+    fn draw(&mut self) -> Request {
+        match self.rng.u8(0..100) {
+            0..35 => Request::Put(self.put()),
+            35..55 => Request::Txn(self.compare_and_swap()),
+            55..63 => Request::Txn(self.multi_key_txn()),
+            63..71 => Request::Delete(DeleteRangeRequest { prev_kv: self.rng.bool(), ..self.delete() }),
+            71..86 => Request::Range(RangeRequest { key: self.key(), ..RangeRequest::default() }),
+            86..91 => Request::Range(RangeRequest { limit: self.rng.i64(0..6), ..everything() }),
+            _ => Request::Range(RangeRequest { serializable: true, ..everything() }),
         }
     }
 
     fn put(&mut self) -> PutRequest {
-        PutRequest { key: self.key(), value: self.value(), prev_kv: self.chance.bool(), ..PutRequest::default() }
+        PutRequest { key: self.key(), value: self.value(), prev_kv: self.rng.bool(), ..PutRequest::default() }
     }
 
     fn delete(&mut self) -> DeleteRangeRequest {
         DeleteRangeRequest { key: self.key(), ..DeleteRangeRequest::default() }
     }
 
-    /// Writes if nobody has since this client looked; else looks.
+    /// Writes a key if it has not changed since this client read it. Otherwise reads it.
     fn compare_and_swap(&mut self) -> TxnRequest {
         let put = self.put();
         let seen = self.seen.get(&put.key).copied().unwrap_or(0);
@@ -102,17 +101,17 @@ impl Writer {
             range_end: Bytes::new(),
             target_union: Some(TargetUnion::ModRevision(seen)),
         };
-        let look = RangeRequest { key: put.key.clone(), ..RangeRequest::default() };
+        let read = RangeRequest { key: put.key.clone(), ..RangeRequest::default() };
         TxnRequest {
             compare: vec![compare],
             success: vec![op(request_op::Request::RequestPut(put))],
-            failure: vec![op(request_op::Request::RequestRange(look))],
+            failure: vec![op(request_op::Request::RequestRange(read))],
         }
     }
 
     /// Two keys written, one deleted, all read: in one revision or not at all.
-    fn several(&mut self) -> TxnRequest {
-        let first = self.chance.u8(0..KEYS);
+    fn multi_key_txn(&mut self) -> TxnRequest {
+        let first = self.rng.u8(0..KEYS);
         let key = |step: u8| Bytes::from(format!("r/{}", (first + step) % KEYS));
         let (left, right) = (self.value(), self.value());
         let put = |key, value| op(request_op::Request::RequestPut(PutRequest { key, value, ..PutRequest::default() }));
@@ -126,14 +125,14 @@ impl Writer {
         TxnRequest { success, ..TxnRequest::default() }
     }
 
-    /// Remembers where keys stand.
+    /// Remembers the mod revisions of the keys that were read.
     fn learn(&mut self, outcome: &Outcome) {
-        let Outcome::Answered(answer) = outcome else { return };
+        let Outcome::Answered(response) = outcome else { return };
         let mut kvs = Vec::new();
-        match answer {
-            Answer::Range(answer) => kvs.extend(answer.kvs.iter()),
-            Answer::Txn(answer) => {
-                for one in &answer.responses {
+        match response {
+            Response::Range(response) => kvs.extend(response.kvs.iter()),
+            Response::Txn(response) => {
+                for one in &response.responses {
                     if let Some(response_op::Response::ResponseRange(range)) = &one.response {
                         kvs.extend(range.kvs.iter());
                     }

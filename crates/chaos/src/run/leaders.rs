@@ -1,89 +1,89 @@
-//! Leaders that are taken away one after the other: killed, stopped, cut off. Requests through the other members must not fail.
+//! Kills, stops and isolates leaders in turn. Requests through the other members must not fail.
 
-use super::{Round, serves};
+use super::{Round, wait_until_serving};
 use crate::faults::KINDS;
-use crate::found::Found;
+use crate::findings::Findings;
 use crate::history::{History, Nanos, Op, Outcome};
+use crate::injector::{self, Injected};
 use crate::load::Load;
 use crate::schedule::Planned;
-use crate::trouble::{self, Done};
 use anyhow::Result;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The kinds of faults that take a leader away, in turn.
-const TAKEN: [&str; 3] = ["leader killed", "leader stopped (SIGSTOP)", "leader isolated"];
-/// For so long: the others have elected somebody by then.
-const LASTS: Duration = Duration::from_secs(3);
-/// Requests that the other members must have had for each leader that was taken away: a twentieth of what two busy cores manage.
-const ASKED_MIN: usize = 10;
-/// Failed requests that are told in full.
-const TOLD_MAX: usize = 12;
+/// The fault kinds, used in turn.
+const LEADER_FAULTS: [&str; 3] = ["leader killed", "leader stopped (SIGSTOP)", "leader isolated"];
+/// Long enough for the other members to elect a leader.
+const DURATION: Duration = Duration::from_secs(3);
+/// Minimum requests through the other members per fault: a twentieth of what two busy cores manage.
+const REQUESTS_MIN: usize = 10;
+/// Failed requests that are reported in full.
+const REPORTED_MAX: usize = 12;
 
-/// A member that was taken away, until it served again.
+/// The time from a fault until its member served again.
 #[derive(Clone, Copy, Debug)]
-struct Away {
+struct Outage {
     member: usize,
     from: Nanos,
     to: Nanos,
 }
 
 impl Round<'_> {
-    /// Takes so many leaders away under load. What does not hold.
-    pub(super) fn leaders(&mut self, runtime: &tokio::runtime::Runtime, seed: u64, count: u32) -> Result<Found> {
-        runtime.block_on(serves(&mut self.stage))?;
-        let mut load = Load::start(&self.stage, seed, true)?;
-        let members = load.know_one_each(&self.stage, seed)?;
-        let (began, mut away, mut done) = (Instant::now(), Vec::new(), Done::default());
-        for (number, name) in (0..count).zip(TAKEN.iter().cycle()) {
+    /// Injects `count` leader failures under load.
+    pub(super) fn leaders(&mut self, runtime: &tokio::runtime::Runtime, seed: u64, count: u32) -> Result<Findings> {
+        runtime.block_on(wait_until_serving(&mut self.setup))?;
+        let mut load = Load::start(&self.setup, seed, true)?;
+        let members = load.add_pinned_writers(&self.setup, seed)?;
+        let (began, mut outages, mut injected) = (Instant::now(), Vec::new(), Injected::default());
+        for (number, name) in (0..count).zip(LEADER_FAULTS.iter().cycle()) {
             let kind = KINDS.iter().find(|kind| kind.name == *name).expect("there is such a kind");
-            let from = load.notebook.now();
-            let planned = Planned { at: began.elapsed(), kind, lasts: LASTS, seed: seed ^ u64::from(number) };
-            let tells = self.tell;
-            trouble::carry_out(&mut self.stage, began, vec![planned], &mut done, |line| {
-                if tells {
+            let from = load.recorder.now();
+            let planned = Planned { at: began.elapsed(), kind, duration: DURATION, seed: seed ^ u64::from(number) };
+            let verbose = self.tell;
+            injector::execute(&mut self.setup, began, vec![planned], &mut injected, |line| {
+                if verbose {
                     println!("  {line}");
                 }
                 Ok(())
             })?;
-            runtime.block_on(serves(&mut self.stage))?;
-            let to = load.notebook.now();
-            away.extend(done.leaders.drain(..).map(|member| Away { member, from, to }));
+            runtime.block_on(wait_until_serving(&mut self.setup))?;
+            let to = load.recorder.now();
+            outages.extend(injected.leaders.drain(..).map(|member| Outage { member, from, to }));
         }
-        let (healthy_after, mut found) = self.come_to_rest(runtime, &mut load, Duration::ZERO)?;
-        self.judge(load, &done, healthy_after, &mut found);
-        let (asked, failed, longest) = through_others(&self.history, &members, &away);
+        let (healthy_after, mut findings) = self.quiesce(runtime, &mut load, Duration::ZERO)?;
+        self.check_history(load, &injected, healthy_after, &mut findings);
+        let (sent, failed, longest) = through_others(&self.history, &members, &outages);
         println!(
-            "  {} leaders taken away; of {asked} requests through the other members {} failed, and the longest took {:.1} s",
-            away.len(),
+            "  {} leader failures; of {sent} requests through the other members {} failed, and the longest took {:.1} s",
+            outages.len(),
             failed.len(),
             longest.as_secs_f64()
         );
-        let without = done.faults.iter().filter(|(_, felt)| felt.times() == 0).count();
-        if without > 0 || asked < ASKED_MIN * away.len() {
-            found
-                .unmet
-                .push(format!("too little to judge by: {without} faults had no effect, and {asked} requests came"));
+        let without = injected.faults.iter().filter(|(_, effects)| effects.count() == 0).count();
+        if without > 0 || sent < REQUESTS_MIN * outages.len() {
+            findings
+                .inconclusive
+                .push(format!("too little activity: {without} faults had no effect, and {sent} requests were sent"));
         }
-        found
-            .broken
-            .extend(failed.iter().take(TOLD_MAX).map(|op| format!("failed through a member that was there: {op}")));
-        Ok(found)
+        findings
+            .violations
+            .extend(failed.iter().take(REPORTED_MAX).map(|op| format!("failed through a healthy member: {op}")));
+        Ok(findings)
     }
 }
 
-/// Requests of clients that know one member, while that member was not away: how many, those that failed, and the longest time
-/// that one took.
+/// Selects the requests of single-endpoint clients outside their member's outages. Returns their number, the failed
+/// ones and the longest latency.
 fn through_others<'a>(
     history: &'a History,
     members: &BTreeMap<usize, usize>,
-    away: &[Away],
+    outages: &[Outage],
 ) -> (usize, Vec<&'a Op>, Duration) {
-    let was_away = |member: usize, op: &Op| {
-        away.iter().any(|away| away.member == member && op.begin <= away.to && op.end >= away.from)
+    let in_outage = |member: usize, op: &Op| {
+        outages.iter().any(|outage| outage.member == member && op.begin <= outage.to && op.end >= outage.from)
     };
-    let there = |op: &&Op| members.get(&op.client).is_some_and(|&member| !was_away(member, op));
-    let ops: Vec<&Op> = history.ops.iter().filter(there).collect();
+    let is_healthy = |op: &&Op| members.get(&op.client).is_some_and(|&member| !in_outage(member, op));
+    let ops: Vec<&Op> = history.ops.iter().filter(is_healthy).collect();
     let longest = ops.iter().map(|op| op.end - op.begin).max().unwrap_or(0);
     let failed = ops.iter().copied().filter(|op| !matches!(op.outcome, Outcome::Answered(_))).collect();
     (ops.len(), failed, Duration::from_nanos(longest))
@@ -92,23 +92,23 @@ fn through_others<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Ask;
+    use crate::history::Request;
 
     #[test]
-    fn only_requests_through_members_that_were_there_count() {
+    fn only_requests_through_healthy_members_count() {
         let op = |client, begin, end| Op {
             client,
             begin,
             end,
-            ask: Ask::Revoke(1),
+            request: Request::Revoke(1),
             outcome: Outcome::Unknown("etcdserver: request timed out".to_owned()),
         };
         let ops = vec![op(20, 5, 9), op(20, 1, 5), op(20, 30, 31), op(21, 5, 8), op(7, 5, 6)];
         let history = History { ops, ..History::default() };
         let members = BTreeMap::from([(20, 0), (21, 1)]);
-        let away = [Away { member: 0, from: 4, to: 20 }];
-        let (asked, failed, longest) = through_others(&history, &members, &away);
-        assert_eq!((asked, longest), (2, Duration::from_nanos(3)));
+        let outages = [Outage { member: 0, from: 4, to: 20 }];
+        let (sent, failed, longest) = through_others(&history, &members, &outages);
+        assert_eq!((sent, longest), (2, Duration::from_nanos(3)));
         assert_eq!(failed.iter().map(|op| (op.client, op.begin)).collect::<Vec<_>>(), [(20, 30), (21, 5)]);
     }
 }

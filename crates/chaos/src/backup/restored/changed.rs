@@ -1,4 +1,4 @@
-//! Snapshots that are not what a member sent: they must be refused, or found to differ.
+//! Deliberately corrupted snapshots. Restoring them must fail, or the comparison must find the difference.
 
 use crate::backup::download::HASH_BYTES;
 use crate::backup::{Image, all_at};
@@ -16,12 +16,11 @@ pub fn cut(image: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// A copy with one other byte in the value of one key, and with the hash that belongs to it. None if every key there has a
-/// lease.
+/// A copy with one byte of one value changed, and a matching hash. None if every key has a lease.
 pub fn with_other_value(image: &Image, model: &Model) -> Result<Option<PathBuf>> {
-    let Ok(held) = model.range(&all_at(image.revision)) else { return Ok(None) };
+    let Ok(range) = model.range(&all_at(image.revision)) else { return Ok(None) };
     // An encoded pair without a lease ends with its value.
-    let Some(kv) = held.kvs.iter().find(|kv| kv.lease == 0 && !kv.value.is_empty()) else { return Ok(None) };
+    let Some(kv) = range.kvs.iter().find(|kv| kv.lease == 0 && !kv.value.is_empty()) else { return Ok(None) };
     let changed = with_other_end(&fs::read(&image.path)?, &kv.encode_to_vec());
     let path = image.path.with_extension("changed");
     fs::write(&path, changed.with_context(|| format!("{} does not hold {kv:?}", image.path.display()))?)?;
@@ -31,8 +30,8 @@ pub fn with_other_value(image: &Image, model: &Model) -> Result<Option<PathBuf>>
 /// Changes the last byte of `row`, wherever that is in a snapshot.
 fn with_other_end(snapshot: &[u8], row: &[u8]) -> Option<Vec<u8>> {
     let mut data = snapshot[..snapshot.len().checked_sub(HASH_BYTES)?].to_vec();
-    let place = data.windows(row.len()).position(|bytes| bytes == row)?;
-    data[place + row.len() - 1] ^= 1;
+    let index = data.windows(row.len()).position(|bytes| bytes == row)?;
+    data[index + row.len() - 1] ^= 1;
     let hash = Sha256::digest(&data);
     data.extend_from_slice(&hash);
     Some(data)

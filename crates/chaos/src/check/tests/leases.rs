@@ -1,136 +1,136 @@
-//! Leases: neither early nor late, and not for another time than promised.
+//! Lease expiry, revocation and TTLs.
 
-use super::book::{Book, SECOND, put};
-use crate::history::{Answer, Ask, Outcome, Told};
+use super::fixture::{Fixture, SECOND, put};
+use crate::history::{Outcome, Request, Response, WatchRecord};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 
 /// A lease of five seconds, with a key, renewed after three.
-fn leased() -> Book {
-    let mut book = Book::new();
-    book.ask(Ask::Grant(LeaseGrantRequest { ttl: 5, id: 77 }));
-    let Ask::Put(ask) = put("l/1", "a") else { unreachable!("a put") };
-    book.ask(Ask::Put(PutRequest { lease: 77, ..ask }));
-    book.now = 3 * SECOND;
-    book.ask(Ask::Renew(77));
-    book
+fn leased() -> Fixture {
+    let mut fixture = Fixture::new();
+    fixture.request(Request::Grant(LeaseGrantRequest { ttl: 5, id: 77 }));
+    let Request::Put(request) = put("l/1", "a") else { unreachable!("a put") };
+    fixture.request(Request::Put(PutRequest { lease: 77, ..request }));
+    fixture.now = 3 * SECOND;
+    fixture.request(Request::Renew(77));
+    fixture
 }
 
 #[test]
 fn a_lease_that_ends_in_time() {
-    let mut book = leased();
-    book.now = 8 * SECOND;
-    book.effect(&Ask::Revoke(77));
-    book.holds();
+    let mut fixture = leased();
+    fixture.now = 8 * SECOND;
+    fixture.execute(&Request::Revoke(77));
+    fixture.assert_valid();
 }
 
 #[test]
 fn a_lease_that_ends_early() {
-    let mut book = leased();
-    book.now = 7 * SECOND;
-    book.effect(&Ask::Revoke(77));
-    book.breaks("lease 4d ended 0.995 s early, at revision 3");
+    let mut fixture = leased();
+    fixture.now = 7 * SECOND;
+    fixture.execute(&Request::Revoke(77));
+    fixture.assert_violation("lease 4d ended 0.995 s early, at revision 3");
 }
 
 #[test]
 fn a_lease_that_is_renewed_after_its_end() {
-    let mut book = leased();
-    book.now = 8 * SECOND;
-    book.effect(&Ask::Revoke(77));
-    book.now = 9 * SECOND;
-    book.ask(Ask::Renew(77));
-    book.breaks("lease 4d ended 5.995 s early");
+    let mut fixture = leased();
+    fixture.now = 8 * SECOND;
+    fixture.execute(&Request::Revoke(77));
+    fixture.now = 9 * SECOND;
+    fixture.request(Request::Renew(77));
+    fixture.assert_violation("lease 4d ended 5.995 s early");
 }
 
 #[test]
 fn a_lease_may_be_revoked_at_any_time() {
-    let mut book = leased();
-    book.ask(Ask::Revoke(77));
-    book.holds();
+    let mut fixture = leased();
+    fixture.request(Request::Revoke(77));
+    fixture.assert_valid();
 }
 
 #[test]
 fn a_revocation_that_is_repeated_after_its_answer_was_lost() {
-    let mut book = leased();
-    let place = book.ask(Ask::Revoke(77));
-    book.history.ops[place].outcome = Outcome::Refused("etcdserver: requested lease not found".to_owned());
-    book.holds();
+    let mut fixture = leased();
+    let index = fixture.request(Request::Revoke(77));
+    fixture.history.ops[index].outcome = Outcome::Refused("etcdserver: requested lease not found".to_owned());
+    fixture.assert_valid();
 }
 
 #[test]
 fn a_revoked_lease_whose_keys_stay() {
-    let mut book = leased();
-    let place = book.ask(Ask::Revoke(77));
-    let Outcome::Answered(Answer::Revoke(header)) = &mut book.history.ops[place].outcome else {
+    let mut fixture = leased();
+    let index = fixture.request(Request::Revoke(77));
+    let Outcome::Answered(Response::Revoke(header)) = &mut fixture.history.ops[index].outcome else {
         panic!("the revocation was answered")
     };
     header.revision = 2;
-    book.breaks("lease 4d was revoked, and its keys were there until 3");
+    fixture.assert_violation("lease 4d was revoked, but its keys existed until 3");
 }
 
-/// A lease whose answer of this kind promises another time.
-fn promised(ttl: i64, renewal: bool) -> Book {
-    let mut book = leased();
-    for op in &mut book.history.ops {
+/// A lease whose grant or renewal returns this TTL.
+fn with_ttl(ttl: i64, renewal: bool) -> Fixture {
+    let mut fixture = leased();
+    for op in &mut fixture.history.ops {
         match &mut op.outcome {
-            Outcome::Answered(Answer::Grant(answer)) if !renewal => answer.ttl = ttl,
-            Outcome::Answered(Answer::Renew(answer)) if renewal => answer.ttl = ttl,
+            Outcome::Answered(Response::Grant(response)) if !renewal => response.ttl = ttl,
+            Outcome::Answered(Response::Renew(response)) if renewal => response.ttl = ttl,
             _ => {}
         }
     }
-    book
+    fixture
 }
 
 #[test]
 fn a_lease_granted_or_renewed_for_another_time() {
-    promised(1, false).breaks("lease 4d was granted for 1 s, less than was asked");
-    promised(1, true).breaks("lease 4d was granted for 5 s, and renewed for another time");
-    promised(6, true).breaks("lease 4d was granted for 5 s, and renewed for another time");
-    // No longer there: that is an answer.
-    promised(0, true).holds();
-    // More than was asked is no harm, if renewals keep to it.
-    promised(6, false).breaks("lease 4d was granted for 6 s, and renewed for another time");
+    with_ttl(1, false).assert_violation("lease 4d was granted for 1 s, less than requested");
+    with_ttl(1, true).assert_violation("lease 4d was granted for 5 s, but renewed with another TTL");
+    with_ttl(6, true).assert_violation("lease 4d was granted for 5 s, but renewed with another TTL");
+    // A TTL of 0 means that the lease has ended.
+    with_ttl(0, true).assert_valid();
+    // A longer TTL than requested is valid only if renewals return it too.
+    with_ttl(6, false).assert_violation("lease 4d was granted for 6 s, but renewed with another TTL");
 }
 
-/// At rest nobody renews: its time is over, and its key is there.
+/// All leases have expired by the final replay, but the key still exists.
 #[test]
 fn a_key_that_outlives_its_lease() {
-    let mut book = leased();
-    book.holds();
-    let again = Told { again: true, ..book.history.watches[0].clone() };
-    book.history.watches.push(again);
-    book.breaks("key \"l/1\" is still there at rest, and lease 4d has ended");
+    let mut fixture = leased();
+    fixture.assert_valid();
+    let replay = WatchRecord { is_replay: true, ..fixture.history.watches[0].clone() };
+    fixture.history.watches.push(replay);
+    fixture.assert_violation("key \"l/1\" still exists after quiescence, but lease 4d has ended");
 }
 
 #[test]
-fn a_lease_that_takes_some_of_its_keys() {
-    let mut book = leased();
-    let Ask::Put(ask) = put("l/2", "b") else { panic!("a put") };
-    book.ask(Ask::Put(PutRequest { lease: 77, ..ask }));
-    book.now = 9 * SECOND;
-    book.effect(&Ask::Revoke(77));
-    book.holds();
-    for told in &mut book.history.watches {
-        told.responses.iter_mut().for_each(|(_, response)| response.events.truncate(1));
+fn a_revocation_that_deletes_only_some_keys() {
+    let mut fixture = leased();
+    let Request::Put(request) = put("l/2", "b") else { panic!("a put") };
+    fixture.request(Request::Put(PutRequest { lease: 77, ..request }));
+    fixture.now = 9 * SECOND;
+    fixture.execute(&Request::Revoke(77));
+    fixture.assert_valid();
+    for watch in &mut fixture.history.watches {
+        watch.responses.iter_mut().for_each(|(_, response)| response.events.truncate(1));
     }
-    book.breaks("the end of lease 4d");
+    fixture.assert_violation("the end of lease 4d");
 }
 
 /// A lease of five seconds is revoked; it has keys or not.
 #[test]
 fn a_lease_that_is_renewed_after_it_was_revoked() {
     for keys in [true, false] {
-        let mut book = if keys { leased() } else { Book::new() };
+        let mut fixture = if keys { leased() } else { Fixture::new() };
         if !keys {
-            book.ask(Ask::Grant(LeaseGrantRequest { ttl: 5, id: 77 }));
+            fixture.request(Request::Grant(LeaseGrantRequest { ttl: 5, id: 77 }));
         }
-        book.ask(Ask::Revoke(77));
-        book.holds();
-        let place = book.ask(Ask::Renew(77));
-        book.breaks("lease 4d was renewed after it was known to have ended");
-        let Outcome::Answered(Answer::Renew(answer)) = &mut book.history.ops[place].outcome else {
+        fixture.request(Request::Revoke(77));
+        fixture.assert_valid();
+        let index = fixture.request(Request::Renew(77));
+        fixture.assert_violation("lease 4d was renewed after it was known to have ended");
+        let Outcome::Answered(Response::Renew(response)) = &mut fixture.history.ops[index].outcome else {
             panic!("it was answered")
         };
-        answer.ttl = 0;
-        book.holds();
+        response.ttl = 0;
+        fixture.assert_valid();
     }
 }

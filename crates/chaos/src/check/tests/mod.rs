@@ -1,32 +1,31 @@
-//! Histories that hold, and the same ones broken on purpose: each break must
-//! be found, in words that say what it is.
+//! Valid histories pass the checks. Each deliberate corruption is reported with a specific message.
 
-mod book;
-mod enough;
+mod activity;
+mod fixture;
 mod leases;
 mod lost;
-mod made;
 mod order;
 mod watches;
+mod writes;
 
 use super::check;
-use book::{Book, get, put, right};
+use fixture::{Fixture, get, put, valid};
 
 #[test]
-fn what_is_right_holds() {
-    let book = right();
-    book.holds();
-    let verdict = check(&book.history);
+fn a_valid_history_passes() {
+    let fixture = valid();
+    fixture.assert_valid();
+    let verdict = check(&fixture.history);
     assert_eq!((verdict.revisions, verdict.reads), (9, 4));
 }
 
 #[test]
-fn a_long_history_is_checked_whole() {
-    let mut book = Book::new();
+fn a_long_history_is_checked_completely() {
+    let mut fixture = Fixture::new();
     for number in 0..20_000 {
-        book.ask(put(&format!("r/{}", number % 10), &format!("{number}")));
-        book.ask(get(&format!("r/{}", number % 10)));
+        fixture.request(put(&format!("r/{}", number % 10), &format!("{number}")));
+        fixture.request(get(&format!("r/{}", number % 10)));
     }
-    let verdict = check(&book.history);
-    assert_eq!((verdict.wrong.len(), verdict.revisions, verdict.reads), (0, 20_001, 20_000));
+    let verdict = check(&fixture.history);
+    assert_eq!((verdict.violations.len(), verdict.revisions, verdict.reads), (0, 20_001, 20_000));
 }

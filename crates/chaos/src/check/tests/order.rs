@@ -1,117 +1,123 @@
-//! Answers are of their moment, and no moment comes back.
+//! Real-time order and monotonic revisions.
 
-use super::book::{Book, TAKES, get, header, put, right, swap};
-use crate::history::{Answer, Ask, Op, Outcome};
+use super::fixture::{Fixture, LATENCY, get, header, put, swap, valid};
+use crate::history::{Op, Outcome, Request, Response};
 use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest};
 
 #[test]
 fn a_stale_linearizable_read() {
-    let mut book = right();
-    let stale = book.history.ops[5].clone();
-    book.ask(put("r/1", "x"));
-    let begin = book.now;
-    book.history.ops.push(Op { begin, end: begin + TAKES, ..stale.clone() });
-    book.breaks("was known before this began, and it was answered at revision 4");
-    // The same answer to a serializable read is allowed, to one of another member.
-    let last = book.history.ops.last_mut().unwrap();
-    let (Ask::Range(ask), Outcome::Answered(Answer::Range(answer))) = (&mut last.ask, &mut last.outcome) else {
+    let mut fixture = valid();
+    let stale = fixture.history.ops[5].clone();
+    fixture.request(put("r/1", "x"));
+    let begin = fixture.now;
+    fixture.history.ops.push(Op { begin, end: begin + LATENCY, ..stale.clone() });
+    fixture.assert_violation("was known before this began, and it was answered at revision 4");
+    // The same response is valid for a serializable read on another member.
+    let last = fixture.history.ops.last_mut().unwrap();
+    let (Request::Range(request), Outcome::Answered(Response::Range(response))) =
+        (&mut last.request, &mut last.outcome)
+    else {
         panic!("it reads")
     };
-    ask.serializable = true;
-    answer.header.iter_mut().for_each(|header| header.member_id += 1);
-    book.holds();
+    request.serializable = true;
+    response.header.iter_mut().for_each(|header| header.member_id += 1);
+    fixture.assert_valid();
 }
 
 #[test]
-fn a_read_of_what_never_was() {
-    let mut book = right();
-    let Outcome::Answered(Answer::Range(answer)) = &mut book.history.ops[5].outcome else { unreachable!("it reads") };
-    answer.kvs[0].value = "b".into();
-    book.breaks("is not the state there");
+fn a_read_of_a_wrong_value() {
+    let mut fixture = valid();
+    let Outcome::Answered(Response::Range(response)) = &mut fixture.history.ops[5].outcome else {
+        unreachable!("it reads")
+    };
+    response.kvs[0].value = "b".into();
+    fixture.assert_violation("differs from the model");
 }
 
 #[test]
-fn a_failed_comparison_that_holds() {
-    let mut book = right();
+fn a_comparison_that_should_have_succeeded() {
+    let mut fixture = valid();
     // The one that failed is answered at the revision at which it would have succeeded.
-    let Outcome::Answered(Answer::Txn(answer)) = &mut book.history.ops[4].outcome else { unreachable!("a txn") };
-    answer.header.as_mut().unwrap().revision = 3;
-    book.breaks("is not the state there");
+    let Outcome::Answered(Response::Txn(response)) = &mut fixture.history.ops[4].outcome else { unreachable!("a txn") };
+    response.header.as_mut().unwrap().revision = 3;
+    fixture.assert_violation("differs from the model");
 }
 
 #[test]
-fn a_grant_answered_at_a_revision_that_was_past() {
-    let mut book = Book::new();
-    book.ask(put("r/1", "a"));
-    let place = book.ask(Ask::Grant(LeaseGrantRequest { ttl: 5, id: 77 }));
-    book.holds();
-    let Outcome::Answered(Answer::Grant(answer)) = &mut book.history.ops[place].outcome else {
+fn a_grant_answered_at_a_stale_revision() {
+    let mut fixture = Fixture::new();
+    fixture.request(put("r/1", "a"));
+    let index = fixture.request(Request::Grant(LeaseGrantRequest { ttl: 5, id: 77 }));
+    fixture.assert_valid();
+    let Outcome::Answered(Response::Grant(response)) = &mut fixture.history.ops[index].outcome else {
         panic!("the lease was granted")
     };
-    answer.header = header(1);
-    book.breaks("revision 2 was known before this began, and it was answered at revision 1");
+    response.header = header(1);
+    fixture.assert_violation("revision 2 was known before this began, and it was answered at revision 1");
 }
 
 /// A comparison that fails is a read, too.
 #[test]
-fn a_transaction_that_compares_with_what_was() {
-    let mut book = Book::new();
-    book.ask(put("r/1", "a"));
-    let failed = book.ask(swap("r/1", 1, "b"));
-    let stale = book.history.ops[failed].clone();
-    book.ask(put("r/1", "c"));
-    book.holds();
-    book.note(stale.ask, stale.outcome);
-    book.breaks("revision 3 was known before this began, and it was answered at revision 2");
+fn a_transaction_that_compares_with_stale_state() {
+    let mut fixture = Fixture::new();
+    fixture.request(put("r/1", "a"));
+    let failed = fixture.request(swap("r/1", 1, "b"));
+    let stale = fixture.history.ops[failed].clone();
+    fixture.request(put("r/1", "c"));
+    fixture.assert_valid();
+    fixture.record(stale.request, stale.outcome);
+    fixture.assert_violation("revision 3 was known before this began, and it was answered at revision 2");
 }
 
-/// A serializable read may be old; on one member, as long as its process lives,
-/// it is never older than what the member has answered before.
+/// A serializable read may be stale, but not older than an earlier response of the same process.
 #[test]
 fn a_member_that_goes_back() {
-    let mut book = Book::new();
-    book.ask(put("r/1", "a"));
-    let place = book.ask(serializable("r/1"));
-    let old = book.history.ops[place].clone();
-    book.ask(put("r/1", "b"));
-    book.ask(serializable("r/1"));
-    book.holds();
-    let again = book.now;
-    book.note(old.ask, old.outcome);
-    book.breaks("a member went back from revision 3, known from");
-    // Another process of it has to learn again.
-    book.history.births = vec![vec![0, again - 1]];
-    book.holds();
-    // One that was born afterwards excuses nobody.
-    book.history.births = vec![vec![0, book.now]];
-    book.breaks("a member went back from revision 3, known from");
-    // Another member may know less.
-    book.history.births.clear();
-    let Some(Outcome::Answered(Answer::Range(answer))) = book.history.ops.last_mut().map(|op| &mut op.outcome) else {
+    let mut fixture = Fixture::new();
+    fixture.request(put("r/1", "a"));
+    let index = fixture.request(serializable("r/1"));
+    let old = fixture.history.ops[index].clone();
+    fixture.request(put("r/1", "b"));
+    fixture.request(serializable("r/1"));
+    fixture.assert_valid();
+    let repeated_at = fixture.now;
+    fixture.record(old.request, old.outcome);
+    fixture.assert_violation("a member went back from revision 3, known from");
+    // A restarted process may be behind.
+    fixture.history.starts = vec![vec![0, repeated_at - 1]];
+    fixture.assert_valid();
+    // A later restart does not explain the stale read.
+    fixture.history.starts = vec![vec![0, fixture.now]];
+    fixture.assert_violation("a member went back from revision 3, known from");
+    // Another member may be behind.
+    fixture.history.starts.clear();
+    let Some(Outcome::Answered(Response::Range(response))) = fixture.history.ops.last_mut().map(|op| &mut op.outcome)
+    else {
         panic!("it reads")
     };
-    answer.header.iter_mut().for_each(|header| header.member_id += 1);
-    book.holds();
+    response.header.iter_mut().for_each(|header| header.member_id += 1);
+    fixture.assert_valid();
 }
 
 #[test]
-fn answers_and_notices_beyond_what_was_committed() {
-    let mut book = right();
-    let place = book.ask(Ask::Renew(77));
-    book.holds();
-    let Outcome::Answered(Answer::Renew(answer)) = &mut book.history.ops[place].outcome else { panic!("a renewal") };
-    answer.header = header(10);
-    book.breaks("an answer is beyond the last revision, 9");
-    let mut book = right();
-    for (_, response) in &mut book.history.watches[2].responses {
+fn headers_with_uncommitted_revisions() {
+    let mut fixture = valid();
+    let index = fixture.request(Request::Renew(77));
+    fixture.assert_valid();
+    let Outcome::Answered(Response::Renew(response)) = &mut fixture.history.ops[index].outcome else {
+        panic!("a renewal")
+    };
+    response.header = header(10);
+    fixture.assert_violation("an answer is beyond the last revision, 9");
+    let mut fixture = valid();
+    for (_, response) in &mut fixture.history.watches[2].responses {
         response.header = header(12);
     }
-    book.breaks("a watch of client 2 was told of revision 12, and the last is 9");
+    fixture.assert_violation("a watch of client 2 received revision 12, and the last is 9");
 }
 
-fn serializable(key: &str) -> Ask {
+fn serializable(key: &str) -> Request {
     match get(key) {
-        Ask::Range(ask) => Ask::Range(RangeRequest { serializable: true, ..ask }),
+        Request::Range(request) => Request::Range(RangeRequest { serializable: true, ..request }),
         other => other,
     }
 }

@@ -1,45 +1,43 @@
-//! A network namespace for one member, without a name: it goes with its last
-//! process, and the one that holds it ends when our end of its standard input
-//! closes, whatever ends us.
+//! An anonymous network namespace for one member. It is destroyed with its last process. The process that holds it
+//! exits when its stdin closes, so the namespace cannot outlive this program.
 
-use crate::wire;
+use crate::network;
 use anyhow::{Context, Result, bail};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
-/// The namespace, held by a process that does nothing else; none: that of this process, where clients are.
-pub struct Room {
+/// A namespace, held by an idle process. Without a holder it is this process's namespace, which the clients use.
+pub struct Netns {
     holder: Option<Child>,
 }
 
-impl Room {
+impl Netns {
     /// A namespace with this node's device in it, up, with its address.
-    pub fn new(node: usize, members: usize) -> Result<Room> {
+    pub fn new(node: usize, members: usize) -> Result<Netns> {
         let mut command = Command::new("unshare");
         command.args(["--net", "sh", "-c", "echo ready && exec cat"]);
         let mut holder =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().context("unshare does not start")?;
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().context("cannot start unshare")?;
         let mut line = String::new();
         let out = holder.stdout.take().context("it is a pipe")?;
         BufReader::new(out).read_line(&mut line)?;
         let pid = holder.id().to_string();
-        let room = Room { holder: Some(holder) };
+        let netns = Netns { holder: Some(holder) };
         if line != "ready\n" {
-            bail!("unshare --net makes no network namespace here");
+            bail!("unshare --net cannot create a network namespace");
         }
-        let device = wire::device(node);
+        let device = network::device(node);
         run(ip().args(["link", "set", "dev", &device, "netns", &pid]))?;
-        up(|| room.enter("ip"), node, members)?;
-        Ok(room)
+        up(|| netns.enter("ip"), node, members)?;
+        Ok(netns)
     }
 
-    /// Where clients are.
-    pub fn of_clients() -> Room {
-        Room { holder: None }
+    /// The namespace of the clients.
+    pub fn of_clients() -> Netns {
+        Netns { holder: None }
     }
 
-    /// A command that will run in there. It becomes that program: its id is the
-    /// program's own.
+    /// A command that runs in the namespace. `nsenter` execs the program, so the child's pid is the program's.
     pub fn enter(&self, program: &str) -> Command {
         let Some(holder) = &self.holder else { return Command::new(program) };
         let mut command = Command::new("nsenter");
@@ -48,7 +46,7 @@ impl Room {
     }
 }
 
-impl Drop for Room {
+impl Drop for Netns {
     fn drop(&mut self) {
         if let Some(holder) = &mut self.holder {
             let _ = holder.kill();
@@ -67,14 +65,14 @@ fn ip() -> Command {
 }
 
 fn up(ip: impl Fn() -> Command, node: usize, members: usize) -> Result<()> {
-    let device = wire::device(node);
-    let address = format!("{}/24", wire::address(node, members));
+    let device = network::device(node);
+    let address = format!("{}/24", network::address(node, members));
     run(ip().args(["link", "set", "dev", "lo", "up"]))?;
     run(ip().args(["address", "add", &address, "dev", &device]))?;
     run(ip().args(["link", "set", "dev", &device, "up"]))
 }
 
-/// Runs to the end; what it said is in the error.
+/// Runs a command to completion. The error includes its stderr.
 pub fn run(command: &mut Command) -> Result<()> {
     let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
     if !output.status.success() {

@@ -1,25 +1,23 @@
-//! The outside of a run: rounds, each in namespaces of its own.
+//! The parent process, which runs each round in its own namespaces.
 //!
-//! A round is this program again, begun by `unshare` as the first process of a
-//! PID namespace, with network and mounts of its own. Nothing in there has a
-//! name outside, and when its first process ends the kernel ends all others:
-//! nothing is left, however it ends. It ends too when this end of its standard
-//! input closes. Only the directory remains, which carries our process id; one
-//! whose process is gone is removed by the next run.
+//! For a round, `unshare` starts this program as the first process of new PID, network and mount namespaces. They are
+//! anonymous, and the kernel kills all their processes when the first one exits. The round also exits when the parent
+//! closes its stdin. Only the directory remains. It is named after the parent's pid, and the next run removes it if
+//! that process is gone.
 
 use crate::Arguments;
-use crate::found::UNMET;
-use crate::stage::{is_there, means};
+use crate::findings::INCONCLUSIVE;
+use crate::setup::{capabilities, is_installed};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::SystemTime;
 
-/// A round is at most so long: what it remembers must fit into memory.
+/// Limits a round, because its history must fit into memory.
 const ROUND_MAX_MINUTES: u64 = 5;
 
-/// Exit codes of a round, beside [`UNMET`].
+/// Exit codes of a round, beside [`INCONCLUSIVE`].
 const SUCCESS: u8 = 0;
 const FAILURE: u8 = 1;
 
@@ -32,27 +30,26 @@ const TOOLS: [(&str, &str); 5] = [
     ("env", "coreutils"),
 ];
 
-/// Runs all rounds; the first one that does not hold is the last, and its exit
-/// code is ours.
+/// Runs rounds until one fails, and returns its exit code.
 pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
     let strict = std::env::var("CI").is_ok_and(|value| value == "true");
-    let (means, mut lacks) = means(!arguments.same_members);
-    if arguments.guard && (!means.power || means.no_sync.is_none()) {
-        lacks.push(
-            "the guard: libeatmydata.so (package libeatmydata1) or a disk whose power can go is missing".to_owned(),
+    let (capabilities, mut skipped) = capabilities(!arguments.same_members);
+    if arguments.guard && (!capabilities.power || capabilities.no_sync.is_none()) {
+        skipped.push(
+            "the guard: libeatmydata.so (package libeatmydata1) or a disk that can lose power is missing".to_owned(),
         );
     }
-    for lack in &lacks {
-        println!("left out: {lack}");
+    for reason in &skipped {
+        println!("skipped: {reason}");
     }
-    let impossible = missing();
+    let impossible = unsupported_reason();
     if let Some(why) = &impossible {
-        println!("left out, all of it: {why}");
+        println!("skipped all rounds: {why}");
     }
-    if strict && (impossible.is_some() || !lacks.is_empty()) {
-        bail!("with CI=true nothing may be left out");
+    if strict && (impossible.is_some() || !skipped.is_empty()) {
+        bail!("with CI=true nothing may be skipped");
     }
-    if impossible.is_some() || (arguments.guard && !lacks.is_empty()) {
+    if impossible.is_some() || (arguments.guard && !skipped.is_empty()) {
         return Ok(ExitCode::SUCCESS);
     }
     remove_leftovers(&arguments.directory)?;
@@ -63,23 +60,23 @@ pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
     let lengths = if ends_by_itself { vec![0] } else { lengths(arguments) };
     for (seed, (turn, minutes)) in (first..).zip(lengths.into_iter().enumerate()) {
         let members = arguments.members.unwrap_or(if turn % 2 == 0 { 3 } else { 5 });
-        let again = format!("cargo x chaos --seed {seed} --members {members} --minutes {minutes}");
+        let repeat = format!("cargo x chaos --seed {seed} --members {members} --minutes {minutes}");
         match (arguments.guard, arguments.leaders) {
             (true, _) => println!("seed {seed}: {members} members; the guard"),
-            (_, Some(count)) => println!("seed {seed}: {members} members, {count} leaders taken away"),
-            _ => println!("seed {seed}: {members} members, {minutes} minutes; `{again}` draws this schedule again"),
+            (_, Some(count)) => println!("seed {seed}: {members} members, {count} leader failures"),
+            _ => println!("seed {seed}: {members} members, {minutes} minutes; `{repeat}` repeats this schedule"),
         }
         let directory = own.join(format!("seed-{seed}"));
         fs::create_dir_all(&directory)?;
         let code = round(arguments, &directory, seed, members, minutes * 60)?;
-        let held = code == SUCCESS;
-        if !held || arguments.keep {
-            let name = if held { "kept" } else { "failed" };
+        let passed = code == SUCCESS;
+        if !passed || arguments.keep {
+            let name = if passed { "kept" } else { "failed" };
             let kept = arguments.directory.join(format!("{name}-{}-{seed}", std::process::id()));
             fs::rename(&directory, &kept)?;
             println!("logs, data and history: {}", kept.display());
         }
-        if !held {
+        if !passed {
             fs::remove_dir_all(&own)?;
             return Ok(ExitCode::from(code));
         }
@@ -88,8 +85,8 @@ pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The lengths of the rounds in minutes, whole ones so that each can be asked
-/// for again: at least two rounds, so that both sizes come, unless one was asked for.
+/// The lengths of the rounds in whole minutes, so that `--minutes` can repeat each. Without `--members` and `--seed`
+/// there are at least two rounds if time allows, to cover both cluster sizes.
 fn lengths(arguments: &Arguments) -> Vec<u64> {
     let minutes = arguments.minutes.max(1);
     let least = if arguments.members.is_some() || arguments.seed.is_some() { 1 } else { 2 };
@@ -97,15 +94,15 @@ fn lengths(arguments: &Arguments) -> Vec<u64> {
     (0..rounds).map(|round| minutes / rounds + u64::from(round < minutes % rounds)).collect()
 }
 
-/// A seed by the clock, small enough to be typed.
+/// A seed from the clock, short enough to type.
 fn seed() -> u64 {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     now.as_millis() as u64 % 1_000_000_000
 }
 
-/// Why no round is possible here, if none is.
-fn missing() -> Option<String> {
-    if let Some((tool, package)) = TOOLS.iter().find(|(tool, _)| !is_there(tool)) {
+/// The reason why this machine cannot run rounds, if any.
+fn unsupported_reason() -> Option<String> {
+    if let Some((tool, package)) = TOOLS.iter().find(|(tool, _)| !is_installed(tool)) {
         return Some(format!("{tool} (package {package}) is missing"));
     }
     if !Path::new("/dev/net/tun").exists() {
@@ -115,16 +112,16 @@ fn missing() -> Option<String> {
     match tried {
         Ok(output) if output.status.success() => None,
         Ok(output) => {
-            let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             Some(format!(
-                "namespaces with a TUN device cannot be made (root, or CAP_SYS_ADMIN and CAP_NET_ADMIN): {said}"
+                "namespaces with a TUN device cannot be made (root, or CAP_SYS_ADMIN and CAP_NET_ADMIN): {stderr}"
             ))
         }
-        Err(error) => Some(format!("unshare does not start: {error}")),
+        Err(error) => Some(format!("cannot start unshare: {error}")),
     }
 }
 
-/// A command in namespaces of its own. Who is not root becomes root in there.
+/// A command in new namespaces. An unprivileged user is mapped to root in them.
 fn unshare() -> Command {
     let mut command = Command::new("unshare");
     command.args(["--fork", "--pid", "--kill-child", "--mount", "--mount-proc", "--net"]);
@@ -138,7 +135,7 @@ fn unshare() -> Command {
 fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, seconds: u64) -> Result<u8> {
     let mut command = unshare();
     command.arg(std::env::current_exe()?);
-    command.arg("--etcd").arg(fs::canonicalize(&arguments.etcd).context("the program under test is not there")?);
+    command.arg("--etcd").arg(fs::canonicalize(&arguments.etcd).context("cannot find the program under test")?);
     command.arg("--directory").arg(fs::canonicalize(directory)?);
     command.args(["--seed", &seed.to_string(), "--members", &members.to_string(), "--inside", &seconds.to_string()]);
     let switches = [
@@ -159,26 +156,26 @@ fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, secon
     for kind in &arguments.demand {
         command.args(["--demand", kind]);
     }
-    // Held open as long as we live.
-    let mut child = command.stdin(Stdio::piped()).spawn().context("unshare does not start")?;
-    let lifeline = child.stdin.take();
+    // The pipe stays open until this process exits.
+    let mut child = command.stdin(Stdio::piped()).spawn().context("cannot start unshare")?;
+    let stdin = child.stdin.take();
     let status = child.wait()?;
-    drop(lifeline);
+    drop(stdin);
     Ok(match status.code() {
         Some(0) => SUCCESS,
-        Some(code) if code == i32::from(UNMET) => UNMET,
+        Some(code) if code == i32::from(INCONCLUSIVE) => INCONCLUSIVE,
         _ => FAILURE,
     })
 }
 
-/// Directories of runs whose process is gone.
+/// Removes the directories of runs whose process is gone.
 fn remove_leftovers(directory: &Path) -> Result<()> {
     let Ok(entries) = fs::read_dir(directory) else { return Ok(()) };
     for entry in entries {
         let path = entry?.path();
         let pid = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.parse::<u32>().ok());
         if pid.is_some_and(|pid| !PathBuf::from(format!("/proc/{pid}")).exists()) {
-            println!("removed what a run that was killed has left: {}", path.display());
+            println!("removed the directory of a killed run: {}", path.display());
             fs::remove_dir_all(path)?;
         }
     }
@@ -189,9 +186,9 @@ fn remove_leftovers(directory: &Path) -> Result<()> {
 mod tests {
     use super::*;
 
-    fn arguments(words: &str) -> Arguments {
+    fn arguments(args: &str) -> Arguments {
         let fixed = ["chaos", "--etcd", "etcd", "--directory", "d"];
-        clap::Parser::parse_from(fixed.into_iter().chain(words.split_whitespace()))
+        clap::Parser::parse_from(fixed.into_iter().chain(args.split_whitespace()))
     }
 
     #[test]
@@ -204,17 +201,17 @@ mod tests {
     }
 
     #[test]
-    fn clusters_of_other_sizes_are_refused_with_words() {
+    fn other_cluster_sizes_are_rejected() {
         for count in ["0", "1", "2", "4", "7", "three"] {
-            let words = ["chaos", "--etcd", "etcd", "--directory", "d", "--members", count];
-            let error = <Arguments as clap::Parser>::try_parse_from(words).unwrap_err().to_string();
-            assert!(error.contains("a cluster has 3 or 5 members here"), "{error}");
+            let args = ["chaos", "--etcd", "etcd", "--directory", "d", "--members", count];
+            let error = <Arguments as clap::Parser>::try_parse_from(args).unwrap_err().to_string();
+            assert!(error.contains("the cluster size must be 3 or 5"), "{error}");
         }
         assert_eq!(arguments("--members 3").members, Some(3));
     }
 
     #[test]
-    fn only_what_the_dead_have_left_is_removed() {
+    fn only_directories_of_dead_processes_are_removed() {
         let directory = std::env::temp_dir().join(format!("chaos-leftovers-{}", std::process::id()));
         let own = directory.join(std::process::id().to_string());
         // No process id is as large as that.

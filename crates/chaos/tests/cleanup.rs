@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long anything may take here.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout of every wait.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A member that does nothing at all: the run waits for it to serve.
 fn idle(directory: &Path) -> PathBuf {
@@ -43,10 +43,10 @@ fn processes(directory: &Path) -> Vec<u32> {
     let wanted = directory.display().to_string();
     let entries = fs::read_dir("/proc").unwrap().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    pids.filter(|pid| line_of(*pid).contains(&wanted)).collect()
+    pids.filter(|pid| command_line(*pid).contains(&wanted)).collect()
 }
 
-fn line_of(pid: u32) -> String {
+fn command_line(pid: u32) -> String {
     let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     String::from_utf8_lossy(&line).into_owned()
 }
@@ -59,10 +59,10 @@ fn loops(directory: &Path) -> Vec<String> {
     files.filter(|file| file.contains(&wanted)).collect()
 }
 
-fn until(what: &str, mut look: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !look() {
-        assert!(Instant::now() < deadline, "waited {PATIENCE:?} in vain until {what}");
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "waited {TIMEOUT:?} in vain until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -73,12 +73,12 @@ fn nothing_is_left_of_a_run_that_was_killed() {
     fs::create_dir_all(&directory).unwrap();
     let program = idle(&directory);
     // A script's command line begins with its shell.
-    let members = || processes(&program).into_iter().filter(|pid| line_of(*pid).starts_with("/bin/sh")).count();
+    let members = || processes(&program).into_iter().filter(|pid| command_line(*pid).starts_with("/bin/sh")).count();
     let mut first = run(&directory);
     let own = directory.join("runs").join(first.0.id().to_string());
     until("three members run, or the run has ended", || members() == 3 || first.0.try_wait().unwrap().is_some());
     if let Some(status) = first.0.try_wait().unwrap() {
-        // Where no namespaces can be made all is left out; test machines can.
+        // Without namespaces all rounds are skipped. CI machines must support them.
         assert!(status.success() && std::env::var("CI").is_err(), "{status}");
         fs::remove_dir_all(&directory).unwrap();
         return;
