@@ -1,5 +1,4 @@
-//! Processes of etcd, of either kind, that form one cluster. They end, by
-//! their ids, when it is dropped, and their directory goes with them.
+//! A cluster of Quorate and etcd processes. Dropping it kills them and removes their directory.
 
 use crate::lane::Limits;
 use crate::release::Release;
@@ -12,11 +11,11 @@ use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 /// Where the two programs are.
 #[derive(Clone, Debug)]
 pub struct Programs {
-    /// Ours.
+    /// Quorate.
     pub ours: PathBuf,
-    /// The real one.
+    /// The real etcd.
     pub real: PathBuf,
-    /// What the real one is.
+    /// The release of the real etcd.
     pub release: Release,
 }
 
@@ -85,7 +84,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts whoever does not run.
+    /// Starts all members that are not running.
     pub fn restart(&mut self) -> Result<()> {
         for member in self.members.iter_mut().filter(|member| member.child.is_none()) {
             let log = std::fs::File::options().create(true).append(true).open(&member.log)?;
@@ -96,7 +95,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// kill -9, and gone when this returns.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(&mut self, at: usize) {
         if let Some(mut child) = self.members[at].child.take() {
             let _ = child.kill();
@@ -104,28 +103,28 @@ impl Cluster {
         }
     }
 
-    /// How many there are.
+    /// The number of members.
     pub fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether this one runs, as far as was asked.
-    pub fn runs(&self, at: usize) -> bool {
+    /// Whether a member was started and not killed.
+    pub fn is_running(&self, at: usize) -> bool {
         self.members[at].child.is_some()
     }
 
-    /// Where clients find it.
+    /// The client URL of a member.
     pub fn url(&self, at: usize) -> &str {
         &self.members[at].url
     }
 
-    /// Whether a process has ended that should run, and what it said last.
+    /// Describes a member that has exited unexpectedly, with the end of its log.
     pub fn ended(&mut self) -> Option<String> {
         for (at, member) in self.members.iter_mut().enumerate() {
             let Some(child) = &mut member.child else { continue };
             if let Ok(Some(status)) = child.try_wait() {
-                let said = std::fs::read_to_string(&member.log).unwrap_or_default();
-                let lines: Vec<&str> = said.lines().collect();
+                let log = std::fs::read_to_string(&member.log).unwrap_or_default();
+                let lines: Vec<&str> = log.lines().collect();
                 let why = lines.iter().find(|line| line.contains("panic")).unwrap_or(&"");
                 let last = lines[lines.len().saturating_sub(8)..].join("\n");
                 return Some(format!("member {at} ({}) ended with {status}: {why}\n{last}", member.command[0]));

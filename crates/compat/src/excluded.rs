@@ -1,15 +1,14 @@
-//! What is not compared, and with which releases of the real etcd. Each has its
-//! line in COMPAT.md.
+//! Known differences that are excluded from the comparison, by etcd release. Each is listed in COMPAT.md.
 
-use crate::answer::Answer;
 use crate::grammar;
 use crate::release::Release;
 use crate::request::Request;
+use crate::response::Response;
 
 /// A difference with a reason.
 #[derive(Debug)]
 pub struct Excluded {
-    /// As COMPAT.md has it.
+    /// The name in COMPAT.md.
     pub name: &'static str,
     /// The releases that differ from ours.
     pub releases: &'static [Release],
@@ -18,8 +17,8 @@ pub struct Excluded {
 }
 
 impl Excluded {
-    /// Whether it is left out beside this release.
-    pub fn beside(&self, release: Release) -> bool {
+    /// Whether the exclusion applies to this release.
+    pub fn applies_to(&self, release: Release) -> bool {
         self.releases.contains(&release)
     }
 }
@@ -39,12 +38,12 @@ pub const HASH_AT_COMPACTED: Excluded =
 pub const HASH_WHILE_COMPACTING: Excluded = excluded(
     "hash-while-compacting",
     BOTH,
-    "when no key lives, etcd hashes all rows that a compaction has not deleted yet; compared when it has",
+    "without live keys, etcd hashes all rows that a compaction has not deleted yet; compared after the compaction",
 );
 pub const SORT_OPTION: Excluded = excluded(
     "sort-option",
     OLD,
-    "3.5.5 refuses unknown sort orders and targets; 3.5.1 takes such orders, and its process ends at such targets",
+    "3.5.5 refuses unknown sort orders and targets; 3.5.1 accepts such orders and crashes on such targets",
 );
 pub const WATCH_NEGATIVE_START: Excluded =
     excluded("watch-negative-start", OLD, "3.6 refuses a negative start revision at once; 3.5 creates the watch");
@@ -66,12 +65,12 @@ pub const WATCH_ID_MINUS_ONE: Excluded = excluded(
 pub const TXN_KEEPS_DELETED: Excluded = excluded(
     "txn-keeps-deleted",
     BOTH,
-    "etcd's process ends at a transaction that deletes a key by a range without end and then keeps its value or lease",
+    "etcd crashes on a transaction that deletes a key by an open-ended range and then keeps its value or lease",
 );
 pub const HASH_PUT_AGAIN: Excluded = excluded(
     "hash-put-again",
     OLD,
-    "a transaction deletes a key by a range without end and puts it again: 3.7's hash at that revision takes it for deleted",
+    "a transaction deletes a key by an open-ended range and puts it again: 3.7's hash at that revision treats it as deleted",
 );
 pub const TOMBSTONE_AT_COMPACTED: Excluded = excluded(
     "tombstone-at-compacted",
@@ -83,13 +82,9 @@ pub const LEASE_IDS_AT_RESTART: Excluded = excluded(
     OLD,
     "3.5.1 forgets leases with a negative id, or the greatest, when it starts; 3.5.5 reads all",
 );
-pub const TOKEN_WHILE_AUTH_OFF: Excluded = excluded(
-    "token-while-auth-off",
-    OLD,
-    "3.5.1 refuses a token that it does not know also while authentication is off",
-);
-pub const ALARM_KIND: Excluded =
-    excluded("alarm-kind", OLD, "3.5's process ends when an alarm of an unknown kind is raised");
+pub const TOKEN_WHILE_AUTH_OFF: Excluded =
+    excluded("token-while-auth-off", OLD, "3.5.1 refuses an unknown token even while authentication is off");
+pub const ALARM_KIND: Excluded = excluded("alarm-kind", OLD, "3.5 crashes when an alarm of an unknown kind is raised");
 pub const PROGRESS_UNSYNCED: Excluded = excluded(
     "progress-unsynced",
     OLD,
@@ -99,10 +94,10 @@ pub const PROGRESS_UNSYNCED: Excluded = excluded(
 pub const TXN_REFUSAL_ORDER: Excluded = excluded(
     "txn-refusal-order",
     OLD,
-    "since 3.6 the first operation that cannot be done names the refusal of a txn; 3.5 looks at all puts first",
+    "since 3.6 the first failing operation determines the error of a txn; 3.5 checks all puts first",
 );
 
-/// All of them.
+/// All exclusions.
 pub const EXCLUDED: [Excluded; 17] = [
     KEYS_ONLY_LEASE,
     HASH_REVISION,
@@ -124,7 +119,7 @@ pub const EXCLUDED: [Excluded; 17] = [
 ];
 
 const INVALID_SORT: &str = "etcdserver: invalid sort option";
-/// What an operation of a txn is refused with when it is applied.
+/// Errors of txn operations at apply time.
 const REFUSED_OPS: [&str; 4] = [
     "etcdserver: requested lease not found",
     "etcdserver: key not found",
@@ -132,16 +127,16 @@ const REFUSED_OPS: [&str; 4] = [
     "etcdserver: mvcc: required revision has been compacted",
 ];
 
-/// Whether this difference is one of them, as far as it shows in the answers.
-/// The others are taken out where requests are written and answers compared.
-pub fn is(release: Release, request: &Request, real: &Answer, ours: &Answer) -> bool {
+/// Whether an exclusion explains the difference between these responses. The other exclusions are applied when requests
+/// are generated or responses normalised.
+pub fn is_excluded(release: Release, request: &Request, real: &Response, ours: &Response) -> bool {
     match (request, real, ours) {
-        (Request::Range(asked), _, Answer::Refused { message, .. }) => {
-            SORT_OPTION.beside(release) && message == INVALID_SORT && !grammar::is_known_order(asked.sort_order)
+        (Request::Range(asked), _, Response::Refused { message, .. }) => {
+            SORT_OPTION.applies_to(release) && message == INVALID_SORT && !grammar::is_known_order(asked.sort_order)
         }
-        (Request::Txn(_), Answer::Refused { message: real, .. }, Answer::Refused { message: ours, .. }) => {
+        (Request::Txn(_), Response::Refused { message: real, .. }, Response::Refused { message: ours, .. }) => {
             let known = |message: &String| REFUSED_OPS.contains(&message.as_str());
-            TXN_REFUSAL_ORDER.beside(release) && known(real) && known(ours)
+            TXN_REFUSAL_ORDER.applies_to(release) && known(real) && known(ours)
         }
         _ => false,
     }
@@ -151,17 +146,17 @@ pub fn is(release: Release, request: &Request, real: &Answer, ours: &Answer) -> 
 mod tests {
     use super::*;
 
-    /// Each has its line in COMPAT.md, with the story that shows both sides.
+    /// COMPAT.md lists each exclusion with a test that shows both behaviours.
     #[test]
-    fn every_name_has_its_line_and_its_story() {
+    fn every_exclusion_is_documented_and_tested() {
         let table = include_str!("../../../COMPAT.md");
-        let stories = include_str!("../../etcd/tests/cluster/since_3_5.rs");
+        let tests = include_str!("../../etcd/tests/cluster/since_3_5.rs");
         for Excluded { name, releases, .. } in EXCLUDED {
-            let story = name.replace('-', "_");
-            assert!(stories.contains(&format!("async fn {story}()")), "no story {story}");
+            let test = name.replace('-', "_");
+            assert!(tests.contains(&format!("async fn {test}()")), "no test {test}");
             let releases = releases.iter().map(Release::to_string).collect::<Vec<_>>().join(", ");
             let row = table.lines().find(|line| line.starts_with(&format!("| {name} | {releases} |")));
-            assert!(row.is_some_and(|row| row.contains(&format!("`{story}`"))), "no row {name}, {releases}: {row:?}");
+            assert!(row.is_some_and(|row| row.contains(&format!("`{test}`"))), "no row {name}, {releases}: {row:?}");
         }
     }
 }

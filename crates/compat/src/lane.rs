@@ -1,38 +1,36 @@
-//! A lane is one seed's world: which clusters stand against each other, how
-//! many steps are sent, and which corners of the grammar are in it. All of it
-//! follows from the seed and the release that is compared, so `--seed N` is the
-//! same world again.
+//! A lane is the test run of one seed: the clusters to compare, the number of steps, and the enabled parts of the
+//! grammar. It depends only on the seed and the etcd release, so `--seed N` repeats it.
 
 use crate::release::Release;
 
-/// Which cluster is compared with the real one.
+/// The clusters that are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// One member against one member.
     One,
-    /// Three of ours against three of the real one.
+    /// Three Quorate members against three etcd members.
     Three,
-    /// Ours among two of the real one, against one of the real one.
+    /// One Quorate member and two etcd members, against a single etcd.
     MixedOne,
-    /// Two of ours and one of the real one, against one of the real one.
+    /// Two Quorate members and one etcd member, against a single etcd.
     MixedTwo,
 }
 
-/// One seed's world.
+/// The parameters of one seed's run.
 #[derive(Clone, Copy, Debug)]
 pub struct Lane {
-    /// Where all its chance comes from.
+    /// The source of all its randomness.
     pub seed: u64,
-    /// The release of the real one.
+    /// The release of the real etcd.
     pub release: Release,
-    /// Who stands against whom.
+    /// The clusters that are compared.
     pub kind: Kind,
     /// How many steps it has.
     pub steps: usize,
-    /// Whether leases that the server named are attached to keys. Their ids are
-    /// part of what HashKV hashes, so such a lane has no HashKV of keys.
-    pub named_leases: bool,
-    /// What the members are told to refuse.
+    /// Whether keys use server-assigned lease ids. HashKV covers those ids, so such a lane does not compare hashes
+    /// between the sides.
+    pub assigned_leases: bool,
+    /// The request limits of the members.
     pub limits: Limits,
 }
 
@@ -43,41 +41,41 @@ pub struct Limits {
     pub request_bytes: usize,
     /// `--max-txn-ops`.
     pub txn_ops: usize,
-    /// Whether they are far below the defaults, so that the grammar meets them.
+    /// Whether they are far below the defaults, so that requests reach them.
     pub tight: bool,
 }
 
 /// etcd's defaults.
-const USUAL: Limits = Limits { request_bytes: 1_572_864, txn_ops: 128, tight: false };
-/// Near enough to be met all the time.
+const DEFAULT: Limits = Limits { request_bytes: 1_572_864, txn_ops: 128, tight: false };
+/// Low enough to be reached often.
 const TIGHT: Limits = Limits { request_bytes: 60_000, txn_ops: 7, tight: true };
 
-/// Seeds in turn are of these kinds.
-const TURN: [(Kind, Limits); 8] = [
-    (Kind::Three, USUAL),
-    (Kind::One, USUAL),
-    (Kind::MixedOne, USUAL),
+/// Consecutive seeds cycle through these.
+const ROTATION: [(Kind, Limits); 8] = [
+    (Kind::Three, DEFAULT),
+    (Kind::One, DEFAULT),
+    (Kind::MixedOne, DEFAULT),
     (Kind::One, TIGHT),
-    (Kind::MixedTwo, USUAL),
-    (Kind::One, USUAL),
+    (Kind::MixedTwo, DEFAULT),
+    (Kind::One, DEFAULT),
     (Kind::Three, TIGHT),
-    (Kind::One, USUAL),
+    (Kind::One, DEFAULT),
 ];
 
 impl Lane {
-    /// The world of a seed.
+    /// The lane of a seed.
     pub fn of(seed: u64, release: Release) -> Lane {
-        let (kind, limits) = TURN[(seed % TURN.len() as u64) as usize];
+        let (kind, limits) = ROTATION[(seed % ROTATION.len() as u64) as usize];
         let steps = match kind {
             _ if limits.tight => 8_000,
             Kind::One => 20_000,
             Kind::Three => 10_000,
             Kind::MixedOne | Kind::MixedTwo => 5_000,
         };
-        // Mixed clusters are about HashKV; of the others each third goes without.
-        let named_leases =
-            matches!(kind, Kind::One | Kind::Three) && (seed / TURN.len() as u64 + seed).is_multiple_of(3);
-        Lane { seed, release, kind, steps, named_leases, limits }
+        // Mixed lanes exist to compare HashKV. A third of the other lanes do without it.
+        let assigned_leases =
+            matches!(kind, Kind::One | Kind::Three) && (seed / ROTATION.len() as u64 + seed).is_multiple_of(3);
+        Lane { seed, release, kind, steps, assigned_leases, limits }
     }
 
     /// Whether members are killed and leadership moves.

@@ -1,23 +1,20 @@
-//! The differential suite: the same requests to the real etcd and to ours, and
-//! every answer compared.
+//! The differential suite: sends the same requests to etcd and to Quorate, and compares every response.
 //!
-//! A seed makes a lane (`lane`), a lane makes a sequence of steps (`grammar`),
-//! `run` sends it to both sides and stops at the first difference, `minimise`
-//! shortens it. Nothing here knows how a member works inside; it speaks gRPC
-//! to processes.
+//! A seed determines a test run (`lane`) and its sequence of steps (`grammar`). `run` sends the steps to both sides and
+//! stops at the first difference, and `minimise` shortens the sequence. The servers are black boxes, reached over gRPC.
 
-mod answer;
 mod cluster;
+mod diff;
 mod excluded;
 mod grammar;
 mod lane;
 mod minimise;
 mod release;
 mod request;
+mod response;
 mod run;
 mod side;
 mod watch;
-mod words;
 
 use anyhow::Result;
 use clap::Parser;
@@ -31,52 +28,50 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Seeds of a run that was asked for nothing else.
+/// The default number of seeds.
 const SEEDS: u64 = 20;
-/// That many requests are compared by such a run, or it has failed.
-const ENOUGH: u64 = 200_000;
-/// A lane that is disturbed is run again.
+/// A default run fails if it compares fewer requests.
+const REQUESTS_MIN: u64 = 200_000;
+/// Attempts for a lane that is interrupted, for example by a leader change.
 const ATTEMPTS: usize = 4;
-/// The exit code when nothing differs, but lanes did not come to their end: they
-/// were disturbed each time, or one side took too long. Such a lane is to be run
-/// alone, by its seed; then it is a difference if it does so again. It is
-/// EX_TEMPFAIL of sysexits.h.
-const UNMET: u8 = 75;
+/// The exit code when nothing differs, but some lanes timed out or were interrupted in every attempt: EX_TEMPFAIL of
+/// sysexits.h. The caller reruns each such seed alone, where the same result is a failure.
+const INCONCLUSIVE: u8 = 75;
 
 #[derive(Parser)]
 #[command(
     name = "compat",
-    about = "The same requests to the real etcd and to ours, compared",
+    about = "Sends the same requests to etcd and to Quorate, and compares the responses",
     disable_version_flag = true
 )]
 struct Arguments {
-    /// Our program
+    /// Path of Quorate's etcd program
     #[arg(long)]
     ours: PathBuf,
-    /// The real one
+    /// Path of the real etcd
     #[arg(long)]
     real: PathBuf,
     /// Only this seed
     #[arg(long)]
     seed: Option<u64>,
-    /// Only so many steps of each seed
+    /// Limit on the steps of each seed
     #[arg(long)]
     steps: Option<usize>,
-    /// So many seeds
+    /// Number of seeds
     #[arg(long, default_value_t = SEEDS)]
     seeds: u64,
-    /// Until so many minutes have passed
+    /// Run for this many minutes
     #[arg(long)]
     minutes: Option<u64>,
     /// The first seed
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// Lanes at once
+    /// Number of concurrent lanes
     #[arg(long, default_value_t = 6)]
     lanes: usize,
 }
 
-/// Memory, where there is some: what is compared is no disk.
+/// The directory for data. It is in memory if possible, because disks are not under test.
 fn scratch() -> PathBuf {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() }
@@ -87,10 +82,10 @@ struct Totals {
     requests: AtomicU64,
     events: AtomicU64,
     lanes: AtomicU64,
-    disturbed: AtomicU64,
+    interrupted: AtomicU64,
     differences: Mutex<Vec<String>>,
     /// Seeds of lanes that are to be run alone, and why.
-    unmet: Mutex<Vec<(u64, String)>>,
+    inconclusive: Mutex<Vec<(u64, String)>>,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -104,26 +99,26 @@ async fn main() -> Result<ExitCode> {
         requests: AtomicU64::new(0),
         events: AtomicU64::new(0),
         lanes: AtomicU64::new(0),
-        disturbed: AtomicU64::new(0),
+        interrupted: AtomicU64::new(0),
         differences: Mutex::default(),
-        unmet: Mutex::default(),
+        inconclusive: Mutex::default(),
     };
     let runners = if arguments.seed.is_some() { 1 } else { arguments.lanes };
     let ends = join_all((0..runners).map(|_| runner(&arguments, &programs, started, &totals))).await;
     ends.into_iter().collect::<Result<()>>()?;
-    let told = |number: &AtomicU64| number.load(Ordering::Relaxed);
-    let requests = told(&totals.requests);
-    let differences = taken(&totals.differences);
-    let unmet = taken(&totals.unmet);
+    let load = |number: &AtomicU64| number.load(Ordering::Relaxed);
+    let requests = load(&totals.requests);
+    let differences = take(&totals.differences);
+    let inconclusive = take(&totals.inconclusive);
     println!("not compared with etcd {release}:");
-    for excluded in excluded::EXCLUDED.iter().filter(|excluded| excluded.beside(release)) {
+    for excluded in excluded::EXCLUDED.iter().filter(|excluded| excluded.applies_to(release)) {
         println!("  {}: {}", excluded.name, excluded.why);
     }
     println!(
-        "{requests} requests and {} events compared in {} lanes ({} disturbed and run again), {} mismatches, {:.0} s",
-        told(&totals.events),
-        told(&totals.lanes),
-        told(&totals.disturbed),
+        "{requests} requests and {} events compared in {} lanes ({} interrupted and run again), {} mismatches, {:.0} s",
+        load(&totals.events),
+        load(&totals.lanes),
+        load(&totals.interrupted),
         differences.len(),
         started.elapsed().as_secs_f64(),
     );
@@ -131,25 +126,25 @@ async fn main() -> Result<ExitCode> {
         println!("the two differ:\n{}", differences.join("\n"));
         return Ok(ExitCode::FAILURE);
     }
-    if !unmet.is_empty() {
+    if !inconclusive.is_empty() {
         // `cargo x` reads these lines.
-        unmet.iter().for_each(|(seed, why)| println!("to be run alone: seed {seed}: {why}"));
-        return Ok(ExitCode::from(UNMET));
+        inconclusive.iter().for_each(|(seed, why)| println!("to be run alone: seed {seed}: {why}"));
+        return Ok(ExitCode::from(INCONCLUSIVE));
     }
     let all = arguments.seed.is_none() && arguments.minutes.is_none() && arguments.steps.is_none();
-    if all && arguments.seeds >= SEEDS && requests < ENOUGH {
-        println!("only {requests} requests were compared, at least {ENOUGH} should be");
+    if all && arguments.seeds >= SEEDS && requests < REQUESTS_MIN {
+        println!("only {requests} requests were compared, at least {REQUESTS_MIN} should be");
         return Ok(ExitCode::FAILURE);
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn taken<T>(list: &Mutex<Vec<T>>) -> Vec<T> {
+fn take<T>(list: &Mutex<Vec<T>>) -> Vec<T> {
     std::mem::take(&mut *list.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-fn note<T>(list: &Mutex<Vec<T>>, one: T) {
-    list.lock().unwrap_or_else(PoisonError::into_inner).push(one);
+fn push<T>(list: &Mutex<Vec<T>>, item: T) {
+    list.lock().unwrap_or_else(PoisonError::into_inner).push(item);
 }
 
 /// Runs lane after lane.
@@ -167,23 +162,23 @@ async fn runner(arguments: &Arguments, programs: &Programs, started: Instant, to
         }
         let mut lane = Lane::of(seed, programs.release);
         lane.steps = arguments.steps.map_or(lane.steps, |steps| steps.min(lane.steps));
-        one(programs, lane, arguments.seed.is_some(), totals).await?;
+        run_lane(programs, lane, arguments.seed.is_some(), totals).await?;
         if arguments.seed.is_some() {
             return Ok(());
         }
     }
 }
 
-/// `alone`, a timeout is a difference like others.
-async fn one(programs: &Programs, lane: Lane, alone: bool, totals: &Totals) -> Result<()> {
+/// Runs one lane. With `alone`, a timeout counts as a difference.
+async fn run_lane(programs: &Programs, lane: Lane, alone: bool, totals: &Totals) -> Result<()> {
     let steps = grammar::sequence(lane);
     let (started, scratch) = (Instant::now(), scratch());
     let mut attempt = 1;
     let outcome = loop {
         let outcome = run::run(programs, &scratch, lane, &steps).await?;
-        let Some(why) = &outcome.disturbed else { break outcome };
-        println!("seed {} was disturbed after {} requests: {why}", lane.seed, outcome.requests);
-        totals.disturbed.fetch_add(1, Ordering::Relaxed);
+        let Some(why) = &outcome.interrupted else { break outcome };
+        println!("seed {} was interrupted after {} requests: {why}", lane.seed, outcome.requests);
+        totals.interrupted.fetch_add(1, Ordering::Relaxed);
         if attempt == ATTEMPTS {
             break outcome;
         }
@@ -201,31 +196,34 @@ async fn one(programs: &Programs, lane: Lane, alone: bool, totals: &Totals) -> R
         outcome.events,
         started.elapsed().as_secs_f64()
     );
-    let again = format!("`cargo x compat --release {} --seed {}`", lane.release, lane.seed);
-    let words = match (outcome.mismatch, outcome.disturbed) {
-        (Some(mismatch), _) if !alone && mismatch.is_late => {
-            println!("seed {} took too long at step {}:\n{}", lane.seed, mismatch.at, mismatch.words);
-            note(&totals.unmet, (lane.seed, format!("a timeout at step {}", mismatch.at)));
+    let repeat = format!("`cargo x compat --release {} --seed {}`", lane.release, lane.seed);
+    let message = match (outcome.mismatch, outcome.interrupted) {
+        (Some(mismatch), _) if !alone && mismatch.timed_out => {
+            println!("seed {} took too long at step {}:\n{}", lane.seed, mismatch.at, mismatch.message);
+            push(&totals.inconclusive, (lane.seed, format!("a timeout at step {}", mismatch.at)));
             return Ok(());
         }
         (None, Some(why)) if !alone => {
-            note(&totals.unmet, (lane.seed, format!("disturbed {ATTEMPTS} times, by {}", words::cut(&why, 200))));
+            push(
+                &totals.inconclusive,
+                (lane.seed, format!("interrupted {ATTEMPTS} times, by {}", diff::truncate(&why, 200))),
+            );
             return Ok(());
         }
         (Some(mismatch), _) => {
             println!(
                 "seed {} differs at step {}:\n{}\nlooking for the shortest sequence …",
-                lane.seed, mismatch.at, mismatch.words
+                lane.seed, mismatch.at, mismatch.message
             );
             let (shortest, mismatch) = minimise::minimise(programs, &scratch, lane, &steps, mismatch).await?;
-            let lines: Vec<String> = shortest.iter().map(|step| format!("  {}", words::cut(step, 500))).collect();
+            let lines: Vec<String> = shortest.iter().map(|step| format!("  {}", diff::truncate(step, 500))).collect();
             let count = lines.len();
-            format!("{again}, {count} steps:\n{}\n{}", lines.join("\n"), mismatch.words)
+            format!("{repeat}, {count} steps:\n{}\n{}", lines.join("\n"), mismatch.message)
         }
-        (None, Some(why)) => format!("{again} was disturbed {ATTEMPTS} times: {why}"),
+        (None, Some(why)) => format!("{repeat} was interrupted {ATTEMPTS} times: {why}"),
         (None, None) => return Ok(()),
     };
-    println!("{words}");
-    note(&totals.differences, words);
+    println!("{message}");
+    push(&totals.differences, message);
     Ok(())
 }

@@ -1,6 +1,5 @@
-//! The shortest sequence that still shows a difference (delta debugging):
-//! first all requests of a kind, then parts, from halves down to single steps.
-//! Each attempt runs on fresh processes.
+//! Finds a short sequence that still shows a difference (delta debugging). It first removes whole kinds of steps, then
+//! chunks from halves down to single steps. Each attempt runs on fresh processes.
 
 use crate::cluster::Programs;
 use crate::lane::Lane;
@@ -10,19 +9,19 @@ use anyhow::Result;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// It may take so long.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Limits the whole search.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a difference often does without.
+/// Kinds of steps that are often irrelevant to a difference.
 const KINDS: [fn(&Step) -> bool; 5] = [
-    |step| matches!(step, Step::Ask(_, request) if request.only_reads()),
-    |step| matches!(step, Step::Ask(_, Request::Watch(..) | Request::ReadWatches | Request::Replay(_))),
-    |step| matches!(step, Step::Lead(_) | Step::KillLeader | Step::Restart | Step::SameEverywhere),
-    |step| matches!(step, Step::Ask(_, Request::Txn(_))),
-    |step| matches!(step, Step::Ask(_, Request::Grant(_) | Request::Revoke(_) | Request::KeepAlive(_))),
+    |step| matches!(step, Step::Send(_, request) if request.only_reads()),
+    |step| matches!(step, Step::Send(_, Request::Watch(..) | Request::ReadWatches | Request::Replay(_))),
+    |step| matches!(step, Step::Lead(_) | Step::KillLeader | Step::Restart | Step::CompareHashes),
+    |step| matches!(step, Step::Send(_, Request::Txn(_))),
+    |step| matches!(step, Step::Send(_, Request::Grant(_) | Request::Revoke(_) | Request::KeepAlive(_))),
 ];
 
-/// The shortest found, and how it ends.
+/// Returns the shortest sequence found, and its mismatch.
 pub async fn minimise(
     programs: &Programs,
     scratch: &Path,
@@ -30,7 +29,7 @@ pub async fn minimise(
     steps: &[Step],
     mismatch: Mismatch,
 ) -> Result<(Vec<Step>, Mismatch)> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut shortest = steps[..steps.len().min(mismatch.at + 1)].to_vec();
     let mut found = mismatch;
     for kind in KINDS {

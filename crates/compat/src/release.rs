@@ -19,15 +19,15 @@ impl Release {
     pub fn of(program: &Path) -> Result<Release> {
         let output = Command::new(program).arg("--version").output();
         let output = output.with_context(|| format!("cannot start {}", program.display()))?;
-        Release::said(&String::from_utf8_lossy(&output.stdout))
+        Release::parse(&String::from_utf8_lossy(&output.stdout))
     }
 
-    fn said(words: &str) -> Result<Release> {
-        let version = words.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-        match version.context("the real etcd does not say its version")?.trim() {
+    fn parse(output: &str) -> Result<Release> {
+        let version = output.lines().find_map(|line| line.strip_prefix("etcd Version: "));
+        match version.context("the real etcd printed no version")?.trim() {
             version if version.starts_with("3.5.") => Ok(Release::V3_5),
             version if version.starts_with("3.7.") => Ok(Release::V3_7),
-            version => bail!("nothing is known of what differs from etcd {version}"),
+            version => bail!("unsupported etcd version {version}"),
         }
     }
 }
@@ -46,10 +46,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_says_its_release() {
-        assert_eq!(Release::said("etcd Version: 3.7.4\nGit SHA: Not provided\n").unwrap(), Release::V3_7);
-        assert_eq!(Release::said("etcd Version: 3.5.1\n").unwrap(), Release::V3_5);
-        assert!(Release::said("etcd Version: 3.4.9").unwrap_err().to_string().contains("3.4.9"));
-        assert!(Release::said("something else").is_err());
+    fn the_release_is_parsed_from_the_version_output() {
+        assert_eq!(Release::parse("etcd Version: 3.7.4\nGit SHA: Not provided\n").unwrap(), Release::V3_7);
+        assert_eq!(Release::parse("etcd Version: 3.5.1\n").unwrap(), Release::V3_5);
+        assert!(Release::parse("etcd Version: 3.4.9").unwrap_err().to_string().contains("3.4.9"));
+        assert!(Release::parse("something else").is_err());
     }
 }

@@ -1,11 +1,8 @@
-//! One request as the grammar writes it, before it is known at which revision
-//! it will be asked.
+//! Generated requests, before the revision at which they are sent is known.
 //!
-//! Numbers that only make sense beside a running store are written as symbols:
-//! "the current revision minus two", "the third lease that the server named".
-//! [`Request::resolve`] puts in what they mean for one side. Both sides get the
-//! same revisions; only ids that a server chose differ. Nothing here may ask
-//! for chance or time, so a sequence means the same each time.
+//! Numbers that depend on the store's state are encoded as symbols, such as "the current revision minus two" or "the
+//! third server-assigned lease". [`Request::resolve`] substitutes their values for one side. Both sides get the same
+//! revisions; only server-assigned ids differ. Resolution uses no randomness or time, so a sequence is reproducible.
 
 use crate::excluded::{TOMBSTONE_AT_COMPACTED, WATCH_NEGATIVE_START};
 use crate::release::Release;
@@ -17,28 +14,28 @@ use proto::etcdserverpb::{
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest,
 };
 
-/// Symbols are this near to their base.
+/// A number within this distance of a base below is a symbol.
 const NEAR: u64 = 1 << 20;
 const CURRENT: i64 = 1 << 60;
 const COMPACTED: i64 = 1 << 59;
-const NAMED: i64 = 1 << 58;
+const ASSIGNED: i64 = 1 << 58;
 
-/// So many revisions from the present one.
+/// The current revision plus `delta`.
 pub fn current(delta: i64) -> i64 {
     CURRENT + delta
 }
 
-/// So many revisions from the compacted one.
+/// The compacted revision plus `delta`.
 pub fn compacted(delta: i64) -> i64 {
     COMPACTED + delta
 }
 
 /// One of the leases whose ids the server chose.
-pub fn named_lease(number: i64) -> i64 {
-    NAMED + number
+pub fn assigned_lease(number: i64) -> i64 {
+    ASSIGNED + number
 }
 
-/// Something sent to both sides, or asked of both watch streams.
+/// An operation that runs on both sides.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
     /// KV/Range.
@@ -55,8 +52,7 @@ pub enum Request {
     Compact(CompactionRequest),
     /// Lease/LeaseGrant.
     Grant(LeaseGrantRequest),
-    /// LeaseGrant with a time to live that is too short to wait for, and its
-    /// revocation in the same breath.
+    /// LeaseGrant with a very short TTL, immediately followed by its revocation.
     GrantAndRevoke(LeaseGrantRequest),
     /// Lease/LeaseRevoke.
     Revoke(LeaseRevokeRequest),
@@ -70,19 +66,19 @@ pub enum Request {
     HashKv(HashKvRequest),
     /// A message on the watch stream with this number.
     Watch(usize, WatchRequest),
-    /// All that the watchers are owed by now.
+    /// Collects all events that the watchers should have received by now.
     ReadWatches,
-    /// The past of all keys on a stream of its own, response by response: how
-    /// history is cut into responses follows from rules when nobody writes.
+    /// Watches the history of all keys on a new stream. Responses are compared one by one, because their boundaries are
+    /// deterministic without concurrent writes.
     Replay(WatchCreateRequest),
 }
 
-/// What the symbols mean just now on one side.
+/// The current values of the symbols on one side.
 #[derive(Clone, Debug)]
-pub struct Meaning {
-    /// The release of the real one.
+pub struct Symbols {
+    /// The release of the real etcd.
     pub release: Release,
-    /// The present revision.
+    /// The current revision.
     pub current: i64,
     /// The compacted revision.
     pub compacted: i64,
@@ -92,10 +88,10 @@ pub struct Meaning {
     pub leases: Vec<i64>,
 }
 
-impl Meaning {
+impl Symbols {
     /// In a fresh cluster.
-    pub fn new(release: Release) -> Meaning {
-        Meaning { release, current: 1, compacted: 0, no_hash_at: Vec::new(), leases: Vec::new() }
+    pub fn new(release: Release) -> Symbols {
+        Symbols { release, current: 1, compacted: 0, no_hash_at: Vec::new(), leases: Vec::new() }
     }
 
     fn revision(&self, revision: &mut i64) {
@@ -107,15 +103,17 @@ impl Meaning {
     }
 
     fn not_at_compacted(&self, create: &mut WatchCreateRequest) {
-        if TOMBSTONE_AT_COMPACTED.beside(self.release) && self.compacted != 0 && create.start_revision == self.compacted
+        if TOMBSTONE_AT_COMPACTED.applies_to(self.release)
+            && self.compacted != 0
+            && create.start_revision == self.compacted
         {
             create.start_revision += 1;
         }
     }
 
     fn lease(&self, lease: &mut i64) {
-        if lease.abs_diff(NAMED) < NEAR {
-            let number = (*lease - NAMED) as usize;
+        if lease.abs_diff(ASSIGNED) < NEAR {
+            let number = (*lease - ASSIGNED) as usize;
             *lease = if self.leases.is_empty() { 777 } else { self.leases[number % self.leases.len()] };
         }
     }
@@ -151,40 +149,40 @@ impl Meaning {
 
 impl Request {
     /// With symbols replaced.
-    pub fn resolve(&self, meaning: &Meaning) -> Request {
+    pub fn resolve(&self, symbols: &Symbols) -> Request {
         let mut resolved = self.clone();
         match &mut resolved {
-            Request::Range(range) | Request::RangeStream(range) => meaning.range(range),
-            Request::Put(put) => meaning.lease(&mut put.lease),
-            Request::Txn(txn) => meaning.txn(txn),
+            Request::Range(range) | Request::RangeStream(range) => symbols.range(range),
+            Request::Put(put) => symbols.lease(&mut put.lease),
+            Request::Txn(txn) => symbols.txn(txn),
             Request::Compact(compact) => {
-                meaning.revision(&mut compact.revision);
-                // After a first compaction at 0, 3.7 answers HashKV of the present with the hash
-                // made then, until it is started again; 3.5 does not.
+                symbols.revision(&mut compact.revision);
+                // After a first compaction at 0, 3.7 answers HashKV of the current revision with the hash from that
+                // compaction, until it restarts. 3.5 does not.
                 if compact.revision == 0 {
                     compact.revision = 1;
                 }
             }
-            Request::Revoke(revoke) => meaning.lease(&mut revoke.id),
-            Request::KeepAlive(ids) => ids.iter_mut().for_each(|id| meaning.lease(id)),
-            Request::TimeToLive(ask) => meaning.lease(&mut ask.id),
+            Request::Revoke(revoke) => symbols.lease(&mut revoke.id),
+            Request::KeepAlive(ids) => ids.iter_mut().for_each(|id| symbols.lease(id)),
+            Request::TimeToLive(request) => symbols.lease(&mut request.id),
             Request::HashKv(hash) => {
-                meaning.revision(&mut hash.revision);
-                if meaning.no_hash_at.contains(&hash.revision) {
+                symbols.revision(&mut hash.revision);
+                if symbols.no_hash_at.contains(&hash.revision) {
                     hash.revision = 0;
                 }
             }
             Request::Watch(_, WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }) => {
-                meaning.revision(&mut create.start_revision);
-                if WATCH_NEGATIVE_START.beside(meaning.release) {
+                symbols.revision(&mut create.start_revision);
+                if WATCH_NEGATIVE_START.applies_to(symbols.release) {
                     create.start_revision = create.start_revision.max(0);
                 }
-                meaning.not_at_compacted(create);
+                symbols.not_at_compacted(create);
             }
             Request::Replay(create) => {
-                meaning.revision(&mut create.start_revision);
-                create.start_revision = create.start_revision.clamp(1, meaning.current);
-                meaning.not_at_compacted(create);
+                symbols.revision(&mut create.start_revision);
+                create.start_revision = create.start_revision.clamp(1, symbols.current);
+                symbols.not_at_compacted(create);
             }
             Request::Delete(_)
             | Request::Grant(_)
@@ -196,7 +194,7 @@ impl Request {
         resolved
     }
 
-    /// Whether it changes nothing, so that many may be asked at once.
+    /// Whether it is read-only, so that many may run concurrently.
     pub fn only_reads(&self) -> bool {
         match self {
             Request::Range(_)
@@ -212,7 +210,7 @@ impl Request {
         }
     }
 
-    /// Whether a member may answer from what it has, without asking the others.
+    /// Whether the response may depend on the member's local state.
     pub fn is_local(&self) -> bool {
         match self {
             Request::Range(range) | Request::RangeStream(range) => range.serializable,
@@ -226,17 +224,17 @@ impl Request {
     }
 }
 
-/// One line of a sequence.
+/// One step of a sequence.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// Ask through the member with this number (modulo how many there are).
-    Ask(usize, Request),
-    /// Compare HashKV of all members, at the present and at older revisions.
-    SameEverywhere,
-    /// The member with this number shall lead.
+    /// Sends a request through this member, modulo the cluster size.
+    Send(usize, Request),
+    /// Compares HashKV of all members, at the current and at older revisions.
+    CompareHashes,
+    /// Transfers leadership to this member.
     Lead(usize),
-    /// The leader is killed, so many steps go on without it, then it comes back.
+    /// Kills the leader. It stays down until the next restart step.
     KillLeader,
-    /// Whoever is down comes back.
+    /// Restarts all killed members.
     Restart,
 }

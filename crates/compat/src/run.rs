@@ -1,46 +1,45 @@
 //! Runs a sequence against both sides and stops at the first difference.
 
-use crate::answer::Answer;
 use crate::cluster::Programs;
 use crate::excluded::HASH_AT_COMPACTED;
 use crate::lane::{Kind, Lane};
 use crate::request::{Request, Step};
-use crate::side::{IN_VAIN, Side};
+use crate::response::Response;
+use crate::side::{Side, TIMED_OUT};
 use anyhow::Result;
 use futures_util::future::{join, join_all};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Reads that are under way at once.
-const TOGETHER: usize = 32;
+/// Limit on concurrent reads.
+const CONCURRENT_READS: usize = 32;
 
-/// The real one deletes what a compaction drops within this time.
+/// The real etcd finishes a compaction within this time.
 const COMPACTED_WITHIN: Duration = Duration::from_secs(20);
-/// Nothing tells when a foreign process has done so; all there is to do is to ask it again.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// The end of a compaction can only be polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Where the two sides differ.
 #[derive(Debug)]
 pub struct Mismatch {
     /// The step.
     pub at: usize,
-    /// Both answers, in words.
-    pub words: String,
+    /// A description of both responses.
+    pub message: String,
     /// Whether one side only took too long.
-    pub is_late: bool,
+    pub timed_out: bool,
 }
 
 /// How a run ended.
 pub struct Outcome {
-    /// Requests that both sides were asked.
+    /// Requests sent to both sides.
     pub requests: u64,
-    /// Events that both sides told.
+    /// Events received from both sides.
     pub events: u64,
     /// The first difference, if there is one.
     pub mismatch: Option<Mismatch>,
-    /// Why it could not be run to its end, if so: a write whose outcome nobody
-    /// knows, because a leader was lost under way.
-    pub disturbed: Option<String>,
+    /// Why the run could not finish, such as a write with an unknown outcome after a leader change.
+    pub interrupted: Option<String>,
 }
 
 struct Pair {
@@ -54,10 +53,10 @@ struct Pair {
 /// What ends a run early.
 enum Stop {
     Mismatch(usize, String),
-    Disturbed(String),
+    Interrupted(String),
 }
 
-/// From fresh processes on.
+/// Runs the steps on fresh clusters.
 pub async fn run(programs: &Programs, scratch: &Path, lane: Lane, steps: &[Step]) -> Result<Outcome> {
     let (real, ours): (&[bool], &[bool]) = match lane.kind {
         Kind::One => (&[false], &[true]),
@@ -71,42 +70,42 @@ pub async fn run(programs: &Programs, scratch: &Path, lane: Lane, steps: &[Step]
     };
     let (real, ours) = match (real, ours) {
         (Ok(real), Ok(ours)) => (real, ours),
-        (Err(error), _) | (_, Err(error)) if format!("{error:#}").contains(IN_VAIN) => {
-            return Ok(Outcome { requests: 0, events: 0, mismatch: None, disturbed: Some(format!("{error:#}")) });
+        (Err(error), _) | (_, Err(error)) if format!("{error:#}").contains(TIMED_OUT) => {
+            return Ok(Outcome { requests: 0, events: 0, mismatch: None, interrupted: Some(format!("{error:#}")) });
         }
         (Err(error), _) | (_, Err(error)) => return Err(error),
     };
     let mut pair = Pair { real, ours, requests: 0, events: 0, lane };
-    let ended = pair.go(steps).await;
+    let ended = pair.run_steps(steps).await;
     let died = pair.real.cluster.ended().into_iter().chain(pair.ours.cluster.ended()).next();
-    let (mut mismatch, mut disturbed) = (None, None);
+    let (mut mismatch, mut interrupted) = (None, None);
     match ended {
         Ok(()) => {}
-        Err(Stop::Mismatch(at, words)) => {
-            let is_late = words.contains(IN_VAIN);
-            mismatch = Some(Mismatch { at, words, is_late });
+        Err(Stop::Mismatch(at, message)) => {
+            let timed_out = message.contains(TIMED_OUT);
+            mismatch = Some(Mismatch { at, message, timed_out });
         }
-        Err(Stop::Disturbed(why)) => disturbed = Some(why),
+        Err(Stop::Interrupted(why)) => interrupted = Some(why),
     }
     if let Some(died) = died {
         let at = mismatch.map_or(steps.len(), |mismatch| mismatch.at + 1);
-        mismatch = Some(Mismatch { at: at.saturating_sub(1), words: died, is_late: false });
-        // It was lost because a member died, which is to be told and not to be tried again.
-        disturbed = None;
+        mismatch = Some(Mismatch { at: at.saturating_sub(1), message: died, timed_out: false });
+        // A crash is reported, not retried.
+        interrupted = None;
     }
-    Ok(Outcome { requests: pair.requests, events: pair.events, mismatch, disturbed })
+    Ok(Outcome { requests: pair.requests, events: pair.events, mismatch, interrupted })
 }
 
 impl Pair {
-    async fn go(&mut self, steps: &[Step]) -> Result<(), Stop> {
+    async fn run_steps(&mut self, steps: &[Step]) -> Result<(), Stop> {
         let mut at = 0;
         while at < steps.len() {
-            let reads = |step: &&Step| matches!(step, Step::Ask(_, request) if request.only_reads());
-            let together = steps[at..].iter().take(TOGETHER).take_while(reads).count();
+            let reads = |step: &&Step| matches!(step, Step::Send(_, request) if request.only_reads());
+            let together = steps[at..].iter().take(CONCURRENT_READS).take_while(reads).count();
             if together > 1 {
                 let compared = join_all(steps[at..at + together].iter().map(|step| self.compare(step))).await;
-                for (further, compared) in compared.into_iter().enumerate() {
-                    compared.map_err(|(words, _)| Stop::of(at + further, words))?;
+                for (offset, compared) in compared.into_iter().enumerate() {
+                    compared.map_err(|(message, _)| Stop::of(at + offset, message))?;
                 }
                 self.requests += together as u64;
                 at += together;
@@ -120,29 +119,29 @@ impl Pair {
 
     async fn step(&mut self, at: usize, step: &Step) -> Result<(), Stop> {
         match step {
-            Step::Ask(member, Request::Watch(number, message)) => {
-                let asked = Request::Watch(*number, message.clone());
+            Step::Send(member, Request::Watch(number, message)) => {
+                let sent = Request::Watch(*number, message.clone());
                 let open = |side: &Side| side.streams.member(*number).unwrap_or_else(|| side.running(*member));
                 let through = (open(&self.real), open(&self.ours));
                 let (real, ours) =
-                    join(watch(&mut self.real, through.0, &asked), watch(&mut self.ours, through.1, &asked)).await;
+                    join(watch(&mut self.real, through.0, &sent), watch(&mut self.ours, through.1, &sent)).await;
                 self.requests += 1;
-                self.same_watch(at, &asked, real, ours)
+                self.compare_watch(at, &sent, real, ours)
             }
-            Step::Ask(_, Request::ReadWatches) => self.read_watches(at).await,
-            Step::Ask(_, request) => {
+            Step::Send(_, Request::ReadWatches) => self.read_watches(at).await,
+            Step::Send(_, request) => {
                 if matches!(request, Request::Compact(_)) {
                     self.read_watches(at).await?;
                 }
-                let compared = self.compare(step).await.map_err(|(words, _)| Stop::of(at, words))?;
+                let compared = self.compare(step).await.map_err(|(message, _)| Stop::of(at, message))?;
                 self.requests += 1;
                 self.events += compared.0.events();
-                self.learn(request, compared);
+                self.update_symbols(request, compared);
                 Ok(())
             }
-            Step::SameEverywhere => self.same_everywhere(at).await,
+            Step::CompareHashes => self.compare_hashes(at).await,
             Step::Lead(member) => {
-                let failed = |error: anyhow::Error| Stop::Disturbed(format!("leadership did not move: {error:#}"));
+                let failed = |error: anyhow::Error| Stop::Interrupted(format!("leadership did not move: {error:#}"));
                 self.ours.lead(*member).await.map_err(failed)
             }
             Step::KillLeader => {
@@ -163,58 +162,60 @@ impl Pair {
         }
     }
 
-    async fn compare(&self, step: &Step) -> Result<(Answer, Answer), (String, ())> {
-        let Step::Ask(member, request) = step else { return Ok((Answer::Nothing, Answer::Nothing)) };
-        let (for_real, for_ours) = (request.resolve(&self.real.meaning), request.resolve(&self.ours.meaning));
-        let ask = || join(self.real.ask(*member, &for_real), self.ours.ask(*member, &for_ours));
-        let (mut real, mut ours) = ask().await;
-        // Excluded: hash-while-compacting. The real one has an end with it soon.
+    async fn compare(&self, step: &Step) -> Result<(Response, Response), (String, ())> {
+        let Step::Send(member, request) = step else { return Ok((Response::Nothing, Response::Nothing)) };
+        let (for_real, for_ours) = (request.resolve(&self.real.symbols), request.resolve(&self.ours.symbols));
+        let send = || join(self.real.call(*member, &for_real), self.ours.call(*member, &for_ours));
+        let (mut real, mut ours) = send().await;
+        // Excluded: hash-while-compacting. Retry until etcd has finished.
         let deadline = Instant::now() + COMPACTED_WITHIN;
-        while hashes_differ(&real, &ours) && !self.lane.named_leases && Instant::now() < deadline {
-            tokio::time::sleep(LOOK_AGAIN).await;
-            (real, ours) = ask().await;
+        while hashes_differ(&real, &ours) && !self.lane.assigned_leases && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            (real, ours) = send().await;
         }
         let (mut left, mut right) = (real.clone(), ours.clone());
-        // A lease that both have just named has no place in the lists yet.
-        if let (Answer::Grant(left), Answer::Grant(right), Request::Grant(asked)) = (&mut left, &mut right, request)
-            && asked.id == 0
+        // A newly assigned lease id is not in the symbol tables yet.
+        if let (Response::Grant(left), Response::Grant(right), Request::Grant(sent)) = (&mut left, &mut right, request)
+            && sent.id == 0
         {
             (left.id, right.id) = (left.id.signum(), right.id.signum());
         }
-        // Ids that servers named are in what is hashed.
-        if let (true, Answer::HashKv(left), Answer::HashKv(right)) = (self.lane.named_leases, &mut left, &mut right) {
+        // The hash covers server-assigned ids.
+        if let (true, Response::HashKv(left), Response::HashKv(right)) =
+            (self.lane.assigned_leases, &mut left, &mut right)
+        {
             (left.hash, right.hash) = (0, 0);
         }
-        left.normalise(&self.real.meaning, request);
-        right.normalise(&self.ours.meaning, request);
-        if left != right && !crate::excluded::is(self.lane.release, &for_ours, &left, &right) {
-            let asked = crate::words::short(&for_ours);
-            return Err((format!("asked {asked}\n{}", crate::words::difference(&left, &right)), ()));
+        left.normalise(&self.real.symbols, request);
+        right.normalise(&self.ours.symbols, request);
+        if left != right && !crate::excluded::is_excluded(self.lane.release, &for_ours, &left, &right) {
+            let sent = crate::diff::short(&for_ours);
+            return Err((format!("request: {sent}\n{}", crate::diff::difference(&left, &right)), ()));
         }
         Ok((real, ours))
     }
 
-    fn learn(&mut self, request: &Request, (real, ours): (Answer, Answer)) {
+    fn update_symbols(&mut self, request: &Request, (real, ours): (Response, Response)) {
         if let Some(revision) = real.revision() {
-            for meaning in [&mut self.real.meaning, &mut self.ours.meaning] {
-                meaning.current = meaning.current.max(revision);
+            for symbols in [&mut self.real.symbols, &mut self.ours.symbols] {
+                symbols.current = symbols.current.max(revision);
             }
         }
-        if let (Request::Compact(_), Answer::Compact(_)) = (request, &real)
-            && let Request::Compact(asked) = request.resolve(&self.real.meaning)
+        if let (Request::Compact(_), Response::Compact(_)) = (request, &real)
+            && let Request::Compact(sent) = request.resolve(&self.real.symbols)
         {
-            // The hash made at a compaction is answered until the member is started again.
-            let no_hash = self.lane.is_mixed() || HASH_AT_COMPACTED.beside(self.lane.release);
-            for meaning in [&mut self.real.meaning, &mut self.ours.meaning] {
-                meaning.compacted = asked.revision;
-                meaning.no_hash_at.extend(no_hash.then_some(asked.revision));
+            // etcd returns the hash computed during a compaction until the member restarts.
+            let no_hash = self.lane.is_mixed() || HASH_AT_COMPACTED.applies_to(self.lane.release);
+            for symbols in [&mut self.real.symbols, &mut self.ours.symbols] {
+                symbols.compacted = sent.revision;
+                symbols.no_hash_at.extend(no_hash.then_some(sent.revision));
             }
         }
-        if let (Request::Grant(asked), Answer::Grant(real), Answer::Grant(ours)) = (request, real, ours)
-            && asked.id == 0
+        if let (Request::Grant(sent), Response::Grant(real), Response::Grant(ours)) = (request, real, ours)
+            && sent.id == 0
         {
-            self.real.meaning.leases.push(real.id);
-            self.ours.meaning.leases.push(ours.id);
+            self.real.symbols.leases.push(real.id);
+            self.ours.symbols.leases.push(ours.id);
         }
     }
 
@@ -224,46 +225,46 @@ impl Pair {
             watch(&mut self.ours, through, &Request::ReadWatches).await
         })
         .await;
-        self.same_watch(at, &Request::ReadWatches, real, ours)
+        self.compare_watch(at, &Request::ReadWatches, real, ours)
     }
 
-    fn same_watch(&mut self, at: usize, asked: &Request, real: Watched, ours: Watched) -> Result<(), Stop> {
-        let words = |side: &Side, watched: Watched| match watched {
+    fn compare_watch(&mut self, at: usize, sent: &Request, real: Watched, ours: Watched) -> Result<(), Stop> {
+        let normalise = |side: &Side, watched: Watched| match watched {
             Ok(responses) => {
-                let mut answer = Answer::Watch(responses);
-                answer.normalise(&side.meaning, asked);
-                Ok(answer)
+                let mut response = Response::Watch(responses);
+                response.normalise(&side.symbols, sent);
+                Ok(response)
             }
             Err(why) => Err(why),
         };
-        let (real, ours) = (words(&self.real, real), words(&self.ours, ours));
+        let (real, ours) = (normalise(&self.real, real), normalise(&self.ours, ours));
         if let (Ok(real), Ok(ours)) = (&real, &ours)
             && real == ours
         {
             self.events += real.events();
             return Ok(());
         }
-        let asked = asked.resolve(&self.ours.meaning);
-        let words = match (&real, &ours) {
-            (Ok(real), Ok(ours)) => crate::words::difference(real, ours),
-            _ => format!("the real one: {}\nours:         {}", crate::words::short(&real), crate::words::short(&ours)),
+        let sent = sent.resolve(&self.ours.symbols);
+        let message = match (&real, &ours) {
+            (Ok(real), Ok(ours)) => crate::diff::difference(real, ours),
+            _ => format!("etcd:    {}\nQuorate: {}", crate::diff::short(&real), crate::diff::short(&ours)),
         };
-        Err(Stop::of(at, format!("asked {}\n{words}", crate::words::short(&asked))))
+        Err(Stop::of(at, format!("request: {}\n{message}", crate::diff::short(&sent))))
     }
 
-    async fn same_everywhere(&mut self, at: usize) -> Result<(), Stop> {
-        let (current, compacted) = (self.ours.meaning.current, self.ours.meaning.compacted);
+    async fn compare_hashes(&mut self, at: usize) -> Result<(), Stop> {
+        let (current, compacted) = (self.ours.symbols.current, self.ours.symbols.compacted);
         for revision in [0, current, (current + compacted) / 2, compacted.max(1) + 1] {
             if revision > current || (revision != 0 && revision <= compacted) {
                 continue;
             }
-            let failed = |error: anyhow::Error| Stop::Disturbed(format!("HashKV: {error:#}"));
+            let failed = |error: anyhow::Error| Stop::Interrupted(format!("HashKV: {error:#}"));
             let mut hashes = self.ours.hashes(revision).await.map_err(failed)?;
             let differ = |hashes: &[(u32, i64)]| hashes.windows(2).any(|two| two[0] != two[1]);
             // Excluded: hash-while-compacting.
             let deadline = Instant::now() + COMPACTED_WITHIN;
             while differ(&hashes) && Instant::now() < deadline {
-                tokio::time::sleep(LOOK_AGAIN).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 hashes = self.ours.hashes(revision).await.map_err(failed)?;
             }
             if differ(&hashes) {
@@ -274,8 +275,8 @@ impl Pair {
     }
 }
 
-fn hashes_differ(real: &Answer, ours: &Answer) -> bool {
-    let (Answer::HashKv(real), Answer::HashKv(ours)) = (real, ours) else { return false };
+fn hashes_differ(real: &Response, ours: &Response) -> bool {
+    let (Response::HashKv(real), Response::HashKv(ours)) = (real, ours) else { return false };
     (real.hash, real.compact_revision) != (ours.hash, ours.compact_revision)
 }
 
@@ -285,18 +286,22 @@ async fn watch(side: &mut Side, through: usize, request: &Request) -> Watched {
     if side.cluster.len() > 1 {
         side.catch_up(through).await.map_err(|status| status.to_string())?;
     }
-    let now = (side.meaning.current, side.meaning.compacted);
+    let now = (side.symbols.current, side.symbols.compacted);
     let channel = side.channel(through).clone();
-    match request.resolve(&side.meaning) {
+    match request.resolve(&side.symbols) {
         Request::Watch(number, message) => side.streams.send(number, (&channel, through), &message, now).await,
         _ => side.streams.read((&channel, through), now.0).await,
     }
 }
 
 impl Stop {
-    /// A lost leader is no difference.
-    fn of(at: usize, words: String) -> Stop {
+    /// A lost leader is an interruption, not a mismatch.
+    fn of(at: usize, message: String) -> Stop {
         let lost = ["Unavailable", "leader changed", "request timed out"];
-        if lost.iter().any(|lost| words.contains(lost)) { Stop::Disturbed(words) } else { Stop::Mismatch(at, words) }
+        if lost.iter().any(|lost| message.contains(lost)) {
+            Stop::Interrupted(message)
+        } else {
+            Stop::Mismatch(at, message)
+        }
     }
 }

@@ -1,12 +1,10 @@
-//! Watch streams of one side, and what its watchers are owed.
+//! The watch streams of one side, and the events that their watchers expect.
 //!
-//! How events are spread over responses depends on when a member looks, so
-//! what is compared is the list of events of each watcher, and each answer to
-//! a create or cancel. To know when a watcher has everything, a watcher of the
-//! whole store is kept beside them: what it saw and another one's range covers
-//! is owed. Batches have rules too; they are held by [`Watched::take`].
+//! The batching of events depends on timing. So the comparison covers each watcher's list of events, and the responses
+//! to create and cancel requests. An additional watcher of all keys provides the full event log, from which the
+//! expected events of the others follow. [`Watched::take`] checks the rules for batches.
 
-use crate::side::{IN_VAIN, answered};
+use crate::side::{TIMED_OUT, with_timeout};
 use futures_util::stream;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
@@ -21,39 +19,39 @@ use tonic_prost::ProstCodec;
 
 /// Streams of watches in a lane.
 pub const STREAMS: usize = 3;
-/// How long an event may be on its way.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Messages that may lie between us and a stream.
+/// Timeout for an event or response.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Capacity of a stream's request and response queues.
 const QUEUE: usize = 1 << 14;
 
-/// One watcher as we know it.
+/// The client-side state of a watcher.
 #[derive(Debug, Default)]
 pub struct Watched {
-    asked: WatchCreateRequest,
-    /// The first revision it is owed.
+    requested: WatchCreateRequest,
+    /// The first revision it expects.
     from: i64,
     /// What was received and not compared yet.
     events: Vec<Event>,
-    /// How many were received, and owed, in all.
+    /// The total number of events received.
     received: usize,
     /// The last revision that was received.
     last: i64,
     unfinished: bool,
     /// It will be cancelled, because its start is compacted.
-    doomed: bool,
+    is_compacted: bool,
     /// It may still be reading history.
     behind: bool,
     end: Option<WatchResponse>,
 }
 
 impl Watched {
-    fn owes(&self, event: &Event) -> bool {
+    fn expects(&self, event: &Event) -> bool {
         let Some(kv) = &event.kv else { return false };
-        if kv.mod_revision < self.from || self.asked.filters.contains(&event.r#type) {
+        if kv.mod_revision < self.from || self.requested.filters.contains(&event.r#type) {
             return false;
         }
-        let first: &[u8] = if self.asked.key.is_empty() { b"\0" } else { &self.asked.key };
-        match &self.asked.range_end[..] {
+        let first: &[u8] = if self.requested.key.is_empty() { b"\0" } else { &self.requested.key };
+        match &self.requested.range_end[..] {
             b"" => kv.key[..] == *first,
             b"\0" => kv.key[..] >= *first,
             end => kv.key[..] >= *first && kv.key[..] < *end,
@@ -73,8 +71,8 @@ impl Watched {
         {
             return Err(format!("a response that must not follow revision {}: {response:?}", self.last));
         }
-        if response.fragment && !self.asked.fragment {
-            return Err(format!("a fragment that nobody asked for: {response:?}"));
+        if response.fragment && !self.requested.fragment {
+            return Err(format!("an unrequested fragment: {response:?}"));
         }
         if !response.events.is_empty() {
             self.last = last;
@@ -89,15 +87,15 @@ impl Watched {
 struct Stream {
     channel: Channel,
     out: mpsc::Sender<WatchRequest>,
-    answers: mpsc::Receiver<Result<WatchResponse, tonic::Status>>,
+    responses: mpsc::Receiver<Result<WatchResponse, tonic::Status>>,
     member: usize,
     watchers: BTreeMap<i64, Watched>,
     /// Answers to progress requests.
     progress: Vec<WatchResponse>,
     created: Vec<WatchResponse>,
-    /// Ended by a compaction and not cancelled: cancelling has an answer once more.
+    /// Watchers ended by a compaction. Cancelling one produces a second response.
     ended: BTreeSet<i64>,
-    again: Vec<WatchResponse>,
+    repeated_cancels: Vec<WatchResponse>,
 }
 
 impl Stream {
@@ -105,76 +103,90 @@ impl Stream {
         let (out, requests) = mpsc::channel(QUEUE);
         let mut grpc = Grpc::new(channel.clone()).max_decoding_message_size(usize::MAX);
         let ready = async { grpc.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string())) };
-        answered("Watch", ready).await?;
-        let asked = stream::unfold(requests, |mut requests: mpsc::Receiver<WatchRequest>| async {
+        with_timeout("Watch", ready).await?;
+        let requested = stream::unfold(requests, |mut requests: mpsc::Receiver<WatchRequest>| async {
             requests.recv().await.map(|request| (request, requests))
         });
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        // The headers may come only with the first answer, so they are awaited beside.
-        let (forward, answers) = mpsc::channel(QUEUE);
+        // The headers may arrive only with the first response, so a task awaits them.
+        let (forward, responses) = mpsc::channel(QUEUE);
         tokio::spawn(async move {
-            let started = grpc.streaming(tonic::Request::new(asked), path, ProstCodec::default()).await;
+            let started = grpc.streaming(tonic::Request::new(requested), path, ProstCodec::default()).await;
             let mut responses = match started {
                 Ok(responses) => responses.into_inner(),
                 Err(status) => return forward.send(Err(status)).await.unwrap_or(()),
             };
             loop {
-                let answer = match responses.message().await {
-                    Ok(Some(answer)) => Ok(answer),
+                let response = match responses.message().await {
+                    Ok(Some(response)) => Ok(response),
                     Ok(None) => return,
                     Err(status) => Err(status),
                 };
-                if forward.send(answer).await.is_err() {
+                if forward.send(response).await.is_err() {
                     return;
                 }
             }
         });
         let (watchers, progress, created) = (BTreeMap::new(), Vec::new(), Vec::new());
-        let (ended, again) = (BTreeSet::new(), Vec::new());
-        Ok(Stream { channel: channel.clone(), out, answers, member, watchers, progress, created, ended, again })
+        let (ended, repeated_cancels) = (BTreeSet::new(), Vec::new());
+        Ok(Stream {
+            channel: channel.clone(),
+            out,
+            responses,
+            member,
+            watchers,
+            progress,
+            created,
+            ended,
+            repeated_cancels,
+        })
     }
 
     /// Takes the next response. False if none came in time.
     async fn next(&mut self, deadline: Instant) -> Result<bool, String> {
-        let Ok(answer) = tokio::time::timeout_at(deadline.into(), self.answers.recv()).await else { return Ok(false) };
-        let answer = answer.ok_or("the watch stream ended")?.map_err(|status| format!("the stream ended: {status}"))?;
-        if answer.created {
-            self.created.push(answer);
-        } else if answer.watch_id == -1 && answer.events.is_empty() && !answer.canceled {
-            self.progress.push(answer);
-        } else if answer.canceled && self.ended.remove(&answer.watch_id) {
-            self.again.push(answer);
-        } else if let Some(watcher) = self.watchers.get_mut(&answer.watch_id) {
-            if answer.compact_revision != 0 {
-                self.ended.insert(answer.watch_id);
+        let Ok(response) = tokio::time::timeout_at(deadline.into(), self.responses.recv()).await else {
+            return Ok(false);
+        };
+        let response =
+            response.ok_or("the watch stream ended")?.map_err(|status| format!("the stream ended: {status}"))?;
+        if response.created {
+            self.created.push(response);
+        } else if response.watch_id == -1 && response.events.is_empty() && !response.canceled {
+            self.progress.push(response);
+        } else if response.canceled && self.ended.remove(&response.watch_id) {
+            self.repeated_cancels.push(response);
+        } else if let Some(watcher) = self.watchers.get_mut(&response.watch_id) {
+            if response.compact_revision != 0 {
+                self.ended.insert(response.watch_id);
             }
-            watcher.take(answer)?;
+            watcher.take(response)?;
         } else {
-            return Err(format!("a response for a watcher that is not there: {answer:?}"));
+            return Err(format!("a response for an unknown watcher: {response:?}"));
         }
         Ok(true)
     }
 
-    /// Takes the next response. None in time may be the fault of a busy machine.
-    async fn answer(&mut self, deadline: Instant) -> Result<(), String> {
-        if self.next(deadline).await? { Ok(()) } else { Err(format!("{IN_VAIN} for a response")) }
+    /// Takes the next response. A timeout here is inconclusive, because the machine may be busy.
+    async fn expect_next(&mut self, deadline: Instant) -> Result<(), String> {
+        if self.next(deadline).await? { Ok(()) } else { Err(format!("{TIMED_OUT} for a response")) }
     }
 
-    /// Until each watcher has what it is owed. The watcher of everything has it: what does not come is lost.
+    /// Waits for the expected events of each watcher. They are already in `log`, so a timeout means that they are lost.
     async fn settle(&mut self, log: &[Event]) -> Result<(), String> {
         let ids: Vec<i64> = self.watchers.keys().copied().collect();
         for id in ids {
-            let owed = log.iter().filter(|event| self.watchers[&id].owes(event)).count();
+            let expected = log.iter().filter(|event| self.watchers[&id].expects(event)).count();
             loop {
                 let watcher = &self.watchers[&id];
-                if watcher.end.is_some() || (!watcher.doomed && watcher.received >= owed) {
+                if watcher.end.is_some() || (!watcher.is_compacted && watcher.received >= expected) {
                     break;
                 }
-                let words = format!("watcher {id} has {} of {owed} events: {:?}", watcher.received, watcher.asked);
-                match self.next(Instant::now() + PATIENCE).await {
+                let message =
+                    format!("watcher {id} has {} of {expected} events: {:?}", watcher.received, watcher.requested);
+                match self.next(Instant::now() + TIMEOUT).await {
                     Ok(true) => {}
-                    Ok(false) => return Err(format!("{words}, and no more came in {PATIENCE:?}")),
-                    Err(why) => return Err(format!("{words}: {why}")),
+                    Ok(false) => return Err(format!("{message}, and no more came in {TIMEOUT:?}")),
+                    Err(why) => return Err(format!("{message}: {why}")),
                 }
             }
         }
@@ -187,14 +199,14 @@ impl Stream {
 pub struct Streams {
     streams: [Option<Stream>; STREAMS],
     all: Option<Stream>,
-    /// Everything that ever happened, from the watcher of everything.
+    /// All events so far, from the watcher of all keys.
     log: Vec<Event>,
-    /// So much of it has been handed out.
+    /// The number of events that `read` has returned.
     read: usize,
 }
 
 impl Streams {
-    /// Sends one message; its answer, if it has one that is comparable.
+    /// Sends one message. Returns its response, if that is comparable.
     pub async fn send(
         &mut self,
         number: usize,
@@ -208,19 +220,20 @@ impl Streams {
             self.streams[number] = Some(opened);
         }
         let stream = self.streams[number].as_mut().expect("just opened");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         match &request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 stream.post(request).await?;
                 while stream.created.is_empty() {
-                    stream.answer(deadline).await?;
+                    stream.expect_next(deadline).await?;
                 }
                 let created = stream.created.remove(0);
                 if !created.canceled {
-                    let present = created.header.as_ref().map_or(0, |header| header.revision);
-                    let from = if create.start_revision == 0 { present + 1 } else { create.start_revision };
-                    let (doomed, behind) = (from < compacted, from <= present);
-                    let watcher = Watched { asked: create.clone(), from, doomed, behind, ..Watched::default() };
+                    let current = created.header.as_ref().map_or(0, |header| header.revision);
+                    let from = if create.start_revision == 0 { current + 1 } else { create.start_revision };
+                    let (is_compacted, behind) = (from < compacted, from <= current);
+                    let watcher =
+                        Watched { requested: create.clone(), from, is_compacted, behind, ..Watched::default() };
                     stream.watchers.insert(created.watch_id, watcher);
                 }
                 Ok(vec![created])
@@ -230,28 +243,28 @@ impl Streams {
                 let known = stream.watchers.get(&cancel.watch_id).is_some_and(|watcher| watcher.end.is_none());
                 stream.post(request).await?;
                 while stream.ended.contains(&cancel.watch_id) {
-                    stream.answer(deadline).await?;
+                    stream.expect_next(deadline).await?;
                 }
                 while known && stream.watchers[&cancel.watch_id].end.is_none() {
-                    stream.answer(deadline).await?;
+                    stream.expect_next(deadline).await?;
                 }
-                Ok(std::mem::take(&mut stream.again))
+                Ok(std::mem::take(&mut stream.repeated_cancels))
             }
             Some(RequestUnion::ProgressRequest(_)) => {
                 stream.settle(&self.log).await?;
                 stream.caught_up(&self.log).await?;
                 // Excluded: progress-unsynced.
                 let alive: Vec<&Watched> = stream.watchers.values().filter(|watcher| watcher.end.is_none()).collect();
-                let present = last_revision(&self.log);
+                let current = last_revision(&self.log);
                 if !stream.ended.is_empty()
                     || alive.is_empty()
-                    || alive.iter().any(|watcher| watcher.from > present + 1)
+                    || alive.iter().any(|watcher| watcher.from > current + 1)
                 {
                     return Ok(Vec::new());
                 }
                 stream.post(request).await?;
                 while stream.progress.is_empty() {
-                    stream.answer(deadline).await?;
+                    stream.expect_next(deadline).await?;
                 }
                 Ok(std::mem::take(&mut stream.progress))
             }
@@ -262,9 +275,8 @@ impl Streams {
         }
     }
 
-    /// All that watchers were owed and not asked for yet: what the watcher of
-    /// everything was told, then one response for each with its events, and one
-    /// for its end.
+    /// Returns what arrived since the last call: the events of the watcher of all keys, then for each watcher one
+    /// response with its events and one for its cancellation.
     pub async fn read(&mut self, channel: (&Channel, usize), current: i64) -> Result<Vec<WatchResponse>, String> {
         self.read_all(channel, current).await?;
         let everything = self.log[self.read..].to_vec();
@@ -301,7 +313,7 @@ impl Streams {
         self.streams[number] = None;
     }
 
-    /// Closes the watcher of everything if it goes through this member.
+    /// Closes the watcher of all keys if it goes through this member.
     pub fn leave(&mut self, member: usize) {
         if self.all.as_ref().is_some_and(|stream| stream.member == member) {
             self.all = None;
@@ -315,22 +327,22 @@ impl Streams {
             let create =
                 WatchCreateRequest { range_end: "\0".into(), start_revision: from, ..WatchCreateRequest::default() };
             stream.post(&WatchRequest { request_union: Some(RequestUnion::CreateRequest(create.clone())) }).await?;
-            stream.watchers.insert(0, Watched { asked: create, from, ..Watched::default() });
+            stream.watchers.insert(0, Watched { requested: create, from, ..Watched::default() });
             self.all = Some(stream);
         }
         let stream = self.all.as_mut().expect("just opened");
         while last_revision(&self.log) < current {
-            let told = last_revision(&self.log);
-            match stream.next(Instant::now() + PATIENCE).await {
+            let reached = last_revision(&self.log);
+            match stream.next(Instant::now() + TIMEOUT).await {
                 Ok(true) => {}
                 Ok(false) => {
-                    return Err(format!("revision {current} is written, a watch of everything ends at {told}"));
+                    return Err(format!("revision {current} is written, a watch of all keys ends at {reached}"));
                 }
                 Err(why) => return Err(format!("watching everything up to {current}: {why}")),
             }
             let watcher = stream.watchers.get_mut(&0).expect("it is never removed");
             if let Some(end) = &watcher.end {
-                return Err(format!("the watcher of everything was cancelled: {end:?}"));
+                return Err(format!("the watcher of all keys was cancelled: {end:?}"));
             }
             self.log.append(&mut watcher.events);
         }
@@ -343,17 +355,16 @@ impl Stream {
         self.out.send(request.clone()).await.map_err(|_| "the watch stream ended".to_owned())
     }
 
-    /// Until no watcher reads history any more. A member reads it for all who
-    /// are behind in one go, so one more that is behind, and is told
-    /// something, says when the others are done.
+    /// Waits until no watcher is reading history. A member serves all lagging watchers in one pass, so they are done
+    /// when an additional lagging watcher receives an event.
     async fn caught_up(&mut self, log: &[Event]) -> Result<(), String> {
-        let present = last_revision(log);
-        let behind = |watcher: &Watched| watcher.behind && !watcher.doomed && watcher.end.is_none();
+        let current = last_revision(log);
+        let behind = |watcher: &Watched| watcher.behind && !watcher.is_compacted && watcher.end.is_none();
         if log.is_empty() || !self.watchers.values().any(behind) {
             return Ok(());
         }
-        let asked = WatchCreateRequest { range_end: "\0".into(), start_revision: present, ..Default::default() };
-        replay(&self.channel, &asked, present).await.map_err(|status| format!("one more watcher: {status}"))?;
+        let requested = WatchCreateRequest { range_end: "\0".into(), start_revision: current, ..Default::default() };
+        replay(&self.channel, &requested, current).await.map_err(|status| format!("one more watcher: {status}"))?;
         self.watchers.values_mut().for_each(|watcher| watcher.behind = false);
         Ok(())
     }
@@ -363,30 +374,29 @@ fn last_revision(log: &[Event]) -> i64 {
     log.last().and_then(|event| event.kv.as_ref()).map_or(1, |kv| kv.mod_revision)
 }
 
-/// All responses to a watch of all keys, on a stream of its own, until the
-/// present has come or the watch is over.
+/// All responses of a watch of all keys on a new stream, until it reaches `current` or is cancelled.
 pub async fn replay(
     channel: &Channel,
     create: &WatchCreateRequest,
-    present: i64,
+    current: i64,
 ) -> Result<Vec<WatchResponse>, tonic::Status> {
     let mut stream = Stream::open(channel, 0).await?;
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create.clone())) };
     stream.post(&request).await.map_err(tonic::Status::aborted)?;
     let mut found: Vec<WatchResponse> = Vec::new();
     loop {
-        let Ok(answer) = tokio::time::timeout(PATIENCE, stream.answers.recv()).await else {
+        let Ok(response) = tokio::time::timeout(TIMEOUT, stream.responses.recv()).await else {
             return Err(match found.len() {
-                0 => tonic::Status::deadline_exceeded(format!("{IN_VAIN} for a response")),
-                // It is served, so what does not come is lost.
-                count => tonic::Status::aborted(format!("revision {present} is not among {count} responses")),
+                0 => tonic::Status::deadline_exceeded(format!("{TIMED_OUT} for a response")),
+                // The watch is being served, so missing events are lost.
+                count => tonic::Status::aborted(format!("revision {current} is not among {count} responses")),
             });
         };
-        let answer = answer.ok_or_else(|| tonic::Status::aborted("the watch stream ended"))??;
-        let told = answer.events.last().and_then(|event| event.kv.as_ref()).map_or(1, |kv| kv.mod_revision);
-        let nothing = answer.created && create.start_revision > present;
-        let over = answer.canceled || nothing || (told >= present && !answer.fragment);
-        found.push(answer);
+        let response = response.ok_or_else(|| tonic::Status::aborted("the watch stream ended"))??;
+        let reached = response.events.last().and_then(|event| event.kv.as_ref()).map_or(1, |kv| kv.mod_revision);
+        let nothing = response.created && create.start_revision > current;
+        let over = response.canceled || nothing || (reached >= current && !response.fragment);
+        found.push(response);
         if over {
             return Ok(found);
         }

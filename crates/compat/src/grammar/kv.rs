@@ -11,16 +11,16 @@ impl Grammar {
             key: self.key(),
             range_end: self.end(),
             revision: self.revision(),
-            serializable: self.chance.bool(),
+            serializable: self.rng.bool(),
             keys_only: self.one_in(4),
             count_only: self.one_in(6),
             ..RangeRequest::default()
         };
         if self.one_in(2) {
-            range.limit = if self.one_in(10) { self.absurd() } else { self.chance.i64(0..5) };
+            range.limit = if self.one_in(10) { self.extreme() } else { self.rng.i64(0..5) };
         }
         if self.one_in(2) {
-            (range.sort_order, range.sort_target) = (self.chance.i32(0..3), self.chance.i32(0..5));
+            (range.sort_order, range.sort_target) = (self.rng.i32(0..3), self.rng.i32(0..5));
         }
         if self.one_in(4) {
             range.min_mod_revision = self.bound();
@@ -31,13 +31,12 @@ impl Grammar {
         range
     }
 
-    /// Now and then in an order that is not known, or by a target that is not;
-    /// beside 3.5 never by such a target.
-    pub(super) fn strange_range(&mut self) -> RangeRequest {
+    /// A range that occasionally has an unknown sort order or target. 3.5 never gets an unknown target.
+    pub(super) fn range_with_any_sort(&mut self) -> RangeRequest {
         let mut range = self.range();
         if self.one_in(40) {
-            let unknown = [5, -1, i32::MAX, i32::MIN][self.chance.usize(0..4)];
-            if SORT_OPTION.beside(self.lane.release) || self.chance.bool() {
+            let unknown = [5, -1, i32::MAX, i32::MIN][self.rng.usize(0..4)];
+            if SORT_OPTION.applies_to(self.lane.release) || self.rng.bool() {
                 range.sort_order = unknown;
             } else {
                 range.sort_target = unknown;
@@ -46,10 +45,10 @@ impl Grammar {
         range
     }
 
-    /// Never by a target without an order: etcd sorts each part by itself then,
-    /// and counts what is left from a wrong key on.
+    /// Never has a sort target without an order: etcd then sorts each part separately, and counts the remainder from
+    /// the wrong key.
     pub(super) fn streamed_range(&mut self) -> RangeRequest {
-        let mut range = self.strange_range();
+        let mut range = self.range_with_any_sort();
         if range.sort_order == 0 && (1..5).contains(&range.sort_target) {
             range.sort_target = 0;
         }
@@ -58,10 +57,10 @@ impl Grammar {
 
     /// A bound of a filter by revision; mostly none.
     fn bound(&mut self) -> i64 {
-        match self.chance.u32(0..10) {
+        match self.rng.u32(0..10) {
             0..6 => 0,
-            6..9 => request::current(-self.chance.i64(-1..40)),
-            _ => self.absurd(),
+            6..9 => request::current(-self.rng.i64(-1..40)),
+            _ => self.extreme(),
         }
     }
 
@@ -77,7 +76,7 @@ impl Grammar {
         if self.one_in(3) {
             put.lease = self.lease_for_key();
         }
-        // Given together they are refused; let that not be always.
+        // These combinations are refused, so generate them only sometimes.
         if put.ignore_value && !self.one_in(4) {
             put.value = bytes::Bytes::new();
         }

@@ -1,5 +1,5 @@
-//! Leases. None may end by itself during a lane, because nobody could say at
-//! which revision: a time to live is long, or refused, or revoked at once.
+//! Leases. None may expire during a lane, because the revision of the expiry would be unpredictable. A TTL is therefore
+//! long or invalid, or the lease is revoked at once.
 
 use super::Grammar;
 use crate::excluded::LEASE_IDS_AT_RESTART;
@@ -10,11 +10,10 @@ use proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLive
 const IDS: i64 = 4;
 
 impl Grammar {
-    /// For a key: a chosen id, or one that the server named where that is
-    /// allowed, or none at all.
+    /// The lease of a key: a client-chosen id, a server-assigned one if the lane allows it, or none.
     pub(super) fn lease_for_key(&mut self) -> i64 {
-        if self.lane.named_leases && self.one_in(3) {
-            return request::named_lease(self.chance.i64(0..20));
+        if self.lane.assigned_leases && self.one_in(3) {
+            return request::assigned_lease(self.rng.i64(0..20));
         }
         self.chosen_lease()
     }
@@ -22,33 +21,33 @@ impl Grammar {
     /// An id that a client might choose.
     pub(super) fn chosen_lease(&mut self) -> i64 {
         if self.one_in(12) {
-            return self.absurd();
+            return self.extreme();
         }
-        self.chance.i64(0..=IDS)
+        self.rng.i64(0..=IDS)
     }
 
     fn any_lease(&mut self) -> i64 {
         if self.one_in(4) {
-            return request::named_lease(self.chance.i64(0..20));
+            return request::assigned_lease(self.rng.i64(0..20));
         }
         self.chosen_lease()
     }
 
     pub(super) fn grant(&mut self) -> LeaseGrantRequest {
         let mut id = if self.one_in(4) { 0 } else { self.chosen_lease() };
-        if LEASE_IDS_AT_RESTART.beside(self.lane.release) && self.lane.is_mixed() && !(0..i64::MAX).contains(&id) {
+        if LEASE_IDS_AT_RESTART.applies_to(self.lane.release) && self.lane.is_mixed() && !(0..i64::MAX).contains(&id) {
             id = IDS + 1;
         }
-        let ttl = match self.chance.u32(0..10) {
+        let ttl = match self.rng.u32(0..10) {
             0 => 9_000_000_000,
-            1 => [9_000_000_001, i64::MAX, i64::MAX - 1][self.chance.usize(0..3)],
-            _ => self.chance.i64(100_000..200_000),
+            1 => [9_000_000_001, i64::MAX, i64::MAX - 1][self.rng.usize(0..3)],
+            _ => self.rng.i64(100_000..200_000),
         };
         LeaseGrantRequest { id, ttl }
     }
 
     pub(super) fn short_grant(&mut self) -> LeaseGrantRequest {
-        let ttl = [0, 1, 2, -1, i64::MIN][self.chance.usize(0..5)];
+        let ttl = [0, 1, 2, -1, i64::MIN][self.rng.usize(0..5)];
         // Far from the ids that are used for keys.
         LeaseGrantRequest { id: 1000, ttl }
     }
@@ -59,11 +58,11 @@ impl Grammar {
 
     /// Several on one stream.
     pub(super) fn keep_alives(&mut self) -> Vec<i64> {
-        let count = self.chance.usize(1..5);
+        let count = self.rng.usize(1..5);
         (0..count).map(|_| self.any_lease()).collect()
     }
 
     pub(super) fn time_to_live(&mut self) -> LeaseTimeToLiveRequest {
-        LeaseTimeToLiveRequest { id: self.any_lease(), keys: self.chance.bool() }
+        LeaseTimeToLiveRequest { id: self.any_lease(), keys: self.rng.bool() }
     }
 }

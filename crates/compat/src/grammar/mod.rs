@@ -1,8 +1,6 @@
-//! What may be asked. From a seed comes a sequence of steps; nothing here looks
-//! at an answer.
+//! Generates a sequence of steps from a seed, independently of any response.
 //!
-//! The key space is small, so that requests meet the same keys all the time;
-//! each field is, now and then, absurd.
+//! The key space is small, so that requests often touch the same keys. Every field occasionally has an extreme value.
 
 mod kv;
 mod lease;
@@ -17,70 +15,69 @@ use bytes::Bytes;
 use fastrand::Rng;
 use proto::etcdserverpb::{CompactionRequest, HashKvRequest};
 
-/// Keys that requests are about. At most six: Go's sort, when 3.5.1 was built,
-/// kept equal ones of no more in their order (excluded: sort-ties).
+/// At most six keys: Go's sort in 3.5.1 is stable only up to that size (excluded: sort-ties).
 const KEYS: [&[u8]; 6] = [b"a", b"aa", b"b\0", b"c/1", b"c/2", b"\xff"];
-/// Ends of ranges that are no key.
+/// Range ends that are not keys.
 const ENDS: [&[u8]; 6] = [b"", b"\0", b"b0", b"c0", b"d\0", b"\xff\xff"];
-/// So many reads follow each other at most.
-const READS: usize = 30;
-/// A mixed cluster is looked at and shaken after so many steps.
-const SHAKEN_EVERY: usize = 250;
+/// Limit on consecutive reads.
+const READS_MAX: usize = 30;
+/// A mixed cluster is checked and disrupted after this many steps.
+const DISRUPT_INTERVAL: usize = 250;
 
-/// One seed's writer of requests.
+/// The request generator of one seed.
 pub struct Grammar {
     lane: Lane,
-    chance: Rng,
+    rng: Rng,
     swept: usize,
 }
 
 /// The sequence of a lane.
 pub fn sequence(lane: Lane) -> Vec<Step> {
-    Grammar::new(lane).write()
+    Grammar::new(lane).generate()
 }
 
 impl Grammar {
     fn new(lane: Lane) -> Grammar {
-        Grammar { lane, chance: Rng::with_seed(lane.seed), swept: sweep::first(lane.seed) }
+        Grammar { lane, rng: Rng::with_seed(lane.seed), swept: sweep::first(lane.seed) }
     }
 
-    fn write(&mut self) -> Vec<Step> {
+    fn generate(&mut self) -> Vec<Step> {
         let (lane, grammar) = (self.lane, self);
-        let mut steps = Vec::with_capacity(lane.steps + READS);
-        let mut shaken = 0;
+        let mut steps = Vec::with_capacity(lane.steps + READS_MAX);
+        let mut disruptions = 0;
         while steps.len() < lane.steps {
-            if lane.is_mixed() && steps.len() >= (shaken + 1) * SHAKEN_EVERY {
-                grammar.shake(shaken, &mut steps);
-                shaken += 1;
+            if lane.is_mixed() && steps.len() >= (disruptions + 1) * DISRUPT_INTERVAL {
+                grammar.disrupt(disruptions, &mut steps);
+                disruptions += 1;
             }
             if grammar.one_in(4) {
-                for _ in 0..grammar.chance.usize(1..READS) {
+                for _ in 0..grammar.rng.usize(1..READS_MAX) {
                     let read = grammar.read();
-                    grammar.ask(read, &mut steps);
+                    grammar.send(read, &mut steps);
                 }
             } else {
                 let change = grammar.change();
-                grammar.ask(change, &mut steps);
+                grammar.send(change, &mut steps);
             }
             if lane.limits.tight && grammar.one_in(200) {
                 grammar.fragments(&mut steps);
             }
         }
         steps.push(Step::Restart);
-        steps.push(Step::Ask(0, Request::ReadWatches));
-        steps.push(Step::SameEverywhere);
+        steps.push(Step::Send(0, Request::ReadWatches));
+        steps.push(Step::CompareHashes);
         steps
     }
 
-    fn ask(&mut self, request: Request, steps: &mut Vec<Step>) {
-        let member = self.chance.usize(0..3);
-        steps.push(Step::Ask(member, request));
+    fn send(&mut self, request: Request, steps: &mut Vec<Step>) {
+        let member = self.rng.usize(0..3);
+        steps.push(Step::Send(member, request));
     }
 
-    /// Each member leads in turn; every third time the leader is killed.
-    fn shake(&mut self, number: usize, steps: &mut Vec<Step>) {
+    /// Each member leads in turn. Every second time the leader is killed.
+    fn disrupt(&mut self, number: usize, steps: &mut Vec<Step>) {
         steps.push(Step::Restart);
-        steps.push(Step::SameEverywhere);
+        steps.push(Step::CompareHashes);
         steps.push(Step::Lead(number % 3));
         if number % 2 == 1 {
             steps.push(Step::KillLeader);
@@ -88,10 +85,10 @@ impl Grammar {
     }
 
     fn read(&mut self) -> Request {
-        match self.chance.u32(0..100) {
+        match self.rng.u32(0..100) {
             0..50 => Request::Range(self.sweep()),
             50..60 if self.lane.release == Release::V3_7 => Request::RangeStream(self.streamed_range()),
-            50..70 => Request::Range(self.strange_range()),
+            50..70 => Request::Range(self.range_with_any_sort()),
             70..80 => Request::Txn(self.read_only_txn()),
             80..90 => Request::TimeToLive(self.time_to_live()),
             90..92 => Request::Leases,
@@ -100,7 +97,7 @@ impl Grammar {
     }
 
     fn change(&mut self) -> Request {
-        match self.chance.u32(0..1000) {
+        match self.rng.u32(0..1000) {
             0..350 => Request::Put(self.put()),
             350..450 => Request::Delete(self.delete()),
             450..750 => Request::Txn(self.txn()),
@@ -117,12 +114,12 @@ impl Grammar {
     }
 
     fn compact(&mut self) -> CompactionRequest {
-        let revision = match self.chance.u32(0..10) {
-            0..4 => request::current(-self.chance.i64(0..40)),
-            4..7 => request::compacted(self.chance.i64(-2..15)),
+        let revision = match self.rng.u32(0..10) {
+            0..4 => request::current(-self.rng.i64(0..40)),
+            4..7 => request::compacted(self.rng.i64(-2..15)),
             _ => self.revision(),
         };
-        CompactionRequest { revision, physical: self.chance.bool() }
+        CompactionRequest { revision, physical: self.rng.bool() }
     }
 
     fn hash_kv(&mut self) -> HashKvRequest {
@@ -130,64 +127,63 @@ impl Grammar {
     }
 
     fn one_in(&mut self, times: u32) -> bool {
-        self.chance.u32(0..times) == 0
+        self.rng.u32(0..times) == 0
     }
 
-    /// A key; now and then none.
+    /// A key, occasionally empty.
     fn key(&mut self) -> Bytes {
         if self.one_in(60) {
             return Bytes::new();
         }
-        Bytes::from_static(KEYS[self.chance.usize(0..KEYS.len())])
+        Bytes::from_static(KEYS[self.rng.usize(0..KEYS.len())])
     }
 
-    /// A single key's end mostly, or any other.
+    /// A range end: empty for a single key, or a key, or one of [`ENDS`].
     fn end(&mut self) -> Bytes {
-        match self.chance.u32(0..10) {
+        match self.rng.u32(0..10) {
             0..3 => Bytes::new(),
-            3..6 => Bytes::from_static(KEYS[self.chance.usize(0..KEYS.len())]),
-            _ => Bytes::from_static(ENDS[self.chance.usize(0..ENDS.len())]),
+            3..6 => Bytes::from_static(KEYS[self.rng.usize(0..KEYS.len())]),
+            _ => Bytes::from_static(ENDS[self.rng.usize(0..ENDS.len())]),
         }
     }
 
     fn value(&mut self) -> Bytes {
         const VALUES: [&[u8]; 6] = [b"", b"1", b"2", b"10", b"x", b"\0\xff"];
         if self.one_in(40) {
-            return Bytes::from(vec![b'v'; self.chance.usize(100..3000)]);
+            return Bytes::from(vec![b'v'; self.rng.usize(100..3000)]);
         }
         if self.lane.limits.tight && self.one_in(60) {
             // Just let in, just refused, and more than a member reads.
-            let most = self.lane.limits.request_bytes;
-            let sizes = [most - 200, most + 1, most + (512 << 10) + 1_000];
-            return Bytes::from(vec![b'V'; sizes[self.chance.usize(0..sizes.len())]]);
+            let limit = self.lane.limits.request_bytes;
+            let sizes = [limit - 200, limit + 1, limit + (512 << 10) + 1_000];
+            return Bytes::from(vec![b'V'; sizes[self.rng.usize(0..sizes.len())]]);
         }
-        Bytes::from_static(VALUES[self.chance.usize(0..VALUES.len())])
+        Bytes::from_static(VALUES[self.rng.usize(0..VALUES.len())])
     }
 
-    /// A revision to read at: the present, history, the edge of what was
-    /// compacted, the future, or nonsense.
+    /// A revision to read at: current, past, near the compacted one, future, or extreme.
     fn revision(&mut self) -> i64 {
-        match self.chance.u32(0..20) {
+        match self.rng.u32(0..20) {
             0..8 => 0,
-            8..13 => request::current(-self.chance.i64(0..30)),
-            13..16 => request::compacted(self.chance.i64(-2..4)),
-            16 => request::current(self.chance.i64(1..4)),
-            17 => self.chance.i64(1..10),
-            _ => self.absurd(),
+            8..13 => request::current(-self.rng.i64(0..30)),
+            13..16 => request::compacted(self.rng.i64(-2..4)),
+            16 => request::current(self.rng.i64(1..4)),
+            17 => self.rng.i64(1..10),
+            _ => self.extreme(),
         }
     }
 
-    fn absurd(&mut self) -> i64 {
-        const ABSURD: [i64; 6] = [-1, -7, i64::MIN, i64::MAX, i64::MAX - 1, i64::MIN + 1];
-        ABSURD[self.chance.usize(0..ABSURD.len())]
+    fn extreme(&mut self) -> i64 {
+        const EXTREME: [i64; 6] = [-1, -7, i64::MIN, i64::MAX, i64::MAX - 1, i64::MIN + 1];
+        EXTREME[self.rng.usize(0..EXTREME.len())]
     }
 
     /// A number of an enum with `known` values, now and then unknown.
     fn number(&mut self, known: i32) -> i32 {
         if self.one_in(50) {
-            return [known, known + 1, -1, i32::MAX, i32::MIN][self.chance.usize(0..5)];
+            return [known, known + 1, -1, i32::MAX, i32::MIN][self.rng.usize(0..5)];
         }
-        self.chance.i32(0..known)
+        self.rng.i32(0..known)
     }
 }
 
@@ -196,7 +192,7 @@ pub fn is_known_order(order: i32) -> bool {
     (0..3).contains(&order)
 }
 
-/// The plainest read.
-fn kv_of_a() -> proto::etcdserverpb::RangeRequest {
+/// The simplest read.
+fn simple_range() -> proto::etcdserverpb::RangeRequest {
     proto::etcdserverpb::RangeRequest { key: Bytes::from_static(KEYS[0]), ..Default::default() }
 }

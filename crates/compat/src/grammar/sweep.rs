@@ -1,5 +1,5 @@
-//! Every combination of a range's options, one after the other. The lanes of a
-//! run begin at different places, so that together they have asked all.
+//! Enumerates every combination of a range's options. The lanes of a run start at different offsets, so that together
+//! they cover all.
 
 use super::Grammar;
 use crate::request;
@@ -11,16 +11,16 @@ const SPANS: [(&[u8], &[u8]); 5] = [(b"a", b""), (b"aa", b"\0"), (b"aa", b"c/2")
 const LIMITS: [i64; 4] = [0, 1, 3, -1];
 const FILTERS: usize = 5;
 const REVISIONS: usize = 3;
-/// Orders, targets, three switches.
+/// The last factors are sort orders, sort targets and three flags.
 const COMBINATIONS: usize = SPANS.len() * LIMITS.len() * FILTERS * REVISIONS * 3 * 5 * 2 * 2 * 2;
-/// Without a common divisor, so that neighbours differ in all options.
+/// Coprime to [`COMBINATIONS`], and large so that consecutive requests differ in many options.
 const STRIDE: usize = 7_919;
-/// At least so many are asked by each lane.
-const EACH: usize = 1_800;
+/// Each lane sends at least this many.
+const PER_LANE: usize = 1_800;
 
 /// Where the lane of this seed begins.
 pub(super) fn first(seed: u64) -> usize {
-    (seed as usize).wrapping_mul(EACH) % COMBINATIONS
+    (seed as usize).wrapping_mul(PER_LANE) % COMBINATIONS
 }
 
 fn combination(number: usize) -> RangeRequest {
@@ -70,19 +70,19 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn no_combination_is_twice_among_all() {
+    fn combinations_are_distinct() {
         let all: HashSet<String> = (0..COMBINATIONS).map(|number| format!("{:?}", combination(number))).collect();
         assert_eq!(all.len(), COMBINATIONS);
     }
 
     #[test]
-    fn the_seeds_of_a_check_ask_them_all() {
-        let mut asked = HashSet::new();
+    fn the_default_seeds_cover_all_combinations() {
+        let mut covered = HashSet::new();
         for seed in 0..crate::SEEDS {
             let mut grammar = Grammar::new(Lane::of(seed, Release::V3_7));
-            grammar.write();
-            asked.extend((first(seed)..grammar.swept).map(|number| number % COMBINATIONS));
+            grammar.generate();
+            covered.extend((first(seed)..grammar.swept).map(|number| number % COMBINATIONS));
         }
-        assert_eq!(asked.len(), COMBINATIONS);
+        assert_eq!(covered.len(), COMBINATIONS);
     }
 }

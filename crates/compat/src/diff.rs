@@ -1,39 +1,38 @@
-//! What is printed of a difference: the part that differs, and of that not
-//! more than a screen holds.
+//! Formats the differing part of two responses, truncated to about one screen.
 
-use crate::answer::Answer;
+use crate::response::Response;
 use std::fmt::Debug;
 
 /// Characters that are shown of one value.
 const SHOWN: usize = 3_000;
 
-/// A value, cut where it is too long to be read.
+/// Formats a value, truncated to [`SHOWN`] characters.
 pub fn short(value: &impl Debug) -> String {
-    cut(value, SHOWN)
+    truncate(value, SHOWN)
 }
 
-/// A value, cut after so many characters.
-pub fn cut(value: &impl Debug, most: usize) -> String {
+/// Formats a value, truncated to `limit` characters.
+pub fn truncate(value: &impl Debug, limit: usize) -> String {
     let whole = format!("{value:?}");
-    match whole.char_indices().nth(most) {
+    match whole.char_indices().nth(limit) {
         Some((end, _)) => format!("{} … ({} bytes in all)", &whole[..end], whole.len()),
         None => whole,
     }
 }
 
 /// Both answers; of two lists of watch responses only the first that differ.
-pub fn difference(real: &Answer, ours: &Answer) -> String {
-    if let (Answer::Watch(left), Answer::Watch(right)) = (real, ours) {
+pub fn difference(real: &Response, ours: &Response) -> String {
+    if let (Response::Watch(left), Response::Watch(right)) = (real, ours) {
         let at = left.iter().zip(right).take_while(|(left, right)| left == right).count();
         return format!(
-            "of {} and {} responses number {at} differs\nthe real one: {}\nours:         {}",
+            "of {} and {} responses number {at} differs\netcd:    {}\nQuorate: {}",
             left.len(),
             right.len(),
             short(&left.get(at)),
             short(&right.get(at))
         );
     }
-    format!("the real one: {}\nours:         {}", short(real), short(ours))
+    format!("etcd:    {}\nQuorate: {}", short(real), short(ours))
 }
 
 #[cfg(test)]
@@ -45,11 +44,11 @@ mod tests {
     fn only_what_differs_is_shown() {
         let watch = |ids: &[i64]| {
             let response = |&watch_id| WatchResponse { watch_id, ..WatchResponse::default() };
-            Answer::Watch(ids.iter().map(response).collect())
+            Response::Watch(ids.iter().map(response).collect())
         };
-        let words = difference(&watch(&[1, 2, 3]), &watch(&[1, 2]));
-        assert!(words.starts_with("of 3 and 2 responses number 2 differs"), "{words}");
-        assert!(words.contains("watch_id: 3") && !words.contains("watch_id: 1,"), "{words}");
+        let message = difference(&watch(&[1, 2, 3]), &watch(&[1, 2]));
+        assert!(message.starts_with("of 3 and 2 responses number 2 differs"), "{message}");
+        assert!(message.contains("watch_id: 3") && !message.contains("watch_id: 1,"), "{message}");
         let long = short(&"x".repeat(10_000));
         assert!(long.len() < SHOWN + 50 && long.ends_with("(10002 bytes in all)"), "{long}");
     }
