@@ -1,13 +1,12 @@
-//! Everything that parses bytes from outside, as functions of bytes: whatever
-//! they are, an answer or an error comes, never a panic and never an endless
-//! loop, and what was taken is whole.
+//! Fuzz targets for all code that parses external input. Any input must produce a result or an error, never a panic or
+//! an endless loop, and accepted input must leave a consistent state.
 //!
 //! `cargo x fuzz` runs each [`Target`] under libFuzzer, guided by coverage
 //! (`fuzz/` holds the programs); `tests/corpus.rs` runs all of them in every
-//! check, over the corpus that is kept, the seeds, and changes of both.
+//! check, over the stored corpus, the seeds, and mutations of both.
 
-mod chance;
 mod log;
+mod mutator;
 mod peers;
 mod requests;
 mod services;
@@ -15,20 +14,20 @@ mod snapshot;
 mod store_log;
 mod streams;
 
-pub use chance::Chance;
+pub use mutator::Mutator;
 
-/// One door through which bytes come in.
+/// One entry point for external input.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
     /// Its name, and that of its folder in `corpus/`.
     pub name: &'static str,
-    /// Feeds it with bytes. Panics when a promise is broken.
+    /// Runs one input. Panics if an invariant is violated.
     pub run: fn(&[u8]),
-    /// Sound inputs to begin with.
+    /// Valid inputs to start from.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// All of them.
+/// All targets.
 pub const ALL: [Target; 10] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
@@ -51,19 +50,18 @@ pub fn target(name: &str) -> Target {
     found.unwrap_or_else(|| panic!("no target is called {name}"))
 }
 
-/// Pieces with a length in front: two bytes, big-endian. A length beyond the
-/// end means the rest.
+/// Splits an input into pieces, each prefixed with a big-endian 16-bit length. A length beyond the end takes the rest.
 fn pieces(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut pieces = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<2>() {
-        let (piece, behind) = rest.split_at(usize::from(u16::from_be_bytes(*length)).min(rest.len()));
+        let (piece, after) = rest.split_at(usize::from(u16::from_be_bytes(*length)).min(rest.len()));
         pieces.push(piece);
-        bytes = behind;
+        bytes = after;
     }
     pieces
 }
 
-/// The other way round; longer pieces are cut.
+/// The inverse of [`pieces`]. Overlong pieces are truncated.
 fn join<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for piece in pieces {
@@ -79,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_come_back() {
+    fn pieces_round_trip() {
         let whole = [&b"one"[..], b"", b"three"];
         assert_eq!(pieces(&join(whole)), whole);
         assert_eq!(pieces(&[0, 9, 7]), [&[7][..]]);

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let Some(directory) = std::env::args().nth(1) else {
-        eprintln!("fuzz: give the directory where the seeds shall lie");
+        eprintln!("usage: fuzz SEED_DIRECTORY");
         return ExitCode::from(2);
     };
     match write(Path::new(&directory)) {

@@ -1,12 +1,12 @@
-//! What members ask each other outside their streams: requests at the peer port, whose bytes are anybody's, and what
-//! others answer to ours. No panic, no hanging, no memory for what is only announced; a refusal has words; what raft is
-//! told it survives, and a snapshot that has come whole is installed or refused.
+//! HTTP between members: arbitrary requests to the peer port, and arbitrary responses to this member's requests.
+//! Nothing may panic, hang, or allocate memory for a length that is only announced. Errors have a message. Raft
+//! survives all delivered messages, and a complete snapshot is installed or refused.
 
-mod answers;
-mod desk;
 mod raft_node;
 mod requests;
+mod responses;
 mod seeds;
+mod stub;
 
 pub use seeds::seeds;
 
@@ -17,29 +17,29 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-/// Longer than anything may take here: then it hangs.
-const PATIENCE: Duration = Duration::from_secs(15);
-/// The process may have so much address space more than before its first input. Threads and other targets take some.
-const ADDRESSES_MAX: u64 = 8 << 30;
-/// Threads of the runtime are called so.
-const THREADS: &str = "peers";
+/// Anything slower counts as a hang.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// Limit on the growth of the peak address space during one input. Threads and other targets use some.
+const ADDRESS_SPACE_MAX: u64 = 8 << 30;
+/// The name of the runtime's threads.
+const THREAD_NAME: &str = "peers";
 
-/// One way in. The first byte of an input says which.
+/// How an input is used. Its first byte selects this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
-    /// All that comes on a connection to the peer port.
+pub enum EntryPoint {
+    /// All bytes of a connection to the peer port.
     Connection,
-    /// The body of a sound request: method and path.
+    /// The body of a valid request: method and path.
     Request(&'static str, &'static str),
-    /// All that comes back on a connection on which this was asked.
-    Answer(Question),
-    /// The body of a sound answer.
-    Body(Question),
+    /// All bytes of the response to this request.
+    Response(PeerRequest),
+    /// The body of a valid response.
+    Body(PeerRequest),
 }
 
-/// What a member asks another.
+/// A request from this member to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum PeerRequest {
     KeepAlive,
     TimeToLive,
     Chain,
@@ -50,94 +50,94 @@ pub enum Question {
     Messages,
 }
 
-/// New ones come last: a corpus is kept.
-const DOORS: [Door; 19] = [
-    Door::Connection,
-    Door::Request("POST", "/raft"),
-    Door::Request("POST", "/raft/snapshot"),
-    Door::Request("GET", "/members/hashkv"),
-    Door::Request("POST", "/leases"),
-    Door::Request("POST", "/leases/internal"),
-    Door::Answer(Question::KeepAlive),
-    Door::Answer(Question::TimeToLive),
-    Door::Answer(Question::Chain),
-    Door::Answer(Question::Cluster),
-    Door::Answer(Question::Probe),
-    Door::Answer(Question::Snapshot),
-    Door::Answer(Question::Appends),
-    Door::Answer(Question::Messages),
-    Door::Body(Question::KeepAlive),
-    Door::Body(Question::TimeToLive),
-    Door::Body(Question::Chain),
-    Door::Body(Question::Cluster),
-    Door::Body(Question::Probe),
+/// Add new ones at the end: the stored corpus depends on the order.
+const ENTRY_POINTS: [EntryPoint; 19] = [
+    EntryPoint::Connection,
+    EntryPoint::Request("POST", "/raft"),
+    EntryPoint::Request("POST", "/raft/snapshot"),
+    EntryPoint::Request("GET", "/members/hashkv"),
+    EntryPoint::Request("POST", "/leases"),
+    EntryPoint::Request("POST", "/leases/internal"),
+    EntryPoint::Response(PeerRequest::KeepAlive),
+    EntryPoint::Response(PeerRequest::TimeToLive),
+    EntryPoint::Response(PeerRequest::Chain),
+    EntryPoint::Response(PeerRequest::Cluster),
+    EntryPoint::Response(PeerRequest::Probe),
+    EntryPoint::Response(PeerRequest::Snapshot),
+    EntryPoint::Response(PeerRequest::Appends),
+    EntryPoint::Response(PeerRequest::Messages),
+    EntryPoint::Body(PeerRequest::KeepAlive),
+    EntryPoint::Body(PeerRequest::TimeToLive),
+    EntryPoint::Body(PeerRequest::Chain),
+    EntryPoint::Body(PeerRequest::Cluster),
+    EntryPoint::Body(PeerRequest::Probe),
 ];
 
 thread_local! {
     static RUNTIME: Runtime = Builder::new_current_thread()
         .enable_all()
-        .thread_name(THREADS)
+        .thread_name(THREAD_NAME)
         .build()
-        .expect("the system gives a poller");
-    /// This thread is feeding.
-    static FEEDS: Cell<bool> = const { Cell::new(false) };
+        .expect("cannot build a runtime");
+    /// Whether this thread is running an input.
+    static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Panics of tasks and threads whose end nobody looks at.
+/// Counts panics, including those of detached tasks and threads.
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
-/// A door and what comes through it.
+/// Runs an input: the number of an entry point, followed by its bytes.
 pub fn peer_requests(bytes: &[u8]) {
     let Some((&number, bytes)) = bytes.split_first() else { return };
     count_panics();
-    let (panics, addresses) = (PANICS.load(Ordering::Relaxed), addresses());
-    FEEDS.set(true);
-    let door = DOORS[usize::from(number) % DOORS.len()];
-    RUNTIME.with(|runtime| runtime.block_on(feed(door, bytes)));
-    FEEDS.set(false);
-    assert_eq!(PANICS.load(Ordering::Relaxed), panics, "a task has panicked: {door:?}");
-    let more = self::addresses().saturating_sub(addresses);
-    assert!(more < ADDRESSES_MAX, "{more} bytes more were allocated at one time: {door:?}");
+    let (panics, address_space) = (PANICS.load(Ordering::Relaxed), address_space());
+    IS_RUNNING.set(true);
+    let entry_point = ENTRY_POINTS[usize::from(number) % ENTRY_POINTS.len()];
+    RUNTIME.with(|runtime| runtime.block_on(feed(entry_point, bytes)));
+    IS_RUNNING.set(false);
+    assert_eq!(PANICS.load(Ordering::Relaxed), panics, "a task has panicked: {entry_point:?}");
+    let more = self::address_space().saturating_sub(address_space);
+    assert!(more < ADDRESS_SPACE_MAX, "{more} bytes more were allocated at one time: {entry_point:?}");
 }
 
-async fn feed(door: Door, bytes: &[u8]) {
-    match door {
-        Door::Connection => requests::connection(bytes).await,
-        Door::Request(method, path) => requests::connection(&requests::sound(method, path, bytes)).await,
-        Door::Answer(question) => answers::ask(question, bytes).await,
-        Door::Body(question) => answers::ask(question, &answers::sound(bytes)).await,
+async fn feed(entry_point: EntryPoint, bytes: &[u8]) {
+    match entry_point {
+        EntryPoint::Connection => requests::connection(bytes).await,
+        EntryPoint::Request(method, path) => requests::connection(&requests::valid(method, path, bytes)).await,
+        EntryPoint::Response(request) => responses::exchange(request, bytes).await,
+        EntryPoint::Body(request) => responses::exchange(request, &responses::valid(bytes)).await,
     }
 }
 
-/// Ends soon, or panics.
-async fn soon<T>(what: &str, work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, work).await.unwrap_or_else(|_| panic!("{what} hangs"))
+/// Panics if `work` hangs.
+async fn with_timeout<T>(what: &str, work: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, work).await.unwrap_or_else(|_| panic!("{what} hangs"))
 }
 
 fn count_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let shown = std::panic::take_hook();
+        let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            if FEEDS.get() || std::thread::current().name() == Some(THREADS) {
+            if IS_RUNNING.get() || std::thread::current().name() == Some(THREAD_NAME) {
                 PANICS.fetch_add(1, Ordering::Relaxed);
             }
-            shown(panic);
+            previous_hook(panic);
         }));
     });
 }
 
-/// The most address space that this process has had, in bytes; 0 where the system does not say.
-fn addresses() -> u64 {
+/// The peak address space of this process in bytes, or 0 if unknown.
+fn address_space() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmPeak:"));
     let kilobytes = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
     kilobytes.unwrap_or(0) * 1_024
 }
 
-/// The number of a door.
-fn number(door: Door) -> u8 {
-    DOORS.iter().position(|other| *other == door).expect("a door") as u8
+/// The input byte that selects an entry point.
+fn number(entry_point: EntryPoint) -> u8 {
+    ENTRY_POINTS.iter().position(|other| *other == entry_point).expect("a listed entry point") as u8
 }
 
 #[cfg(test)]
@@ -145,9 +145,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_that_is_only_asked_for_is_seen() {
-        let before = addresses();
+    fn untouched_allocations_are_detected() {
+        let before = address_space();
         let much: Vec<u8> = Vec::with_capacity(16 << 30);
-        assert!(much.is_empty() && addresses() - before > ADDRESSES_MAX, "{before}");
+        assert!(much.is_empty() && address_space() - before > ADDRESS_SPACE_MAX, "{before}");
     }
 }

@@ -1,5 +1,4 @@
-//! Entries of the replicated log: whatever a member proposed, every member
-//! carries it out, or stops and says why.
+//! Entries of the replicated log. For any content, all members either apply the entry or report a fault.
 
 use crate::store_log::{empty, read_all};
 use bytes::Bytes;
@@ -8,8 +7,8 @@ use prost::Message;
 use proto::etcdserverpb as pb;
 use store::{Applied, Entry, EntryKind, Fault, Store};
 
-/// Requests with which a sound store is made; each is the data of an entry.
-pub(crate) fn sound_requests() -> Vec<Bytes> {
+/// Encoded requests that populate a store, one per entry.
+pub(crate) fn valid_requests() -> Vec<Bytes> {
     let key = |name: &str| Bytes::copy_from_slice(name.as_bytes());
     let put = |name: &str, lease| pb::PutRequest {
         key: key(name),
@@ -52,7 +51,7 @@ pub(crate) fn sound_requests() -> Vec<Bytes> {
     requests.map(with_header).to_vec()
 }
 
-/// Applies one normal entry behind what is applied.
+/// Applies one normal entry at the next index.
 pub(crate) fn apply(store: &mut Store<SimDisk>, data: &Bytes) -> Result<Applied, Fault> {
     apply_kind(store, EntryKind::Normal, data)
 }
@@ -63,8 +62,8 @@ fn apply_kind(store: &mut Store<SimDisk>, kind: EntryKind, data: &Bytes) -> Resu
     store.apply(&[entry], &|_| true)
 }
 
-/// Pieces: a kind of entry and its data. Two stores that are told the same
-/// hold the same, whether answers are wanted or not.
+/// Each piece is an entry kind and its data. Two stores that apply the same entries must agree, whether or not they
+/// compute responses.
 pub fn entries(bytes: &[u8]) {
     let ((_, mut first), (_, mut second)) = (empty(), empty());
     for piece in crate::pieces(bytes) {
@@ -75,7 +74,7 @@ pub fn entries(bytes: &[u8]) {
         let (index, term) = second.applied();
         let entry = Entry { index: index + 1, term: term.max(1), kind, data };
         let other = second.apply(&[entry], &|_| false);
-        assert_eq!(one.is_ok(), other.is_ok(), "an entry is carried out everywhere or nowhere");
+        assert_eq!(one.is_ok(), other.is_ok(), "both stores apply an entry, or neither");
         if one.is_err() {
             return;
         }
@@ -85,9 +84,9 @@ pub fn entries(bytes: &[u8]) {
     assert_eq!(hashes[0], hashes[1]);
 }
 
-/// The sound ones, together and each alone.
+/// The valid requests, together and one by one.
 pub fn entry_seeds() -> Vec<Vec<u8>> {
-    let pieces: Vec<Vec<u8>> = sound_requests().iter().map(|data| [&[0], &data[..]].concat()).collect();
+    let pieces: Vec<Vec<u8>> = valid_requests().iter().map(|data| [&[0], &data[..]].concat()).collect();
     let mut seeds = vec![crate::join(pieces.iter().map(Vec::as_slice))];
     seeds.extend(pieces.iter().map(|piece| crate::join([piece.as_slice()])));
     seeds

@@ -1,23 +1,23 @@
-//! Snapshots: a bbolt image that another member sends, and what comes beside it.
+//! Snapshots from another member: a bbolt image and its metadata.
 //!
-//! An input is the length of what comes beside (four bytes, little endian), that, and the image.
+//! An input is the length of the metadata (four bytes, little endian), the metadata, and the image.
 
-use crate::requests::{apply, sound_requests};
+use crate::requests::{apply, valid_requests};
 use crate::store_log::{empty, read_all};
 use bolt::Image;
 
-/// Most pairs of a bucket that are looked at.
+/// Limit on the pairs that are read from a bucket.
 const PAIRS_MAX: usize = 10_000;
 
-/// What comes beside, and the image.
+/// Splits an input into metadata and image.
 pub(crate) fn parts(input: &[u8]) -> (&[u8], &[u8]) {
     let Some((length, rest)) = input.split_first_chunk() else { return (&[], input) };
     rest.split_at((u32::from_le_bytes(*length) as usize).min(rest.len()))
 }
 
-/// An image, read as such, checked and installed.
+/// Reads, checks and installs an image.
 pub fn image(input: &[u8]) {
-    let (beside, bytes) = parts(input);
+    let (metadata, bytes) = parts(input);
     if let Ok(image) = Image::open(bytes) {
         for name in image.bucket_names().unwrap_or_default() {
             if let Ok(Some(bucket)) = image.bucket(&name) {
@@ -31,17 +31,17 @@ pub fn image(input: &[u8]) {
         }
     }
     let (_, mut store) = empty();
-    // As the message has it that the image came with.
-    let said = store::snapshot::Reader::open(bytes).map(|reader| reader.facts().roster.conf_state().clone());
-    let conf_state = said.unwrap_or_else(|_| store.view().conf_state());
+    // The configuration that the snapshot message would carry.
+    let from_image = store::snapshot::Reader::open(bytes).map(|reader| reader.facts().roster.conf_state().clone());
+    let conf_state = from_image.unwrap_or_else(|_| store.view().conf_state());
     let before = store.applied();
-    // What is believed is decided here; below it is only not to break anything.
-    let _ = store::snapshot::check(bytes, beside);
-    match store.install_with(bytes, 50, 3, conf_state, beside) {
+    // Installing must be safe even if this check rejects the image.
+    let _ = store::snapshot::check(bytes, metadata);
+    match store.install_with(bytes, 50, 3, conf_state, metadata) {
         Ok(()) => {
             assert_eq!(store.applied(), (50, 3));
             read_all(&store);
-            for request in sound_requests() {
+            for request in valid_requests() {
                 if apply(&mut store, &request).is_err() {
                     return;
                 }
@@ -55,19 +55,19 @@ pub fn image(input: &[u8]) {
 pub fn seeds() -> Vec<Vec<u8>> {
     let (_, mut store) = empty();
     let mut seeds = Vec::new();
-    for request in sound_requests() {
-        apply(&mut store, &request).expect("a sound request");
+    for request in valid_requests() {
+        apply(&mut store, &request).expect("a valid request");
         if seeds.is_empty() || store.applied().0 == 9 {
-            let plan = store.view().image().expect("the disk is well");
-            let beside = plan.beside();
-            let mut seed = [&(beside.len() as u32).to_le_bytes(), &beside[..]].concat();
+            let plan = store.view().image().expect("the disk has no faults");
+            let metadata = plan.beside();
+            let mut seed = [&(metadata.len() as u32).to_le_bytes(), &metadata[..]].concat();
             plan.write(&mut |bytes| {
                 seed.extend_from_slice(bytes);
                 Ok(())
             })
-            .expect("memory takes it");
-            let (beside, image) = parts(&seed);
-            store::snapshot::check(image, beside).expect("it is as its sender says");
+            .expect("writing to memory succeeds");
+            let (metadata, image) = parts(&seed);
+            store::snapshot::check(image, metadata).expect("the image matches its metadata");
             seeds.push(seed);
         }
     }

@@ -1,8 +1,7 @@
-//! The revision log: the bytes of a segment, and frames that are whole and
-//! say anything.
+//! The revision log: arbitrary segment bytes, and frames with valid checksums and arbitrary content.
 
 use crate::log::{bodies, newest, read, replace, rewrite};
-use crate::requests::{apply, sound_requests};
+use crate::requests::{apply, valid_requests};
 use disk::{Disk, LogKind, SegmentHeader, SimDisk, SimFaults};
 use store::{Settings, Store};
 
@@ -15,23 +14,23 @@ pub(crate) fn settings() -> Settings {
 /// An empty store on a disk of its own.
 pub(crate) fn empty() -> (SimDisk, Store<SimDisk>) {
     let disk = SimDisk::new(1, SimFaults::default());
-    let store = Store::create(disk.clone(), DIR, settings()).expect("an empty disk takes a store");
+    let store = Store::create(disk.clone(), DIR, settings()).expect("cannot create the store");
     (disk, store)
 }
 
-/// A disk with a sound store, and the path of its newest segment.
-fn sound() -> (SimDisk, String) {
+/// A disk with a valid store, and the path of its newest segment.
+fn valid_store() -> (SimDisk, String) {
     let (disk, mut store) = empty();
-    for request in sound_requests() {
-        apply(&mut store, &request).expect("a sound request");
+    for request in valid_requests() {
+        apply(&mut store, &request).expect("a valid request");
     }
-    store.sync().expect("the disk is well");
+    store.sync().expect("the disk has no faults");
     drop(store);
     let path = newest(&disk, DIR);
     (disk, path)
 }
 
-/// Reads all that a store holds: errors are answers, panics are not.
+/// Reads the whole store. Errors are allowed, panics are not.
 pub(crate) fn read_all<D: Disk>(store: &Store<D>) {
     let view = store.view();
     let everything = proto::etcdserverpb::RangeRequest {
@@ -48,11 +47,11 @@ pub(crate) fn read_all<D: Disk>(store: &Store<D>) {
     let _ = view.hash_kv(0);
 }
 
-/// What opens can be read and written to, and opens again.
+/// If the store opens, reads and writes must not panic, and it must reopen after a sync.
 fn open(disk: &SimDisk) {
     let Ok(mut store) = Store::open(disk.clone(), DIR, settings()) else { return };
     read_all(&store);
-    for request in sound_requests() {
+    for request in valid_requests() {
         if apply(&mut store, &request).is_err() {
             return;
         }
@@ -63,35 +62,35 @@ fn open(disk: &SimDisk) {
     }
     let applied = store.applied();
     drop(store);
-    let again = Store::open(disk.clone(), DIR, settings()).expect("what was opened, written and synced opens");
+    let again = Store::open(disk.clone(), DIR, settings()).expect("the store reopens");
     assert_eq!(again.applied(), applied);
 }
 
 /// The bytes of the only segment.
 pub fn file(bytes: &[u8]) {
-    let (disk, path) = sound();
+    let (disk, path) = valid_store();
     replace(&disk, &path, bytes);
     open(&disk);
 }
 
-/// A sound segment, and one without its end.
+/// A valid segment and a truncated one.
 pub fn file_seeds() -> Vec<Vec<u8>> {
-    let (disk, path) = sound();
+    let (disk, path) = valid_store();
     let whole = read(&disk, &path);
     vec![whole[..whole.len() * 2 / 3].to_vec(), whole]
 }
 
-/// Frames whose checks hold.
+/// Frames with valid checksums.
 pub fn frames(bytes: &[u8]) {
-    let (disk, path) = sound();
+    let (disk, path) = valid_store();
     let header = SegmentHeader { kind: LogKind::REVISIONS, sequence: 1, chain_seed: 0 };
     rewrite(&disk, &path, header, bytes);
     open(&disk);
 }
 
-/// Those of a sound segment.
+/// The frames of a valid segment.
 pub fn frame_seeds() -> Vec<Vec<u8>> {
-    let (disk, path) = sound();
+    let (disk, path) = valid_store();
     let bodies = bodies(&disk, &path);
     vec![crate::join(bodies.iter().map(Vec::as_slice))]
 }

@@ -1,17 +1,17 @@
-//! What other members send on a stream, and what an operator types.
+//! Peer streams and command-line flags.
 
 use bytes::Bytes;
 use etcd::peer::frame::{StreamKind, read_all};
 
-/// The first byte says which stream and how long its chunks are.
+/// The first byte selects the kind of stream and the chunk size.
 pub fn peer(bytes: &[u8]) {
-    let Some((habits, bytes)) = bytes.split_first() else { return };
-    let kind = StreamKind::ALL[usize::from(*habits & 1)];
-    let chunk = usize::from(*habits >> 1).max(1) * 8;
+    let Some((mode, bytes)) = bytes.split_first() else { return };
+    let kind = StreamKind::ALL[usize::from(*mode & 1)];
+    let chunk = usize::from(*mode >> 1).max(1) * 8;
     let chunks = || bytes.chunks(chunk).map(Bytes::copy_from_slice);
     let cut = read_all(kind, chunks());
     let whole = read_all(kind, [Bytes::copy_from_slice(bytes)]);
-    assert_eq!(cut, whole, "where chunks end does not matter");
+    assert_eq!(cut, whole, "chunk boundaries do not matter");
 }
 
 /// Heartbeats and messages as a member writes them.
@@ -20,7 +20,7 @@ pub fn peer_seeds() -> Vec<Vec<u8>> {
     let append = b"\x00\x02\x00\x00\x00\x00\x00\x00\x00\x0e\x08\x03\x10\x01\x18\x02\x20\x05\x28\x05\x30\x07\x40\x07";
     let entries = b"\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x04\x10\x05\x18\x08\
                     \x00\x00\x00\x00\x00\x00\x00\x08";
-    let seed = |habits: u8, bytes: &[u8]| [&[habits], bytes].concat();
+    let seed = |mode: u8, bytes: &[u8]| [&[mode], bytes].concat();
     vec![seed(0x7f, heartbeat), seed(0x7e, append), seed(0x08, &[&append[..], &entries[..]].concat())]
 }
 
@@ -36,7 +36,7 @@ pub fn flags(bytes: &[u8]) {
     }
 }
 
-/// What operators write.
+/// Typical command lines.
 pub fn flag_seeds() -> Vec<Vec<u8>> {
     let texts = [
         "--name\nm1\n--data-dir=/var/lib/etcd\n--listen-client-urls=http://127.0.0.1:2379\n\

@@ -1,16 +1,15 @@
-//! Every target over the corpus that is kept, the seeds, and changes of both.
+//! Runs every target on the stored corpus, the seeds, and mutations of both.
 
-use fuzz::{ALL, Chance, Target};
+use fuzz::{ALL, Mutator, Target};
 use std::path::Path;
 
-/// Changed inputs of each target.
-const CHANGES: u64 = 3_000;
-/// And of the one whose inputs are dozens of calls each.
-const CHANGES_OF_CALLS: u64 = 1_000;
+/// Mutated inputs per target.
+const MUTATIONS: u64 = 3_000;
+/// Fewer for `services`, whose inputs are dozens of calls each.
+const SERVICE_MUTATIONS: u64 = 1_000;
 
-/// Inputs that runs under libFuzzer have found worth keeping, and every one
-/// that ever broke something.
-fn kept(target: Target) -> Vec<Vec<u8>> {
+/// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
+fn corpus(target: Target) -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
     let Ok(files) = std::fs::read_dir(folder) else { return Vec::new() };
     let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();
@@ -22,16 +21,16 @@ fn run(name: &str) {
     let target = fuzz::target(name);
     let mut inputs = (target.seeds)();
     assert!(!inputs.is_empty(), "{name} has seeds");
-    inputs.extend(kept(target));
+    inputs.extend(corpus(target));
     for input in &inputs {
         (target.run)(input);
     }
-    let mut chance = Chance::new(name.len() as u64);
-    for number in 0..if name == "services" { CHANGES_OF_CALLS } else { CHANGES } {
-        let from = chance.below(inputs.len());
-        let changed = chance.change(&inputs[from], &inputs);
-        let outcome = std::panic::catch_unwind(|| (target.run)(&changed));
-        assert!(outcome.is_ok(), "{name}: change {number} broke it: {changed:?}");
+    let mut mutator = Mutator::new(name.len() as u64);
+    for number in 0..if name == "services" { SERVICE_MUTATIONS } else { MUTATIONS } {
+        let from = mutator.below(inputs.len());
+        let mutated = mutator.mutate(&inputs[from], &inputs);
+        let outcome = std::panic::catch_unwind(|| (target.run)(&mutated));
+        assert!(outcome.is_ok(), "{name}: mutation {number} failed: {mutated:?}");
     }
 }
 
@@ -40,7 +39,7 @@ macro_rules! each {
         $(#[test] fn $name() { run(stringify!($name)); })*
 
         #[test]
-        fn every_target_is_here() {
+        fn every_target_has_a_test() {
             assert_eq!(ALL.map(|target| target.name), [$(stringify!($name)),*]);
         }
     };

@@ -1,15 +1,15 @@
-//! What is done with what the peer port has let in: raft hears it, and a snapshot is installed.
+//! Passes the messages that the peer port accepted to raft, and installs the snapshots.
 
-use super::desk::{Heard, ME, OTHERS};
+use super::stub::{ME, OTHERS, Received};
 use bytes::Bytes;
 use raft::{ConfChange, ConfState, Config, Entry, EntryKind, HardState, Output, Raft, Restored, SnapshotMeta};
 
-/// A follower of three with a short log hears all messages; snapshots go to an empty store.
-pub fn hears(heard: &Heard) {
-    for (beside, image) in &heard.snapshots {
-        crate::snapshot::image(&[&(beside.len() as u32).to_le_bytes(), &beside[..], image].concat());
+/// A follower of three with a short log receives all messages; snapshots go to an empty store.
+pub fn deliver(received: &Received) {
+    for (metadata, image) in &received.snapshots {
+        crate::snapshot::image(&[&(metadata.len() as u32).to_le_bytes(), &metadata[..], image].concat());
     }
-    if heard.messages.is_empty() {
+    if received.messages.is_empty() {
         return;
     }
     let conf_state = ConfState { voters: vec![ME, OTHERS[0], OTHERS[1]], ..ConfState::default() };
@@ -20,12 +20,12 @@ pub fn hears(heard: &Heard) {
     let config = Config { pre_vote: true, check_quorum: true, ..Config::new(ME, 1) };
     let mut raft = Raft::new(config, Restored { hard_state, snapshot, entries, applied: 0 });
     settle(&mut raft);
-    for message in &heard.messages {
+    for message in &received.messages {
         let commit = raft.status().commit;
-        // What contradicts something is refused.
+        // Invalid messages are refused.
         let _ = raft.step(message.clone());
         settle(&mut raft);
-        assert!(raft.status().commit >= commit, "what is committed stays so: {message:?}");
+        assert!(raft.status().commit >= commit, "the commit index decreased: {message:?}");
     }
 }
 

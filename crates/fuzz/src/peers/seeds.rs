@@ -1,7 +1,7 @@
-//! Sound requests and answers to begin with; the corpus has those of real members, of ours and of etcd 3.5.1.
+//! Valid requests and responses. The corpus adds recordings of Quorate and etcd 3.5.1.
 
-use super::desk::{CLUSTER, ME, OTHERS};
-use super::{DOORS, Door, Question, number, requests};
+use super::stub::{CLUSTER, ME, OTHERS};
+use super::{ENTRY_POINTS, EntryPoint, PeerRequest, number, requests};
 use prost::Message as _;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -11,21 +11,21 @@ use proto::raftpb::{ConfState, Entry, Message, MessageType, Snapshot, SnapshotMe
 use std::collections::BTreeMap;
 use store::chain::{Link, Report};
 
-/// What raft says: a heartbeat and an append of an entry.
+/// Raft messages: a heartbeat and an append of one entry.
 fn messages() -> Vec<Message> {
-    let said = Message { to: ME, from: OTHERS[0], term: 2, commit: 2, ..Message::default() };
+    let base = Message { to: ME, from: OTHERS[0], term: 2, commit: 2, ..Message::default() };
     let entry = Entry { term: 2, index: 5, data: b"x".to_vec().into(), ..Entry::default() };
     vec![
-        Message { r#type: MessageType::MsgHeartbeat.into(), ..said.clone() },
-        Message { r#type: MessageType::MsgApp.into(), log_term: 2, index: 4, entries: vec![entry], ..said },
+        Message { r#type: MessageType::MsgHeartbeat.into(), ..base.clone() },
+        Message { r#type: MessageType::MsgApp.into(), log_term: 2, index: 4, entries: vec![entry], ..base },
     ]
 }
 
-/// The message of a snapshot, and an image behind it.
-fn snapshot(beside: &[u8], image: &[u8]) -> Vec<u8> {
+/// A snapshot message followed by its image.
+fn snapshot(data: &[u8], image: &[u8]) -> Vec<u8> {
     let conf_state = ConfState { voters: vec![ME, OTHERS[0], OTHERS[1]], ..ConfState::default() };
     let metadata = Some(SnapshotMetadata { index: 50, term: 3, conf_state: Some(conf_state) });
-    let snapshot = Some(Snapshot { metadata, data: beside.to_vec().into() });
+    let snapshot = Some(Snapshot { metadata, data: data.to_vec().into() });
     let kind = MessageType::MsgSnap.into();
     let message = Message { r#type: kind, to: ME, from: OTHERS[0], term: 3, snapshot, ..Message::default() };
     let message = message.encode_to_vec();
@@ -39,11 +39,11 @@ fn bodies() -> Vec<(&'static str, Vec<u8>)> {
     let mut bodies: Vec<(&str, Vec<u8>)> =
         messages().iter().map(|message| ("/raft", message.encode_to_vec())).collect();
     bodies.extend(crate::snapshot::seeds().iter().map(|seed| {
-        let (beside, image) = crate::snapshot::parts(seed);
-        ("/raft/snapshot", snapshot(beside, image))
+        let (metadata, image) = crate::snapshot::parts(seed);
+        ("/raft/snapshot", snapshot(metadata, image))
     }));
     bodies.extend([
-        // Half of a snapshot, one that is announced to be a million million bytes long, and a message that is none.
+        // A missing image, an announced length of 1 TiB, and a message that is not a snapshot.
         ("/raft/snapshot", snapshot(b"", b"")),
         ("/raft/snapshot", [&(1u64 << 40).to_be_bytes()[..], b"rest"].concat()),
         ("/raft/snapshot", [&2u64.to_be_bytes()[..], b"\x08\x08"].concat()),
@@ -57,8 +57,8 @@ fn bodies() -> Vec<(&'static str, Vec<u8>)> {
     bodies
 }
 
-/// Bodies of answers.
-fn answers() -> Vec<(Question, Vec<u8>)> {
+/// Response bodies.
+fn responses() -> Vec<(PeerRequest, Vec<u8>)> {
     let kept = LeaseKeepAliveResponse { id: 7, ttl: 60, ..LeaseKeepAliveResponse::default() };
     let left = LeaseTimeToLiveResponse {
         id: 7,
@@ -72,11 +72,11 @@ fn answers() -> Vec<(Question, Vec<u8>)> {
     let members =
         format!("[{{\"id\":{ME},\"peerURLs\":[\"http://a:1\"],\"name\":\"m\",\"clientURLs\":[\"http://a:2\"]}}]");
     vec![
-        (Question::KeepAlive, kept.encode_to_vec()),
-        (Question::TimeToLive, left.encode_to_vec()),
-        (Question::Chain, chain.encode()),
-        (Question::Cluster, members.into_bytes()),
-        (Question::Probe, b"{\"OK\":true,\"Now\":\"2026-11-27T00:00:00Z\"}\n".to_vec()),
+        (PeerRequest::KeepAlive, kept.encode_to_vec()),
+        (PeerRequest::TimeToLive, left.encode_to_vec()),
+        (PeerRequest::Chain, chain.encode()),
+        (PeerRequest::Cluster, members.into_bytes()),
+        (PeerRequest::Probe, b"{\"OK\":true,\"Now\":\"2026-11-27T00:00:00Z\"}\n".to_vec()),
     ]
 }
 
@@ -84,9 +84,9 @@ fn answers() -> Vec<(Question, Vec<u8>)> {
 fn heads() -> Vec<Vec<u8>> {
     let paths =
         ["/raft/probing", "/members", "/version", "/downgrade/enabled", "/quorate/chain", "/nowhere", "/leases"];
-    let mut heads: Vec<Vec<u8>> = paths.iter().map(|path| requests::sound("GET", path, b"")).collect();
+    let mut heads: Vec<Vec<u8>> = paths.iter().map(|path| requests::valid("GET", path, b"")).collect();
     for kind in ["msgapp", "message"] {
-        heads.push(requests::sound("GET", &format!("/raft/stream/{kind}/{:x}", OTHERS[0]), b""));
+        heads.push(requests::valid("GET", &format!("/raft/stream/{kind}/{:x}", OTHERS[0]), b""));
     }
     let chunks = format!(
         "POST /raft HTTP/1.1\r\nHost: m\r\nX-Server-Version: 3.5.1\r\nX-Min-Cluster-Version: 3.0.0\r\n\
@@ -98,31 +98,31 @@ fn heads() -> Vec<Vec<u8>> {
     heads
 }
 
-/// All of them.
+/// All seeds.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let seed = |door, bytes: &[u8]| [&[number(door)], bytes].concat();
-    let mut seeds: Vec<Vec<u8>> = heads().iter().map(|head| seed(Door::Connection, head)).collect();
-    let methods: BTreeMap<&str, &str> = DOORS
+    let seed = |entry_point, bytes: &[u8]| [&[number(entry_point)], bytes].concat();
+    let mut seeds: Vec<Vec<u8>> = heads().iter().map(|head| seed(EntryPoint::Connection, head)).collect();
+    let methods: BTreeMap<&str, &str> = ENTRY_POINTS
         .iter()
-        .filter_map(|door| match door {
-            Door::Request(method, path) => Some((*path, *method)),
+        .filter_map(|entry_point| match entry_point {
+            EntryPoint::Request(method, path) => Some((*path, *method)),
             _ => None,
         })
         .collect();
     for (path, body) in bodies() {
-        seeds.push(seed(Door::Request(methods[path], path), &body));
+        seeds.push(seed(EntryPoint::Request(methods[path], path), &body));
     }
-    for (question, body) in answers() {
-        seeds.push(seed(Door::Body(question), &body));
-        seeds.push(seed(Door::Answer(question), &super::answers::sound(&body)));
+    for (request, body) in responses() {
+        seeds.push(seed(EntryPoint::Body(request), &body));
+        seeds.push(seed(EntryPoint::Response(request), &super::responses::valid(&body)));
     }
     let streams = crate::streams::peer_seeds();
-    for (question, stream) in [(Question::Messages, &streams[0]), (Question::Appends, &streams[2])] {
-        seeds.push(seed(Door::Answer(question), &super::answers::sound(&stream[1..])));
+    for (request, stream) in [(PeerRequest::Messages, &streams[0]), (PeerRequest::Appends, &streams[2])] {
+        seeds.push(seed(EntryPoint::Response(request), &super::responses::valid(&stream[1..])));
     }
     for status in ["204 No Content", "403 Forbidden", "500 Internal Server Error"] {
-        let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
-        seeds.push(seed(Door::Answer(Question::Snapshot), answer.as_bytes()));
+        let response = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
+        seeds.push(seed(EntryPoint::Response(PeerRequest::Snapshot), response.as_bytes()));
     }
     seeds
 }

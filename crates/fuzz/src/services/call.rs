@@ -1,4 +1,4 @@
-//! One connection to the member, and calls on it whose messages are any bytes. Nothing is waited for without end.
+//! A gRPC client that sends arbitrary bytes as messages. Every wait has a timeout.
 
 use bytes::{Buf, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
@@ -12,15 +12,15 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Longer than a member may take for anything: then it hangs.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// Anything slower counts as a hang.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// HTTP/2's library counts small frames that wait against the connection's window, and many wait here.
+/// h2 counts unread small frames against the connection window, and open calls accumulate many.
 const WINDOW_BYTES: u32 = 16 << 20;
 
 pub struct Client(SendRequest<Bytes>);
 
-/// A call that has begun. Dropping it takes it back.
+/// An open call. Dropping it cancels it.
 pub struct Call {
     path: &'static str,
     send: SendStream<Bytes>,
@@ -35,7 +35,7 @@ impl Client {
         let stream = TcpStream::connect(address).await.expect("the member listens");
         let mut builder = h2::client::Builder::new();
         builder.initial_connection_window_size(WINDOW_BYTES);
-        let (client, connection) = builder.handshake(stream).await.expect("it speaks HTTP/2");
+        let (client, connection) = builder.handshake(stream).await.expect("the HTTP/2 handshake succeeds");
         // It ends with the member, or with the client.
         tokio::spawn(connection);
         Client(client)
@@ -47,54 +47,54 @@ impl Client {
             .header("content-type", "application/grpc")
             .body(())
             .expect("a request");
-        let (response, send) = self.0.send_request(request, false).expect("the connection stands");
+        let (response, send) = self.0.send_request(request, false).expect("the connection is open");
         Call { path, send, response, body: None, head: HeaderMap::new(), bytes: BytesMut::new() }
     }
 
-    /// A call that the member must answer well.
-    pub async fn ask<R: Message + Default>(&mut self, path: &'static str, request: &impl Message) -> R {
+    /// A call that must succeed.
+    pub async fn unary<R: Message + Default>(&mut self, path: &'static str, request: &impl Message) -> R {
         let mut call = self.begin(path);
         call.send(&request.encode_to_vec(), true);
         let answer = call.next().await;
-        let (code, words) = call.end().await;
-        assert_eq!(code, "0", "{path}: {words}");
+        let (code, reason) = call.end().await;
+        assert_eq!(code, "0", "{path}: {reason}");
         answer
     }
 }
 
 impl Call {
-    /// Says one message more. The member may have ended the call already.
+    /// Sends a message. The member may have ended the call already.
     pub fn send(&mut self, message: &[u8], is_last: bool) {
         let prefix = [&[0], &(message.len() as u32).to_be_bytes()[..]].concat();
         let _ended = self.send.send_data(Bytes::from([&prefix, message].concat()), is_last);
     }
 
-    /// The next message, of one that must come.
+    /// The next message. Panics if there is none.
     pub async fn next<R: Message + Default>(&mut self) -> R {
         loop {
             if let Some(message) = self.split() {
                 return R::decode(message).expect("a response");
             }
-            assert!(self.read().await, "{} ends without a word: {:?}", self.path, self.head);
+            assert!(self.read().await, "{} ended without a message: {:?}", self.path, self.head);
         }
     }
 
-    /// Hears all of it. The code and the words.
+    /// Reads to the end. Returns the status code and message.
     pub async fn end(&mut self) -> (String, String) {
         while self.read().await {}
         while let Some(message) = self.split() {
-            <()>::decode(message).expect("what is answered is a message");
+            <()>::decode(message).expect("the response is valid protobuf");
         }
         assert!(self.bytes.is_empty(), "{}: a message was cut off", self.path);
         let body = self.body.as_mut().expect("it has been read");
-        let ended = timeout(PATIENCE, body.trailers()).await.expect("a call ends").expect("the connection stands");
+        let ended = timeout(TIMEOUT, body.trailers()).await.expect("a call ends").expect("the connection is open");
         let fields = ended.as_ref().unwrap_or(&self.head);
         let field = |name| fields.get(name).map_or("", |value| value.to_str().unwrap_or("?")).to_owned();
         (field("grpc-status"), field("grpc-message"))
     }
 
-    /// What has come until now, without waiting.
-    pub fn heard(&mut self) -> Vec<Bytes> {
+    /// The messages received so far, without waiting.
+    pub fn received(&mut self) -> Vec<Bytes> {
         let mut context = Context::from_waker(Waker::noop());
         if self.body.is_none()
             && let Poll::Ready(Ok(response)) = Pin::new(&mut self.response).poll(&mut context)
@@ -113,21 +113,21 @@ impl Call {
     /// Waits for more of the body. False at its end.
     async fn read(&mut self) -> bool {
         if self.body.is_none() {
-            let response = timeout(PATIENCE, &mut self.response).await;
+            let response = timeout(TIMEOUT, &mut self.response).await;
             let response = response.unwrap_or_else(|_| panic!("{} is not answered", self.path));
-            let (head, body) = response.expect("the connection stands").into_parts();
+            let (head, body) = response.expect("the connection is open").into_parts();
             (self.head, self.body) = (head.headers, Some(body));
         }
         let body = self.body.as_mut().expect("it is there now");
-        let piece = timeout(PATIENCE, body.data()).await.unwrap_or_else(|_| panic!("{} does not go on", self.path));
+        let piece = timeout(TIMEOUT, body.data()).await.unwrap_or_else(|_| panic!("{} stalled", self.path));
         let Some(piece) = piece else { return false };
-        let piece = piece.expect("the connection stands");
+        let piece = piece.expect("the connection is open");
         body.flow_control().release_capacity(piece.len()).expect("it was received");
         self.bytes.extend_from_slice(&piece);
         true
     }
 
-    /// Takes the first message, if it is whole.
+    /// Takes the first message, if it is complete.
     fn split(&mut self) -> Option<Bytes> {
         let [flag, length @ ..] = *self.bytes.first_chunk::<5>()?;
         assert_eq!(flag, 0, "nothing is compressed");

@@ -1,6 +1,6 @@
-//! Sound calls to begin with: each method by itself, and stories in which one call meets what others have left.
+//! Valid calls: each method alone, and sequences in which calls depend on earlier ones.
 
-use super::{GOES_ON, number};
+use super::{CONTINUE, number};
 use crate::join;
 use bytes::Bytes;
 use prost::Message;
@@ -80,7 +80,7 @@ fn watches() -> Vec<Piece> {
         call(path::WATCH, &watch(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))),
         call(path::WATCH, &watch(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: 7 }))),
     ];
-    more.iter_mut().for_each(|piece| piece[0] |= GOES_ON);
+    more.iter_mut().for_each(|piece| piece[0] |= CONTINUE);
     let mut pieces = vec![call(path::WATCH, &watch(RequestUnion::CreateRequest(past))), call(path::PUT, &put("a", 0))];
     pieces.extend(more);
     pieces.push(call(path::TXN, &txn()));
@@ -98,7 +98,7 @@ fn leases() -> Vec<Piece> {
     ]
 }
 
-fn queues() -> Vec<Piece> {
+fn locks_and_elections() -> Vec<Piece> {
     let leader = LeaderKey { name: key("e"), key: key("e/7"), rev: 3, lease: 7 };
     vec![
         call(path::LEASE_GRANT, &pb::LeaseGrantRequest { id: 7, ttl: 60 }),
@@ -114,8 +114,8 @@ fn queues() -> Vec<Piece> {
     ]
 }
 
-fn house() -> Vec<Piece> {
-    let reflected = |asked| ServerReflectionRequest { host: "here".to_owned(), message_request: Some(asked) };
+fn maintenance() -> Vec<Piece> {
+    let reflected = |request| ServerReflectionRequest { host: "here".to_owned(), message_request: Some(request) };
     let symbol = MessageRequest::FileContainingSymbol("etcdserverpb.KV".to_owned());
     vec![
         call(path::MEMBER_LIST, &pb::MemberListRequest { linearizable: true }),
@@ -132,11 +132,11 @@ fn house() -> Vec<Piece> {
     ]
 }
 
-/// The stories, each of their calls alone, and every method with nothing.
+/// The sequences, each of their calls alone, and every method with an empty message.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let stories = [keys(), watches(), leases(), queues(), house()];
-    let mut seeds: Vec<Vec<u8>> = stories.iter().map(|story| join(story.iter().map(Vec::as_slice))).collect();
-    seeds.extend(stories.iter().flatten().map(|piece| join([piece.as_slice()])));
+    let sequences = [keys(), watches(), leases(), locks_and_elections(), maintenance()];
+    let mut seeds: Vec<Vec<u8>> = sequences.iter().map(|sequence| join(sequence.iter().map(Vec::as_slice))).collect();
+    seeds.extend(sequences.iter().flatten().map(|piece| join([piece.as_slice()])));
     seeds.extend((0..METHODS.len()).map(|number| join([&[number as u8][..]])));
     seeds
 }

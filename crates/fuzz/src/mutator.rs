@@ -1,19 +1,19 @@
-//! Chance from a seed, and what it does to bytes.
+//! Seeded random mutations of inputs.
 
-/// The same numbers in every run (xorshift64*).
+/// A deterministic generator (xorshift64*).
 #[derive(Clone, Debug)]
-pub struct Chance(u64);
+pub struct Mutator(u64);
 
-/// Numbers at which lengths and counts go wrong.
-const ODD: [u64; 10] = [0, 1, 2, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, 0xffff_ffff, u64::MAX];
+/// Boundary values for lengths and counts.
+const BOUNDARIES: [u64; 10] = [0, 1, 2, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, 0xffff_ffff, u64::MAX];
 
-impl Chance {
+impl Mutator {
     /// From a seed.
-    pub fn new(seed: u64) -> Chance {
-        Chance(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
+    pub fn new(seed: u64) -> Mutator {
+        Mutator(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
-    /// Any number.
+    /// The next random number.
     pub fn draw(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -26,16 +26,16 @@ impl Chance {
         (self.draw() % bound as u64) as usize
     }
 
-    /// `bytes` with one to four changes.
-    pub fn change(&mut self, bytes: &[u8], others: &[Vec<u8>]) -> Vec<u8> {
-        let mut changed = bytes.to_vec();
+    /// `bytes` with one to four mutations.
+    pub fn mutate(&mut self, bytes: &[u8], others: &[Vec<u8>]) -> Vec<u8> {
+        let mut mutated = bytes.to_vec();
         for _ in 0..=self.below(4) {
-            self.change_once(&mut changed, others);
+            self.mutate_once(&mut mutated, others);
         }
-        changed
+        mutated
     }
 
-    fn change_once(&mut self, bytes: &mut Vec<u8>, others: &[Vec<u8>]) {
+    fn mutate_once(&mut self, bytes: &mut Vec<u8>, others: &[Vec<u8>]) {
         if bytes.is_empty() {
             bytes.push(self.draw() as u8);
             return;
@@ -45,8 +45,8 @@ impl Chance {
             0 => bytes[at] ^= 1 << self.below(8),
             1 => bytes[at] = self.draw() as u8,
             2 => {
-                // A number, of some width and either order.
-                let number = ODD[self.below(ODD.len())];
+                // A boundary value of random width and byte order.
+                let number = BOUNDARIES[self.below(BOUNDARIES.len())];
                 let width = [1, 2, 4, 8][self.below(4)];
                 let little = number.to_le_bytes();
                 let mut number = little[..width].to_vec();

@@ -1,4 +1,4 @@
-//! The member behind the peer port, as far as the port asks it: it says what it was told to say and remembers what it hears.
+//! A stub of the member behind the peer port. It returns fixed responses and records what it receives.
 
 use bytes::Bytes;
 use etcd::peer::{
@@ -18,55 +18,60 @@ pub const CLUSTER: u64 = 0x832d_3fb3_7aa0_e858;
 /// This member, and the others.
 pub const ME: u64 = 0x434f_a4dc_9dce_2411;
 pub const OTHERS: [u64; 2] = [0x58a2_f445_00be_70f3, 0x7793_2ddc_7287_c952];
-/// Somebody who was removed.
+/// A removed member.
 const REMOVED: u64 = 0xdead;
-/// Longer than an input: whoever dials again has a reason to.
+/// Longer than any input runs, so that timers cause no redials.
 const NEVER: Duration = Duration::from_secs(3_600);
 
-/// What is heard.
+/// What the stub has received.
 #[derive(Default)]
-pub struct Heard {
+pub struct Received {
     /// For raft, in order.
     pub messages: Vec<Message>,
-    /// Snapshots that were made durable: what came beside, and the image.
+    /// Completed snapshots, each as metadata and image.
     pub snapshots: Vec<(Bytes, Vec<u8>)>,
 }
 
-pub struct Desk {
-    heard: Mutex<Heard>,
+pub struct Stub {
+    received: Mutex<Received>,
     /// Snapshots that are being received.
     open: watch::Sender<usize>,
     /// How sending a snapshot ended.
     pub sent: watch::Sender<Option<bool>>,
 }
 
-impl Desk {
-    pub fn new() -> Arc<Desk> {
-        Arc::new(Desk { heard: Mutex::default(), open: watch::Sender::new(0), sent: watch::Sender::new(None) })
+impl Stub {
+    pub fn new() -> Arc<Stub> {
+        Arc::new(Stub { received: Mutex::default(), open: watch::Sender::new(0), sent: watch::Sender::new(None) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Heard> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Received> {
+        self.received.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What was heard, once nothing is being received any more.
-    pub async fn heard(&self) -> Heard {
+    /// Waits until no snapshot is in progress, then takes what was received.
+    pub async fn received(&self) -> Received {
         let mut open = self.open.subscribe();
-        super::soon("receiving", open.wait_for(|open| *open == 0)).await.expect("we hold the other end");
+        super::with_timeout("receiving", open.wait_for(|open| *open == 0)).await.expect("the sender is alive");
         std::mem::take(&mut *self.lock())
     }
 }
 
-/// Links of this desk to others, all at `url`, if there is one; dialled again after so long.
-pub fn peers(desk: &Arc<Desk>, url: Option<&str>, again: Option<Duration>) -> Peers {
+/// The stub's links to its peers, at `url` if given. `interval` is the interval of redials and probes.
+pub fn peers(stub: &Arc<Stub>, url: Option<&str>, interval: Option<Duration>) -> Peers {
     let identity =
         Identity { member_id: ME, cluster_id: CLUSTER, peer_urls: vec!["http://127.0.0.1:23011".to_owned()] };
-    let every = again.unwrap_or(NEVER);
+    let every = interval.unwrap_or(NEVER);
     let timeouts = Timeouts { redial: every, probe: every, ..Timeouts::new(Duration::from_secs(1)) };
-    let peers =
-        Peers::new(identity, timeouts, Arc::new(Clerk(desk.clone())), Handle::current(), etcd::dial::Dialer::default());
+    let peers = Peers::new(
+        identity,
+        timeouts,
+        Arc::new(StubLocal(stub.clone())),
+        Handle::current(),
+        etcd::dial::Dialer::default(),
+    );
     let urls: Vec<String> = url.into_iter().map(str::to_owned).collect();
-    // Of several who are asked at once one would hear what another was answered.
+    // Only one peer at `url`, because several would get each other's responses.
     let others = if url.is_some() { &OTHERS[..1] } else { &OTHERS };
     peers.set_remotes(others.iter().map(|&id| (id, urls.clone())).collect());
     peers
@@ -74,8 +79,8 @@ pub fn peers(desk: &Arc<Desk>, url: Option<&str>, again: Option<Duration>) -> Pe
 
 /// Counts as open until it is dropped.
 struct Sink {
-    desk: Arc<Desk>,
-    beside: Bytes,
+    stub: Arc<Stub>,
+    metadata: Bytes,
     bytes: Vec<u8>,
 }
 
@@ -86,24 +91,24 @@ impl SnapshotSink for Sink {
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<()> {
-        let snapshot = (std::mem::take(&mut self.beside), std::mem::take(&mut self.bytes));
-        self.desk.lock().snapshots.push(snapshot);
+        let snapshot = (std::mem::take(&mut self.metadata), std::mem::take(&mut self.bytes));
+        self.stub.lock().snapshots.push(snapshot);
         Ok(())
     }
 }
 
 impl Drop for Sink {
     fn drop(&mut self) {
-        self.desk.open.send_modify(|open| *open -= 1);
+        self.stub.open.send_modify(|open| *open -= 1);
     }
 }
 
-/// Who asks at the desk: a sink has one of its own.
-struct Clerk(Arc<Desk>);
+/// Implements [`Local`]. It holds an `Arc`, so that each sink can have a clone.
+struct StubLocal(Arc<Stub>);
 
-impl Local for Clerk {
+impl Local for StubLocal {
     fn deliver(&self, message: Message) {
-        assert!(!message.kind.is_local() && message.to == ME, "{message:?} is none of raft's business");
+        assert!(!message.kind.is_local() && message.to == ME, "{message:?} must not reach raft");
         self.0.lock().messages.push(message);
     }
 
@@ -126,9 +131,9 @@ impl Local for Clerk {
         })
     }
 
-    fn receive_snapshot(&self, _: u64, beside: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
+    fn receive_snapshot(&self, _: u64, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
         self.0.open.send_modify(|open| *open += 1);
-        Ok(Box::new(Sink { desk: self.0.clone(), beside, bytes: Vec::new() }))
+        Ok(Box::new(Sink { stub: self.0.clone(), metadata, bytes: Vec::new() }))
     }
 
     fn discard_snapshot(&self, _: u64) {}
@@ -171,8 +176,8 @@ impl Local for Clerk {
     }
 
     fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>> {
-        let answers = [Ok(60), Err(LeaseError::NotFound), Err(LeaseError::ApplyTimeout), Err(LeaseError::NotPrimary)];
-        Box::pin(std::future::ready(answers[(id & 3) as usize].clone()))
+        let responses = [Ok(60), Err(LeaseError::NotFound), Err(LeaseError::ApplyTimeout), Err(LeaseError::NotPrimary)];
+        Box::pin(std::future::ready(responses[(id & 3) as usize].clone()))
     }
 
     fn time_to_live(&self, id: i64, keys: bool) -> BoxFuture<Result<RemainingLease, LeaseError>> {
