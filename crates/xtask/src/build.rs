@@ -15,7 +15,7 @@ const PROFILE: &str = "checked";
 pub fn cargo(verb: &str) -> Command {
     let mut command = shell::cargo(&[verb, "-q", "--workspace", "--profile", PROFILE]);
     command.args(["--features", "bolt/real-etcd,store/real-etcd,etcd/real-etcd"]);
-    if go::is_there() {
+    if go::is_installed() {
         // All these tests need 3.7.4, which Go builds.
         command.args(["--features", "etcdctl/real-etcd"]);
     }

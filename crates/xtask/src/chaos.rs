@@ -1,27 +1,26 @@
 //! `cargo x chaos`: real processes under real faults.
 
-use crate::outcome::{Outcome, settle};
+use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, debian, shell};
 use anyhow::Result;
 use std::process::Command;
 
-/// What a run was asked to be.
+/// The options of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// How long all rounds together take.
     pub minutes: Option<u64>,
     /// The schedule of the first round.
     pub seed: Option<u64>,
-    /// Three or five; both in turn if not said.
+    /// Three or five. By default the rounds alternate.
     pub members: Option<u64>,
-    /// So many leaders are taken away, one after the other, and nothing else.
+    /// Only inject this many leader failures, one after the other.
     pub leaders: Option<u64>,
     /// Kinds of faults that must have an effect in each round.
     pub demand: &'static [&'static str],
 }
 
-/// Debian's packages with what faults need beyond what every system has: a
-/// network, disks whose power can go, clocks that jump, disks that do not sync.
+/// The Debian packages that faults need: for the network, power loss, clock jumps and disabled syncs.
 const PACKAGES: [(&str, &[&str]); 5] = [
     ("iproute2", &["/usr/sbin/ip", "/usr/bin/ip", "/sbin/ip", "/bin/ip"]),
     ("e2fsprogs", &["/usr/sbin/mkfs.ext4", "/sbin/mkfs.ext4"]),
@@ -36,28 +35,27 @@ const PACKAGES: [(&str, &[&str]); 5] = [
     ("libeatmydata1", &["/usr/lib/x86_64-linux-gnu/libeatmydata.so", "/usr/lib/aarch64-linux-gnu/libeatmydata.so"]),
 ];
 
-/// First that the checks find what is lost on disks that do not sync, then
-/// faults and load, once for each of `runs`.
+/// Verifies that the checks detect lost writes (`--guard`), then runs faults and load once for each of `runs`.
 pub fn run(runs: &[Options]) -> Result<()> {
     install()?;
     let bin = build::programs(&["etcd", "chaos"])?;
     let command = || {
         let mut command = Command::new(bin.join("chaos"));
         command.arg("--etcd").arg(bin.join("etcd")).arg("--directory").arg(shell::target().join("chaos"));
-        debian::show(&mut command).map(|()| command)
+        debian::extend_paths(&mut command).map(|()| command)
     };
     let guard = || {
         let mut guard = command()?;
         guard.arg("--guard");
         Outcome::of(guard)
     };
-    settle("the guard of the checks", guard()?, guard)?;
+    rerun_if_inconclusive("chaos --guard", guard()?, guard)?;
     for run in runs {
         let faults = || Outcome::of(arguments(command()?, run));
         match run.seed {
-            Some(seed) => settle(&format!("chaos, seed {seed}"), faults()?, faults)?,
+            Some(seed) => rerun_if_inconclusive(&format!("chaos, seed {seed}"), faults()?, faults)?,
             // A second run would draw other faults.
-            None => faults()?.must_hold("chaos")?,
+            None => faults()?.must_pass("chaos")?,
         }
     }
     Ok(())
@@ -77,7 +75,7 @@ fn arguments(mut faults: Command, run: &Options) -> Command {
     faults
 }
 
-/// On test machines what is missing is installed; elsewhere it is unpacked beside the project, or said how to get it.
+/// Installs missing packages in CI. Elsewhere it unpacks them into `.cache`, or prints how to install them.
 pub fn install() -> Result<()> {
     let missing: Vec<&str> = PACKAGES.iter().filter(|(_, files)| !debian::has(files)).map(|(name, _)| *name).collect();
     if missing.is_empty() {
@@ -95,7 +93,7 @@ pub fn install() -> Result<()> {
         return shell::run(install);
     }
     let names = missing.join(" ");
-    println!("fetching for faults into .cache/debian, nothing is installed: {names}");
+    println!("unpacking packages for fault injection into .cache/debian, without installing them: {names}");
     if let Err(error) = debian::fetch(&missing) {
         println!("cannot fetch them ({error:#}); for all kinds of faults: apt-get install {names}");
     }

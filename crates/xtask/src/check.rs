@@ -1,4 +1,4 @@
-//! What must hold before a change is done, step by step.
+//! The steps of `cargo x check`, which must pass before a change is done.
 
 use crate::{build, chaos, clients, compat, go, real_etcd, shell, tests, tidy};
 use anyhow::{Context, Result, bail};
@@ -9,7 +9,7 @@ use std::time::Instant;
 /// Simulated clusters in each check.
 const CHECK_SEEDS: u64 = 2_000;
 
-/// Of them with disks that rot on any number of members.
+/// Additional seeds with disk corruption on any number of members.
 const CHECK_SEEDS_BEYOND: u64 = 500;
 
 /// The rounds of faults for real processes in each check.
@@ -17,12 +17,17 @@ const CHAOS: [chaos::Options; 2] = [faults(1940, 3), faults(4234, 5)];
 
 /// A minute of all kinds of faults.
 const fn faults(seed: u64, members: u64) -> chaos::Options {
-    chaos::Options { minutes: Some(1), seed: Some(seed), members: Some(members), leaders: None, demand: &FELT }
+    chaos::Options {
+        minutes: Some(1),
+        seed: Some(seed),
+        members: Some(members),
+        leaders: None,
+        demand: &REQUIRED_FAULTS,
+    }
 }
 
-/// What must have an effect in each of them: whatever else happens then, there
-/// are packets, processes and clocks for these to harm.
-const FELT: [&str; 22] = [
+/// Faults that must have an effect in each round. These can find a target whatever other faults are active.
+const REQUIRED_FAULTS: [&str; 22] = [
     "majority killed",
     "all killed",
     "all but one stopped (SIGSTOP)",
@@ -77,13 +82,13 @@ pub fn check(only: Option<&str>) -> Result<()> {
     }
     if ran == 0 {
         let names: Vec<&str> = STEPS.iter().map(|(name, _)| *name).collect();
-        bail!("no step is named like that; there are: {}", names.join(", "));
+        bail!("no step matches; available: {}", names.join(", "));
     }
     println!("all that was checked holds");
     Ok(())
 }
 
-/// Formats, and lets clippy mend what it can.
+/// Formats the code and applies clippy's fixes.
 pub fn fix() -> Result<()> {
     shell::run(shell::cargo(&["fmt", "--all"]))?;
     shell::run(shell::cargo(&["clippy", "--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
@@ -106,7 +111,7 @@ pub fn sim(seed: Option<u64>, seeds: Option<u64>, minutes: Option<u64>, members:
     shell::run(command)
 }
 
-/// One seed with its trace, or many, in which disks rot on any number of members.
+/// One seed with its trace, or many, with disk corruption on any number of members.
 pub fn sim_beyond(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
     let mut command = Command::new(build::programs(&["sim"])?.join("sim"));
     command.current_dir(shell::root()).arg("beyond");
@@ -117,7 +122,7 @@ pub fn sim_beyond(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
     shell::run(command)
 }
 
-/// Ours and the real etcd under the same load.
+/// Benchmarks Quorate and the real etcd under the same load.
 pub fn bench(rest: &[String]) -> Result<()> {
     let real =
         real_etcd::build_3_7("the comparison")?.with_context(|| format!("{} is needed to build etcd", go::NEEDED))?;
@@ -141,7 +146,8 @@ fn lints() -> Result<()> {
     shell::run(command)
 }
 
-/// All that later steps run. What comes from elsewhere is fetched meanwhile: that waits for the network more than it computes.
+/// Builds everything that later steps run. External dependencies are fetched in parallel, which mostly waits for the
+/// network.
 fn build_all() -> Result<()> {
     thread::scope(|scope| {
         scope.spawn(fetch);
@@ -149,11 +155,11 @@ fn build_all() -> Result<()> {
     })
 }
 
-/// An error is none yet: the step that needs what is missing tries again, and tells.
+/// Ignores errors: the step that needs a missing dependency retries and reports it.
 fn fetch() {
     let _packages = chaos::install();
     let _real = real_etcd::fetch_3_5();
-    if go::is_there() {
+    if go::is_installed() {
         let _real = real_etcd::build_3_7("");
     }
     clients::prepare();

@@ -1,16 +1,15 @@
-//! Foreign clients: each library's own program in `compat/clients`, run
-//! against three members of ours and three of the real etcd.
+//! Third-party clients: runs each library's test program in `compat/clients` against three Quorate members and three
+//! etcd members.
 //!
-//! A program knows of no server. What fails only with ours is our bug; what
-//! fails with the real etcd too is the program's. A tool that is absent is
-//! named and its program left out, but with `CI=true` that is a failure.
-//! The real etcd is 3.7.4, and 3.5.1 where there is no `go` to build that.
+//! The programs do not depend on the server. A failure only with Quorate is our bug; a failure with etcd too is the
+//! program's. A program whose tool is missing is skipped with a message, or fails with `CI=true`. The real etcd is
+//! 3.7.4, or 3.5.1 without a `go` to build it.
 
 mod certificates;
 mod cluster;
 mod prepare;
 
-use crate::outcome::{Outcome, settle};
+use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, go, real_etcd, shell};
 use anyhow::{Context, Result, bail};
 use cluster::{Cluster, Server};
@@ -22,41 +21,39 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// One program: how it is called here, the tools that it needs, and what
-/// fetches and builds it.
-pub struct Foreign {
+/// A test program: its name, the tools it needs, and the function that fetches and builds it.
+pub struct ClientProgram {
     name: &'static str,
     needs: &'static [&'static str],
     prepare: fn(&Path) -> Result<Command>,
 }
 
-const ALL: [Foreign; 10] = [
-    Foreign { name: "go-3.7", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go", "go.mod") },
-    Foreign { name: "go-3.6", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go", "go-3.6.mod") },
-    Foreign { name: "go-3.5", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go", "go-3.5.mod") },
-    Foreign { name: "go-3.5.0", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go-first", "go.mod") },
-    Foreign { name: "rust", needs: &[], prepare: prepare::rust },
-    Foreign { name: "python", needs: &["python3"], prepare: |cache| prepare::python(cache, "python") },
-    Foreign { name: "gateway", needs: &["python3"], prepare: |cache| prepare::python(cache, "gateway") },
-    Foreign { name: "openapi", needs: &["python3"], prepare: |cache| prepare::python(cache, "openapi") },
-    Foreign { name: "node", needs: &["node", "npm"], prepare: prepare::node },
-    Foreign { name: "java", needs: &["java", "javac", "mvn"], prepare: prepare::java },
+const ALL: [ClientProgram; 10] = [
+    ClientProgram { name: "go-3.7", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go", "go.mod") },
+    ClientProgram { name: "go-3.6", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go", "go-3.6.mod") },
+    ClientProgram { name: "go-3.5", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go", "go-3.5.mod") },
+    ClientProgram { name: "go-3.5.0", needs: &[go::NEEDED], prepare: |cache| prepare::go(cache, "go-first", "go.mod") },
+    ClientProgram { name: "rust", needs: &[], prepare: prepare::rust },
+    ClientProgram { name: "python", needs: &["python3"], prepare: |cache| prepare::python(cache, "python") },
+    ClientProgram { name: "gateway", needs: &["python3"], prepare: |cache| prepare::python(cache, "gateway") },
+    ClientProgram { name: "openapi", needs: &["python3"], prepare: |cache| prepare::python(cache, "openapi") },
+    ClientProgram { name: "node", needs: &["node", "npm"], prepare: prepare::node },
+    ClientProgram { name: "java", needs: &["java", "javac", "mvn"], prepare: prepare::java },
 ];
 
-/// Programs that run in plain text, all others with TLS: two to test that too,
-/// and `aetcd`, which has no TLS.
+/// Programs that run without TLS: two to cover plain text, and `aetcd`, which has no TLS support.
 const PLAIN: [&str; 3] = ["go-3.5.0", "python", "openapi"];
 
-/// Programs for what the real etcd does not have: the description of the gateway.
+/// Programs for a feature that the real etcd lacks: the gateway's OpenAPI description.
 const ONLY_OURS: [&str; 1] = ["openapi"];
 
 /// A program that takes longer hangs.
-const PATIENCE: Duration = Duration::from_secs(150);
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Runs every program, or those whose name contains `only`, against both
 /// servers.
 pub fn run(only: Option<&str>) -> Result<()> {
-    let real = match real_etcd::build_3_7("foreign clients against etcd 3.7.4, for which 3.5.1 stands in")? {
+    let real = match real_etcd::build_3_7("third-party clients against etcd 3.7.4, for which 3.5.1 stands in")? {
         Some(bin) => Server { name: "etcd 3.7.4", program: bin.join("etcd"), notify: cluster::NOTIFY },
         None => {
             let program = real_etcd::fetch_3_5()?.join("etcd");
@@ -66,51 +63,52 @@ pub fn run(only: Option<&str>) -> Result<()> {
     let program = build::programs(&["etcd"])?.join("etcd");
     let ours = Server { name: "ours", program, notify: cluster::NOTIFY };
     let cache = cache();
-    let chosen: Vec<&Foreign> = ALL.iter().filter(|one| only.is_none_or(|part| one.name.contains(part))).collect();
+    let chosen: Vec<&ClientProgram> =
+        ALL.iter().filter(|client| only.is_none_or(|part| client.name.contains(part))).collect();
     if chosen.is_empty() {
-        let names: Vec<&str> = ALL.iter().map(|one| one.name).collect();
-        bail!("no client is named like that; there are: {}", names.join(", "));
+        let names: Vec<&str> = ALL.iter().map(|client| client.name).collect();
+        bail!("no client matches; available: {}", names.join(", "));
     }
-    if !shell::is_there(certificates::TOOL) {
-        return shell::leave_out(certificates::TOOL, "foreign clients");
+    if !shell::is_installed(certificates::TOOL) {
+        return shell::skip(certificates::TOOL, "third-party clients");
     }
     let (mut passed, mut failed, mut absent) = (0, Vec::new(), 0);
-    for one in chosen {
-        if let Some(tool) = one.needs.iter().find(|tool| !is_there(tool)) {
-            shell::leave_out(tool, &format!("the client {}", one.name))?;
+    for client in chosen {
+        if let Some(tool) = client.needs.iter().find(|tool| !is_installed(tool)) {
+            shell::skip(tool, &format!("the client {}", client.name))?;
             absent += 1;
             continue;
         }
         let started = Instant::now();
-        let program = (one.prepare)(&cache).with_context(|| format!("cannot prepare the client {}", one.name))?;
+        let program = (client.prepare)(&cache).with_context(|| format!("cannot prepare the client {}", client.name))?;
         let prepared = started.elapsed();
-        let servers = if ONLY_OURS.contains(&one.name) { &[&ours][..] } else { &[&ours, &real] };
-        let errors = each(one.name, &program, servers)?;
+        let servers = if ONLY_OURS.contains(&client.name) { &[&ours][..] } else { &[&ours, &real] };
+        let errors = run_against_all(client.name, &program, servers)?;
         let times = format!(
             "{:.0} s after {:.0} s to prepare",
             (started.elapsed() - prepared).as_secs_f64(),
             prepared.as_secs_f64()
         );
         if errors.is_empty() {
-            println!("{}: passed, {times}", one.name);
+            println!("{}: passed, {times}", client.name);
             passed += 1;
         } else {
-            println!("{}: FAILED, {times}\n{}", one.name, errors.join("\n"));
-            failed.push(one.name);
+            println!("{}: FAILED, {times}\n{}", client.name, errors.join("\n"));
+            failed.push(client.name);
         }
     }
-    println!("foreign clients: {passed} passed, {} failed, {absent} skipped", failed.len());
+    println!("third-party clients: {passed} passed, {} failed, {absent} skipped", failed.len());
     if !failed.is_empty() {
-        bail!("foreign clients failed: {}", failed.join(", "));
+        bail!("third-party clients failed: {}", failed.join(", "));
     }
     Ok(())
 }
 
-/// Fetches and builds the programs whose tools are there, as far as that succeeds.
+/// Fetches and builds the programs whose tools are installed. Ignores errors.
 pub fn prepare() {
     let cache = cache();
-    for one in ALL.iter().filter(|one| one.needs.iter().all(|tool| is_there(tool))) {
-        let _program = (one.prepare)(&cache);
+    for client in ALL.iter().filter(|client| client.needs.iter().all(|tool| is_installed(tool))) {
+        let _program = (client.prepare)(&cache);
     }
 }
 
@@ -118,22 +116,23 @@ fn cache() -> PathBuf {
     shell::root().join(".cache").join("clients")
 }
 
-fn is_there(tool: &str) -> bool {
-    if tool == go::NEEDED { go::is_there() } else { shell::is_there(tool) }
+fn is_installed(tool: &str) -> bool {
+    if tool == go::NEEDED { go::is_installed() } else { shell::is_installed(tool) }
 }
 
-/// One program against these servers at once, ours first; what went wrong. What
-/// only took too long is run once more, alone.
-fn each(name: &str, program: &Command, servers: &[&Server]) -> Result<Vec<String>> {
+/// Runs one program against all servers concurrently, and returns the errors. Quorate must be the first server. An
+/// inconclusive run is repeated alone.
+fn run_against_all(name: &str, program: &Command, servers: &[&Server]) -> Result<Vec<String>> {
     let outcomes: Vec<Result<Outcome>> = thread::scope(|scope| {
-        let start = |server| scope.spawn(move || against(name, server, repeat(program)));
+        let start = |server| scope.spawn(move || run_against(name, server, clone_command(program)));
         let running: Vec<_> = servers.iter().map(|&server| start(server)).collect();
-        running.into_iter().map(|one| one.join().expect("a runner does not panic")).collect()
+        running.into_iter().map(|client| client.join().expect("a runner does not panic")).collect()
     });
     let mut errors = Vec::new();
     for (&server, outcome) in servers.iter().zip(outcomes) {
         let what = format!("{name} against {}", server.name);
-        if let Err(error) = settle(&what, outcome?, || against(name, server, repeat(program))) {
+        if let Err(error) = rerun_if_inconclusive(&what, outcome?, || run_against(name, server, clone_command(program)))
+        {
             errors.push(format!("  {error:#}"));
             if server.name != servers[0].name {
                 errors.push("  it fails with the real etcd: look at the program first".to_owned());
@@ -144,51 +143,51 @@ fn each(name: &str, program: &Command, servers: &[&Server]) -> Result<Vec<String
 }
 
 /// Starts a cluster, runs the program to its end.
-fn against(name: &str, server: &Server, mut program: Command) -> Result<Outcome> {
+fn run_against(name: &str, server: &Server, mut program: Command) -> Result<Outcome> {
     let directory = shell::target().join("clients").join(format!("{name} against {}", server.name).replace(' ', "-"));
     let mut cluster = Cluster::start(&directory, server, !PLAIN.contains(&name))?;
     let ready = cluster.ready();
-    if ready != Outcome::Held {
+    if ready != Outcome::Passed {
         return Ok(ready);
     }
     let log = directory.join("program.log");
     program.envs(cluster.environment());
-    let status = to_its_end(program, &log)?;
+    let status = run_with_timeout(program, &log)?;
     drop(cluster);
-    let said = fs::read_to_string(&log).unwrap_or_default();
-    let words = |end: String| format!("{end}; it said:\n{}members' logs: {}", indent(&said), directory.display());
+    let output = fs::read_to_string(&log).unwrap_or_default();
+    let message = |end: String| format!("{end}; output:\n{}members' logs: {}", indent(&output), directory.display());
     if let Some(panic) = cluster::panic(&directory)? {
-        return Ok(Outcome::Broken(words(format!("a member panicked: {panic}"))));
+        return Ok(Outcome::Failed(message(format!("a member panicked: {panic}"))));
     }
     let outcome = match status {
-        Some(status) if status.success() && !said.contains("ok ") => {
-            Outcome::Broken(words("it did nothing".to_owned()))
+        Some(status) if status.success() && !output.contains("ok ") => {
+            Outcome::Failed(message("it did nothing".to_owned()))
         }
-        Some(status) => Outcome::of_code(status.code(), words(status.to_string())),
-        None => Outcome::Unmet(words(format!("not done after {PATIENCE:?}"))),
+        Some(status) => Outcome::of_code(status.code(), message(status.to_string())),
+        None => Outcome::Inconclusive(message(format!("not done after {TIMEOUT:?}"))),
     };
-    if outcome == Outcome::Held {
+    if outcome == Outcome::Passed {
         fs::remove_dir_all(&directory)?;
     }
     Ok(outcome)
 }
 
-/// Runs a program with its output in `log`; none if it took too long and was
-/// ended. Its output is a pipe, and the pipe's end is its end.
-fn to_its_end(mut program: Command, log: &Path) -> Result<Option<ExitStatus>> {
+/// Runs a program with its output in `log`. None if it timed out and was killed. EOF on its output pipe signals its
+/// exit.
+fn run_with_timeout(mut program: Command, log: &Path) -> Result<Option<ExitStatus>> {
     let mut file = File::create(log)?;
-    let (mut said, says) = io::pipe()?;
-    program.stdin(Stdio::null()).stdout(says.try_clone()?).stderr(says);
+    let (mut reader, writer) = io::pipe()?;
+    program.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     let mut child = program.spawn().with_context(|| format!("cannot start {program:?}"))?;
-    // The command holds the pipe's other end too; only the child may.
+    // Close the command's copy of the write end, or EOF never arrives.
     drop(program);
-    let (tell, ended) = mpsc::channel();
+    let (sender, ended) = mpsc::channel();
     let copier = thread::spawn(move || {
-        let copied = io::copy(&mut said, &mut file);
-        // Nobody listens any more once the patience is over.
-        let _ = tell.send(copied);
+        let copied = io::copy(&mut reader, &mut file);
+        // The receiver is dropped after the timeout.
+        let _ = sender.send(copied);
     });
-    match ended.recv_timeout(PATIENCE) {
+    match ended.recv_timeout(TIMEOUT) {
         Ok(copied) => {
             copied.with_context(|| format!("cannot write {}", log.display()))?;
             copier.join().expect("copying does not panic");
@@ -206,14 +205,14 @@ fn indent(text: &str) -> String {
     text.lines().map(|line| format!("    {line}\n")).collect()
 }
 
-/// The same command again; one can be started only where it is owned.
-fn repeat(command: &Command) -> Command {
-    let mut again = Command::new(command.get_program());
-    again.args(command.get_args());
+/// Copies a command, because `Command` is not `Clone`.
+fn clone_command(command: &Command) -> Command {
+    let mut copy = Command::new(command.get_program());
+    copy.args(command.get_args());
     for (name, value) in command.get_envs() {
         if let Some(value) = value {
-            again.env(name, value);
+            copy.env(name, value);
         }
     }
-    again
+    copy
 }

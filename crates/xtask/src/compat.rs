@@ -1,17 +1,17 @@
-//! `cargo x compat`: etcd's behaviour, compared with the real thing, step by step.
+//! `cargo x compat`: compares Quorate's behaviour with the real etcd.
 
-use crate::outcome::{Outcome, settle};
+use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, clients, real_etcd, shell};
 use anyhow::{Context, Result};
 use std::path::Path;
 use std::process::Command;
 
-/// What a run was asked to be.
+/// The options of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// One seed of the differential suite, replayed.
     pub seed: Option<u64>,
-    /// The differential suite goes on so long, with each release.
+    /// How long the differential suite runs against each release.
     pub minutes: Option<u64>,
     /// Only this release of the real etcd.
     pub release: Option<Release>,
@@ -42,7 +42,7 @@ type Step = (&'static str, fn(Options) -> Result<()>);
 /// In `cargo x check` each of them is a step of its own.
 const STEPS: &[Step] = &[("differential", differential), ("clients", |_| clients::run(None))];
 
-/// Runs every step; with a seed or a release only the one that has them.
+/// Runs every step, or only the differential suite if a seed or release is given.
 pub fn compat(options: Options) -> Result<()> {
     for (name, step) in STEPS {
         if (options.seed.is_some() || options.release.is_some()) && *name != "differential" {
@@ -63,21 +63,21 @@ pub fn differential(options: Options) -> Result<()> {
         }
         let real = match release {
             Release::V3_5 => Some(real_etcd::fetch_3_5()?),
-            Release::V3_7 => real_etcd::build_3_7("the differential suite beside etcd 3.7.4")?,
+            Release::V3_7 => real_etcd::build_3_7("the differential suite against etcd 3.7.4")?,
         };
         if let Some(real) = real {
-            beside(release, &bin, &real, options)?;
+            run_against(release, &bin, &real, options)?;
         }
     }
     Ok(())
 }
 
-/// Seeds that are compared with 3.5.1 when nothing else is asked for: one of each
-/// kind of lane. 3.7.4 has all, with every combination of a range's options.
+/// The default number of seeds against 3.5.1: one per kind of lane. 3.7.4 runs all seeds, which cover every combination
+/// of a range's options.
 const SEEDS_3_5: &str = "8";
 
-/// The suite, and then each lane alone that did not come to its end.
-fn beside(release: Release, bin: &Path, real: &Path, options: Options) -> Result<()> {
+/// Runs the suite, then reruns each inconclusive lane alone.
+fn run_against(release: Release, bin: &Path, real: &Path, options: Options) -> Result<()> {
     let mut all = program(bin, real);
     if release == Release::V3_5 {
         all.args(["--seeds", SEEDS_3_5]);
@@ -89,22 +89,22 @@ fn beside(release: Release, bin: &Path, real: &Path, options: Options) -> Result
         all.args(["--minutes", &minutes.to_string()]);
     }
     let captured = shell::capture(all)?;
-    let seeds = to_be_run_alone(&captured.output);
-    let words = if seeds.is_empty() { "the differential suite says why above".to_owned() } else { seeds.join(", ") };
-    let first = match Outcome::of_code(captured.status.code(), words) {
-        Outcome::Unmet(words) if seeds.is_empty() => Outcome::Broken(words),
+    let seeds = inconclusive_seeds(&captured.output);
+    let message = if seeds.is_empty() { "see the output above".to_owned() } else { seeds.join(", ") };
+    let first = match Outcome::of_code(captured.status.code(), message) {
+        Outcome::Inconclusive(message) if seeds.is_empty() => Outcome::Failed(message),
         first => first,
     };
-    settle(&format!("the suite beside etcd {}", release.name()), first, || {
+    rerun_if_inconclusive(&format!("the suite against etcd {}", release.name()), first, || {
         for seed in &seeds {
             let mut alone = program(bin, real);
             alone.args(["--seed", seed]);
             let outcome = Outcome::of(alone)?;
-            if outcome != Outcome::Held {
+            if outcome != Outcome::Passed {
                 return Ok(outcome);
             }
         }
-        Ok(Outcome::Held)
+        Ok(Outcome::Passed)
     })
 }
 
@@ -114,9 +114,9 @@ fn program(bin: &Path, real: &Path) -> Command {
     command
 }
 
-/// Seeds that the suite has named.
-fn to_be_run_alone(said: &str) -> Vec<String> {
-    let named = said.lines().filter_map(|line| line.strip_prefix("to be run alone: seed "));
+/// The inconclusive seeds in the suite's output.
+fn inconclusive_seeds(output: &str) -> Vec<String> {
+    let named = output.lines().filter_map(|line| line.strip_prefix("to be run alone: seed "));
     named.filter_map(|rest| Some(rest.split_once(':')?.0.to_owned())).collect()
 }
 
@@ -125,10 +125,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lanes_that_did_not_end_are_found_by_their_seed() {
-        let said = "seed 3 (One): 20000 requests\nto be run alone: seed 7: a timeout at step 12\n\
-                    to be run alone: seed 12: disturbed 4 times, by \"x\"\n";
-        assert_eq!(to_be_run_alone(said), ["7", "12"]);
-        assert!(to_be_run_alone("1 request compared").is_empty());
+    fn inconclusive_seeds_are_parsed() {
+        let output = "seed 3 (One): 20000 requests\nto be run alone: seed 7: a timeout at step 12\n\
+                    to be run alone: seed 12: interrupted 4 times, by \"x\"\n";
+        assert_eq!(inconclusive_seeds(output), ["7", "12"]);
+        assert!(inconclusive_seeds("1 request compared").is_empty());
     }
 }

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Where Debian's programs lie, and its libraries, below a root.
+/// Debian's program and library directories, relative to a root.
 const PROGRAMS: [&str; 4] = ["usr/sbin", "usr/bin", "sbin", "bin"];
 const LIBRARIES: [&str; 4] =
     ["usr/lib/x86_64-linux-gnu", "lib/x86_64-linux-gnu", "usr/lib/aarch64-linux-gnu", "lib/aarch64-linux-gnu"];
@@ -17,7 +17,7 @@ pub fn root() -> PathBuf {
     shell::root().join(".cache").join("debian").join("root")
 }
 
-/// Downloads packages, with what they need and the system does not have, and unpacks them below [`root`].
+/// Downloads packages and their missing dependencies, and unpacks them below [`root`].
 pub fn fetch(packages: &[&str]) -> Result<()> {
     let work = shell::root().join(".cache").join("debian").join("work");
     let archives = work.join("cache").join("archives");
@@ -27,7 +27,7 @@ pub fn fetch(packages: &[&str]) -> Result<()> {
     let apt = |arguments: &[&str]| {
         let mut command = Command::new("apt-get");
         command.arg("-qq").env("DEBIAN_FRONTEND", "noninteractive");
-        // Lists, archives and locks of its own; what is installed is only read.
+        // Use private lists, archives and locks. The system's package status is only read.
         for (name, folder) in [("Dir::State", "state"), ("Dir::Cache", "cache")] {
             command.arg("-o").arg(format!("{name}={}", work.join(folder).display()));
         }
@@ -53,27 +53,27 @@ pub fn fetch(packages: &[&str]) -> Result<()> {
     if root().exists() {
         fs::remove_dir_all(root())?;
     }
-    // A rename at the end: what is unpacked by half is never taken for whole.
+    // The final rename prevents a partial tree from being used.
     fs::rename(&part, root()).context("nothing was downloaded")?;
     fs::remove_dir_all(work)?;
     Ok(())
 }
 
-/// Lets a command find what has been unpacked.
-pub fn show(command: &mut Command) -> Result<()> {
+/// Adds the unpacked directories to a command's search paths.
+pub fn extend_paths(command: &mut Command) -> Result<()> {
     if root().is_dir() {
         for (name, folders) in [("PATH", &PROGRAMS), ("LD_LIBRARY_PATH", &LIBRARIES)] {
-            command.env(name, in_front(folders, std::env::var_os(name))?);
+            command.env(name, prepend(folders, std::env::var_os(name))?);
         }
     }
     Ok(())
 }
 
-/// These folders of [`root`] before what a list has.
-fn in_front(folders: &[&str], list: Option<OsString>) -> Result<OsString> {
+/// Prepends these folders of [`root`] to a search path.
+fn prepend(folders: &[&str], list: Option<OsString>) -> Result<OsString> {
     let before: Vec<PathBuf> = list.iter().flat_map(std::env::split_paths).collect();
     let ours = folders.iter().map(|folder| root().join(folder)).filter(|folder| folder.is_dir());
-    std::env::join_paths(ours.chain(before)).context("the project lies in a folder whose name holds a colon")
+    std::env::join_paths(ours.chain(before)).context("the project's path contains a colon")
 }
 
 /// Whether one of these files is there, in the system or unpacked.
@@ -82,13 +82,13 @@ pub fn has(files: &[&str]) -> bool {
     files.iter().any(|file| Path::new(file).exists() || unpacked(file))
 }
 
-/// Runs to the end; what it said is in the error.
+/// Runs a command to completion. The error includes the last line of its stderr.
 fn quietly(mut command: Command) -> Result<()> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.output().with_context(|| format!("cannot start {program}"))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        bail!("{program} ended with {}: {}", output.status, said.lines().last().unwrap_or_default());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("{program} exited with {}: {}", output.status, stderr.lines().last().unwrap_or_default());
     }
     Ok(())
 }

@@ -1,8 +1,7 @@
 //! Each target of `crates/fuzz` under libFuzzer, in turn.
 //!
-//! What is new is kept in `.cache/fuzz/corpus`, beside the seeds; what breaks a promise is
-//! written to `.cache/fuzz/found` and belongs into `crates/fuzz/corpus`, with
-//! the fix.
+//! Seeds and new inputs are kept in `.cache/fuzz/corpus`. Failing inputs are written to `.cache/fuzz/found`. Add them
+//! to `crates/fuzz/corpus` together with the fix.
 
 use crate::shell;
 use anyhow::{Context, Result, bail};
@@ -10,23 +9,21 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Coverage of every edge, counted in place, and comparisons told; stable
-/// rustc has it by LLVM's own options.
+/// Edge coverage with inline counters and comparison tracing. LLVM options make this available on stable rustc.
 const COVERAGE: &str = "--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1";
 /// Longest input that is tried, in bytes.
 const BYTES_MAX: u32 = 16_384;
 /// Seconds after which one input counts as an endless loop.
-const PATIENCE_SECONDS: u32 = 20;
+const TIMEOUT_SECONDS: u32 = 20;
 
-/// Runs all targets, or those whose name contains `only`, for so many minutes
-/// together.
+/// Runs all targets, or those whose name contains `only`, for `minutes` in total.
 pub fn run(minutes: u64, only: Option<&str>) -> Result<()> {
     let names = names()?;
     let chosen: Vec<&String> = names.iter().filter(|name| only.is_none_or(|part| name.contains(part))).collect();
     if chosen.is_empty() {
-        bail!("no target is named like that; there are: {}", names.join(", "));
+        bail!("no target matches; available: {}", names.join(", "));
     }
     let target_dir = shell::target().join("fuzz");
     let target = host()?;
@@ -39,22 +36,22 @@ pub fn run(minutes: u64, only: Option<&str>) -> Result<()> {
     shell::run(seeds)?;
     let bin = target_dir.join(target).join("release");
     let seconds = (minutes * 60 / chosen.len() as u64).max(1);
-    let mut broken = Vec::new();
+    let mut failed = Vec::new();
     for name in &chosen {
         println!("── {name}, {seconds} s");
-        if !one(&bin.join(name), name, seconds)? {
-            broken.push(name.as_str());
+        if !run_target(&bin.join(name), name, seconds)? {
+            failed.push(name.as_str());
         }
     }
-    println!("fuzzing: {} passed, {} failed", chosen.len() - broken.len(), broken.len());
-    if !broken.is_empty() {
-        bail!("inputs that broke a promise lie in .cache/fuzz/found: {}", broken.join(", "));
+    println!("fuzzing: {} passed, {} failed", chosen.len() - failed.len(), failed.len());
+    if !failed.is_empty() {
+        bail!("failing inputs are in .cache/fuzz/found: {}", failed.join(", "));
     }
     Ok(())
 }
 
-/// Runs one target. False when it was broken.
-fn one(program: &Path, name: &str, seconds: u64) -> Result<bool> {
+/// Runs one target. Returns whether it passed.
+fn run_target(program: &Path, name: &str, seconds: u64) -> Result<bool> {
     let cache = shell::root().join(".cache").join("fuzz");
     let (corpus, found) = (cache.join("corpus").join(name), cache.join("found"));
     let kept = shell::root().join("crates/fuzz/corpus").join(name);
@@ -67,14 +64,14 @@ fn one(program: &Path, name: &str, seconds: u64) -> Result<bool> {
         .args(kept.is_dir().then_some(kept))
         .arg(format!("-max_total_time={seconds}"))
         .arg(format!("-max_len={BYTES_MAX}"))
-        .arg(format!("-timeout={PATIENCE_SECONDS}"))
+        .arg(format!("-timeout={TIMEOUT_SECONDS}"))
         .arg(format!("-artifact_prefix={}/{name}-", found.display()))
         .args(["-print_final_stats=1", "-verbosity=0"]);
     let status = command.status().with_context(|| format!("cannot start {}", program.display()))?;
     Ok(status.success())
 }
 
-/// The targets, by their programs.
+/// The names of the targets, from their source files.
 fn names() -> Result<Vec<String>> {
     let folder = shell::root().join("fuzz").join("fuzz_targets");
     let mut names = Vec::new();
@@ -86,8 +83,7 @@ fn names() -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// The target that rustc builds for: flags given with it do not reach build
-/// scripts.
+/// The host triple. With an explicit `--target`, `RUSTFLAGS` do not apply to build scripts.
 fn host() -> Result<String> {
     let output = Command::new("rustc").arg("-vV").output().context("cannot ask rustc for its host")?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();

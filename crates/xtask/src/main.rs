@@ -1,7 +1,7 @@
-//! `cargo x …`: everything a developer does with this project, by one name.
+//! `cargo x …`: the project's development commands.
 //!
-//! `check` is what the test machines run; it never changes a tracked file.
-//! `fix` does. Nothing here knows how etcd works.
+//! CI runs `check`, which never changes a tracked file. `fix` does. This crate depends on no other crate of the
+//! project.
 
 mod build;
 mod chaos;
@@ -32,15 +32,16 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Everything that must hold: format, lints, sizes and walls, all tests, the real etcd beside ours, simulated clusters, documentation
+    /// Runs all checks: format, lints, structure, tests, comparison with etcd, simulation, fault injection,
+    /// documentation
     Check {
         /// Run only the steps whose name contains this
         #[arg(long)]
         only: Option<String>,
     },
-    /// Rewrites what can be rewritten by a tool: format and simple lints
+    /// Formats the code and fixes simple lints
     Fix,
-    /// The walls between crates and the sizes of files, from `cargo metadata` and the tree
+    /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
     /// Simulated clusters: one seed (replayed with its trace), or many
     Sim {
@@ -52,10 +53,10 @@ enum Task {
         /// Run until this many minutes have passed
         #[arg(long)]
         minutes: Option<u64>,
-        /// With so many members, instead of as many as each seed says
+        /// Cluster size; by default the seed determines it
         #[arg(long, requires = "seeds")]
         members: Option<u64>,
-        /// Disks rot and are lost on any number of members; right answers or a safe halt are demanded
+        /// Corrupt or lose the disks of any number of members; requires correct responses or a safe halt
         #[arg(long, conflicts_with_all = ["minutes", "members"])]
         beyond: bool,
     },
@@ -65,7 +66,7 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         rest: Vec<String>,
     },
-    /// What etcd does, compared with the real etcd and with programs written for it
+    /// Compares with the real etcd, and runs programs written for it
     Compat {
         /// The seed of the differential suite to replay
         #[arg(long)]
@@ -76,11 +77,11 @@ enum Task {
         /// Compare with one release of etcd only
         #[arg(long)]
         release: Option<compat::Release>,
-        /// Only the foreign clients: all, or those whose name contains this
+        /// Only the third-party clients: all, or those whose name contains this
         #[arg(long, num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["seed", "minutes", "release"])]
         clients: Option<String>,
     },
-    /// Everything that parses bytes from outside, under libFuzzer
+    /// Runs all parsers of external input under libFuzzer
     Fuzz {
         /// How long all targets run together
         #[arg(long, default_value_t = 8)]
@@ -88,7 +89,7 @@ enum Task {
         /// Only the targets whose name contains this
         only: Option<String>,
     },
-    /// Real processes in namespaces of their own under real faults, and whether they kept their promises
+    /// Injects faults into real processes in their own namespaces, and checks their guarantees
     Chaos {
         /// How long all rounds together take
         #[arg(long)]
@@ -96,23 +97,23 @@ enum Task {
         /// The seed of the first round's schedule
         #[arg(long)]
         seed: Option<u64>,
-        /// Three or five members; both in turn if not said
+        /// Cluster size, 3 or 5; alternates by default
         #[arg(long, value_parser = three_or_five)]
         members: Option<u64>,
-        /// Only this: so many leaders are taken away one after the other, and no request through other members may fail
+        /// Only kill, stop or isolate this many leaders in turn; no request through other members may fail
         #[arg(long, value_name = "COUNT")]
         leaders: Option<u64>,
     },
-    /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints where each lies
+    /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
     RealEtcd,
 }
 
-/// How many members a cluster under faults may have.
+/// Parses the cluster size for `chaos`.
 fn three_or_five(text: &str) -> Result<u64, String> {
     match text {
         "3" => Ok(3),
         "5" => Ok(5),
-        _ => Err("a cluster has 3 or 5 members here".to_owned()),
+        _ => Err("the cluster size must be 3 or 5".to_owned()),
     }
 }
 

@@ -1,97 +1,93 @@
-//! How a suite that runs real processes ended, and what follows.
+//! Classifies the result of a suite with real processes, and decides whether to rerun it.
 //!
-//! A broken promise fails at once. A timeout, or a demand that chance did not
-//! meet, may be the fault of a busy machine: what ended so is run once more,
-//! alone, and both results are printed. Everything that is not clearly of the
-//! second kind is of the first.
+//! A violation fails at once. A timeout or too little activity is inconclusive, because a busy machine can cause it. An
+//! inconclusive suite is rerun once, alone, and both results are printed. Any result that is not clearly inconclusive
+//! is a failure.
 
 use anyhow::{Context, Result, bail};
 use std::process::Command;
 
-/// Our programs, and those of `compat/clients`, end with this code when nothing
-/// was wrong but a timeout or an unmet demand. It is EX_TEMPFAIL of sysexits.h.
-const UNMET: i32 = 75;
+/// The exit code of our programs and those in `compat/clients` for an inconclusive run: EX_TEMPFAIL of sysexits.h.
+const INCONCLUSIVE: i32 = 75;
 
-/// What the messages of panics end with when a wait had no result: the errors of
-/// tokio's `timeout` and of a channel's `recv_timeout`, after the words of an `expect`.
+/// The endings of panic messages from `expect` on tokio's `timeout` and on a channel's `recv_timeout`.
 const EXPIRED: [&str; 2] = [": Elapsed(())", ": Timeout"];
 /// What the waiting helpers of tests panic with: "waited 30s in vain until …".
-const IN_VAIN: [&str; 2] = ["waited ", " in vain "];
-/// A call of crate `client` that had no answer in its time, after the words of an `expect`.
-const NO_ANSWER: &str = ": Deadline { ";
-/// What the harness of the tests says of a member that should run and does not.
-const ENDED: &str = "has ended by itself";
+const WAIT_TIMEOUT: [&str; 2] = ["waited ", " in vain "];
+/// Part of the panic message from `expect` on a call of crate `client` that timed out.
+const CLIENT_TIMEOUT: &str = ": Deadline { ";
+/// The test harness reports an unexpected exit of a member with this phrase.
+const MEMBER_EXITED: &str = "has ended by itself";
 
-/// How something ended.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// All that was promised was kept.
-    Held,
-    /// Only timeouts and unmet demands; which.
-    Unmet(String),
+    /// All checks passed.
+    Passed,
+    /// Only timeouts or too little activity, with a description.
+    Inconclusive(String),
     /// Anything else.
-    Broken(String),
+    Failed(String),
 }
 
 impl Outcome {
-    /// Runs a program to its end; its exit code says how it ended.
+    /// Runs a program and classifies its exit code.
     pub fn of(mut program: Command) -> Result<Outcome> {
         let status = program.status().with_context(|| format!("cannot start {program:?}"))?;
-        Ok(Outcome::of_code(status.code(), format!("{program:?} ended with {status}")))
+        Ok(Outcome::of_code(status.code(), format!("{program:?} exited with {status}")))
     }
 
-    /// Without a second run.
-    pub fn must_hold(self, what: &str) -> Result<()> {
+    /// Fails unless the run passed, without a rerun.
+    pub fn must_pass(self, what: &str) -> Result<()> {
         match self {
-            Outcome::Held => Ok(()),
-            Outcome::Unmet(words) | Outcome::Broken(words) => bail!("{what}: {words}"),
+            Outcome::Passed => Ok(()),
+            Outcome::Inconclusive(message) | Outcome::Failed(message) => bail!("{what}: {message}"),
         }
     }
 
-    /// By the exit code of a program of ours, or of `compat/clients`.
-    pub fn of_code(code: Option<i32>, words: String) -> Outcome {
+    /// Classifies the exit code of one of our programs or of `compat/clients`.
+    pub fn of_code(code: Option<i32>, message: String) -> Outcome {
         match code {
-            Some(0) => Outcome::Held,
-            Some(UNMET) => Outcome::Unmet(words),
-            _ => Outcome::Broken(words),
+            Some(0) => Outcome::Passed,
+            Some(INCONCLUSIVE) => Outcome::Inconclusive(message),
+            _ => Outcome::Failed(message),
         }
     }
 }
 
-/// Decides: what held, held; what was broken fails; what was unmet is run
-/// `again`, alone, and must hold then.
-pub fn settle(what: &str, first: Outcome, again: impl FnOnce() -> Result<Outcome>) -> Result<()> {
+/// Accepts a pass and reports a failure. After an inconclusive result it calls `rerun`, which must pass.
+pub fn rerun_if_inconclusive(what: &str, first: Outcome, rerun: impl FnOnce() -> Result<Outcome>) -> Result<()> {
     let before = match first {
-        Outcome::Held => return Ok(()),
-        Outcome::Broken(words) => bail!("{what}: {words}"),
-        Outcome::Unmet(words) => words,
+        Outcome::Passed => return Ok(()),
+        Outcome::Failed(message) => bail!("{what}: {message}"),
+        Outcome::Inconclusive(message) => message,
     };
-    println!("── {what}: a timeout or an unmet demand, so it is run once more, alone: {before}");
-    match again()? {
-        Outcome::Held => {
+    println!("── {what}: inconclusive, rerunning alone: {before}");
+    match rerun()? {
+        Outcome::Passed => {
             println!("── {what}: the first run failed ({before}), the second one, alone, passed");
             Ok(())
         }
-        Outcome::Unmet(words) | Outcome::Broken(words) => {
-            bail!("{what} failed twice\n  first: {before}\n  then, alone: {words}")
+        Outcome::Inconclusive(message) | Outcome::Failed(message) => {
+            bail!("{what} failed twice\n  first: {before}\n  then, alone: {message}")
         }
     }
 }
 
-/// Whether all that a failed test said is that it waited in vain. Its output
-/// has the panics of its own threads, and the last lines of its members' logs.
-pub fn only_waited(said: &str) -> bool {
-    let lines: Vec<&str> = said.lines().collect();
+/// Whether a test failed only by timeouts. Its output has the panics of its threads and the end of its members' logs.
+pub fn only_timed_out(output: &str) -> bool {
+    let lines: Vec<&str> = output.lines().collect();
     let panics: Vec<usize> = (0..lines.len()).filter(|&at| lines[at].contains("panicked at ")).collect();
     let waited = |&at: &usize| lines.get(at + 1).is_some_and(|message| is_timeout(message));
-    !panics.is_empty() && panics.iter().all(waited) && !said.contains(ENDED)
+    !panics.is_empty() && panics.iter().all(waited) && !output.contains(MEMBER_EXITED)
 }
 
 fn is_timeout(message: &str) -> bool {
-    let in_vain = message.starts_with(IN_VAIN[0]) && message.contains(IN_VAIN[1]);
-    // What an assertion compares may hold the same words.
+    let is_wait_timeout = message.starts_with(WAIT_TIMEOUT[0]) && message.contains(WAIT_TIMEOUT[1]);
+    // The values in a failed assertion may contain the same text.
     let compared = message.starts_with("assertion ");
-    in_vain || (!compared && (EXPIRED.iter().any(|words| message.ends_with(words)) || message.contains(NO_ANSWER)))
+    is_wait_timeout
+        || (!compared && (EXPIRED.iter().any(|suffix| message.ends_with(suffix)) || message.contains(CLIENT_TIMEOUT)))
 }
 
 #[cfg(test)]
@@ -99,56 +95,56 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    fn unmet(words: &str) -> Outcome {
-        Outcome::Unmet(words.to_owned())
+    fn inconclusive(message: &str) -> Outcome {
+        Outcome::Inconclusive(message.to_owned())
     }
 
-    fn broken(words: &str) -> Outcome {
-        Outcome::Broken(words.to_owned())
+    fn failed(message: &str) -> Outcome {
+        Outcome::Failed(message.to_owned())
     }
 
-    /// Whether it passed, what it said, and how often it ran again.
-    fn settled(first: Outcome, second: Outcome) -> (Result<(), String>, u32) {
+    /// The result and the number of reruns.
+    fn resolve(first: Outcome, second: Outcome) -> (Result<(), String>, u32) {
         let runs = Cell::new(0);
-        let again = || {
+        let rerun = || {
             runs.set(runs.get() + 1);
             Ok(second)
         };
-        (settle("it", first, again).map_err(|error| error.to_string()), runs.get())
+        (rerun_if_inconclusive("it", first, rerun).map_err(|error| error.to_string()), runs.get())
     }
 
     #[test]
-    fn a_broken_promise_fails_at_once() {
-        assert_eq!(settled(broken("a write is lost"), Outcome::Held), (Err("it: a write is lost".to_owned()), 0));
+    fn a_failure_is_not_rerun() {
+        assert_eq!(resolve(failed("a write is lost"), Outcome::Passed), (Err("it: a write is lost".to_owned()), 0));
     }
 
     #[test]
-    fn what_held_is_not_repeated() {
-        assert_eq!(settled(Outcome::Held, broken("no")), (Ok(()), 0));
+    fn a_pass_is_not_rerun() {
+        assert_eq!(resolve(Outcome::Passed, failed("no")), (Ok(()), 0));
     }
 
     #[test]
-    fn a_timeout_is_repeated_once_and_both_results_are_told() {
-        assert_eq!(settled(unmet("slow"), Outcome::Held), (Ok(()), 1));
-        for second in [unmet("slow again"), broken("slow again")] {
-            let (result, runs) = settled(unmet("slow"), second);
-            let words = result.unwrap_err();
-            assert!(words.contains("first: slow\n") && words.contains("alone: slow again"), "{words}");
+    fn a_timeout_is_rerun_once_and_both_results_are_reported() {
+        assert_eq!(resolve(inconclusive("slow"), Outcome::Passed), (Ok(()), 1));
+        for second in [inconclusive("slow again"), failed("slow again")] {
+            let (result, runs) = resolve(inconclusive("slow"), second);
+            let message = result.unwrap_err();
+            assert!(message.contains("first: slow\n") && message.contains("alone: slow again"), "{message}");
             assert_eq!(runs, 1);
         }
     }
 
     #[test]
     fn only_one_exit_code_is_a_timeout() {
-        assert_eq!(Outcome::of_code(Some(0), "x".to_owned()), Outcome::Held);
-        assert_eq!(Outcome::of_code(Some(75), "x".to_owned()), unmet("x"));
+        assert_eq!(Outcome::of_code(Some(0), "x".to_owned()), Outcome::Passed);
+        assert_eq!(Outcome::of_code(Some(75), "x".to_owned()), inconclusive("x"));
         for code in [Some(1), Some(2), Some(101), Some(134), None] {
-            assert_eq!(Outcome::of_code(code, "x".to_owned()), broken("x"), "{code:?}");
+            assert_eq!(Outcome::of_code(code, "x".to_owned()), failed("x"), "{code:?}");
         }
     }
 
     #[test]
-    fn tests_say_when_they_only_waited() {
+    fn timeouts_are_recognized_in_test_output() {
         let panic =
             |message: &str| format!("thread 'a' (7) panicked at crates/etcd/tests/a.rs:1:2:\n{message}\nnote: …\n");
         for message in [
@@ -157,18 +153,18 @@ mod tests {
             "a line comes in time: Timeout",
             "a put: Deadline { troubles: [] }",
         ] {
-            assert!(only_waited(&panic(message)), "{message}");
-            let wrong = panic("assertion `left == right` failed");
-            assert!(!only_waited(&(panic(message) + &wrong)), "another thread found something wrong");
-            assert!(!only_waited(&(panic(message) + "\nm1 has ended by itself: signal: 6")), "a crash");
+            assert!(only_timed_out(&panic(message)), "{message}");
+            let assertion = panic("assertion `left == right` failed");
+            assert!(!only_timed_out(&(panic(message) + &assertion)), "another thread found something wrong");
+            assert!(!only_timed_out(&(panic(message) + "\nm1 has ended by itself: signal: 6")), "a crash");
         }
         for message in [
             "assertion `left == right` failed: a put: Deadline { troubles: [] }",
             "called `Option::unwrap()` on a `None` value",
             "the value is lost",
         ] {
-            assert!(!only_waited(&panic(message)), "{message}");
+            assert!(!only_timed_out(&panic(message)), "{message}");
         }
-        assert!(!only_waited("no panic at all"));
+        assert!(!only_timed_out("no panic at all"));
     }
 }

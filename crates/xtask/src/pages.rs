@@ -1,4 +1,4 @@
-//! What pages refer to must exist: other pages, their headings, and the commands of `cargo x`.
+//! Checks that the files, headings and `cargo x` commands that Markdown pages refer to exist.
 
 use crate::shell;
 use anyhow::{Context, Result};
@@ -10,18 +10,18 @@ use std::path::{Component, Path, PathBuf};
 /// Folders that hold no pages of the project.
 const SKIPPED: [&str; 2] = ["target", "node_modules"];
 
-/// Adds what does not exist to `wrong`. `commands` are those of `cargo x`.
-pub fn check(commands: &Command, wrong: &mut Vec<String>) -> Result<()> {
+/// Adds each broken reference to `problems`. `commands` are those of `cargo x`.
+pub fn check(commands: &Command, problems: &mut Vec<String>) -> Result<()> {
     let mut pages = BTreeMap::new();
     read(shell::root().as_path(), Path::new(""), &mut pages)?;
-    look(&pages, &|path| shell::root().join(path).exists(), commands, wrong);
+    check_pages(&pages, &|path| shell::root().join(path).exists(), commands, problems);
     Ok(())
 }
 
 /// Reads all pages below `root`, by their path in it.
 fn read(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, String>) -> Result<()> {
-    let place = root.join(folder);
-    for entry in fs::read_dir(&place).with_context(|| format!("cannot read {}", place.display()))? {
+    let directory = root.join(folder);
+    for entry in fs::read_dir(&directory).with_context(|| format!("cannot read {}", directory.display()))? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = folder.join(&name);
@@ -36,17 +36,18 @@ fn read(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, String>) -> Re
     Ok(())
 }
 
-fn look(
+fn check_pages(
     pages: &BTreeMap<PathBuf, String>,
     exists: &dyn Fn(&Path) -> bool,
     commands: &Command,
-    wrong: &mut Vec<String>,
+    problems: &mut Vec<String>,
 ) {
     for (page, text) in pages {
-        let mut place = |number: usize, what: String| wrong.push(format!("{}:{}: {what}", page.display(), number + 1));
+        let mut report =
+            |number: usize, what: String| problems.push(format!("{}:{}: {what}", page.display(), number + 1));
         for (number, line) in text.lines().enumerate() {
             if let Some(what) = line.split("cargo x ").skip(1).find_map(|rest| unknown_command(rest, commands)) {
-                place(number, what);
+                report(number, what);
             }
         }
         for (number, line) in prose(text) {
@@ -55,24 +56,25 @@ fn look(
                 let path = if file.is_empty() { page.clone() } else { resolve(page, file) };
                 let has_heading = || pages.get(&path).is_some_and(|text| headings(text).any(|name| name == heading));
                 if !exists(&path) {
-                    place(number, format!("the link {target} leads nowhere"));
+                    report(number, format!("the link {target} is broken"));
                 } else if !heading.is_empty() && !has_heading() {
-                    place(number, format!("{} has no heading #{heading}", path.display()));
+                    report(number, format!("{} has no heading #{heading}", path.display()));
                 }
             }
         }
     }
 }
 
-/// What is wrong with the words behind `cargo x`, up to the end of the command.
+/// Describes an unknown subcommand or flag in the text after `cargo x`.
 fn unknown_command(rest: &str, commands: &Command) -> Option<String> {
     let line = rest.split(['`', '#', '|', ')']).next().unwrap_or_default();
-    let mut words = line.split_whitespace().map(|word| word.trim_matches(|letter: char| "[](),.;:".contains(letter)));
-    let name = words.next().filter(|name| name.starts_with(|letter: char| letter.is_ascii_alphabetic()))?;
+    let mut arguments =
+        line.split_whitespace().map(|word| word.trim_matches(|letter: char| "[](),.;:".contains(letter)));
+    let name = arguments.next().filter(|name| name.starts_with(|letter: char| letter.is_ascii_alphabetic()))?;
     let Some(command) = commands.find_subcommand(name) else {
         return Some(format!("there is no command cargo x {name}"));
     };
-    let mut flags = words.take_while(|word| *word != "--").filter_map(|word| word.strip_prefix("--"));
+    let mut flags = arguments.take_while(|word| *word != "--").filter_map(|word| word.strip_prefix("--"));
     let unknown = flags.find(|flag| command.get_arguments().all(|argument| argument.get_long() != Some(flag)))?;
     Some(format!("cargo x {name} has no flag --{unknown}"))
 }
@@ -106,7 +108,7 @@ fn resolve(page: &Path, link: &str) -> PathBuf {
     path
 }
 
-/// The headings of a page as links name them: small letters, hyphens for spaces, no punctuation.
+/// The anchors of a page's headings: lower case, hyphens for spaces, no punctuation.
 fn headings(text: &str) -> impl Iterator<Item = String> {
     prose(text).filter(|(_, line)| line.starts_with('#')).map(|(_, line)| {
         let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
@@ -119,34 +121,34 @@ mod tests {
     use super::*;
     use clap::Arg;
 
-    fn wrong(text: &str) -> Vec<String> {
+    fn problems(text: &str) -> Vec<String> {
         let other = "# Other\n\n## Disks: full, and broken\n\n```\n# no heading\n```\n".to_owned();
         let pages = BTreeMap::from([("docs/a.md".into(), text.to_owned()), ("other.md".into(), other)]);
         let commands = Command::new("x").subcommand(Command::new("check").arg(Arg::new("only").long("only")));
-        let mut wrong = Vec::new();
+        let mut problems = Vec::new();
         let exists = |path: &Path| pages.contains_key(path) || path == Path::new("docs/folder");
-        look(&pages, &exists, &commands, &mut wrong);
-        wrong
+        check_pages(&pages, &exists, &commands, &mut problems);
+        problems
     }
 
     #[test]
-    fn what_exists_may_be_named() {
+    fn valid_references_pass() {
         let text = "## Here\n[a](../other.md), [b](../other.md#disks-full-and-broken) [c](#here) [d](folder/)\n\
             [e](https://example.org/none)\n```\n[no](link)\n```\n`cargo x check [--only NAME]`, `cargo x …`, \
             `cargo x check -- --more`\n$(cargo x check) --all\ncargo x check  # --all";
-        assert_eq!(wrong(text), [""; 0]);
+        assert_eq!(problems(text), [""; 0]);
     }
 
     #[test]
-    fn what_does_not_exist_is_told() {
+    fn broken_references_are_reported() {
         let text = "[a](other.md) [b](../other.md#no-heading)\n[c](#gone)\n`cargo x chek`\n`cargo x check --all`.";
-        let mut told = wrong(text);
-        told.sort();
+        let mut reported = problems(text);
+        reported.sort();
         assert_eq!(
-            told,
+            reported,
             [
                 "docs/a.md:1: other.md has no heading #no-heading",
-                "docs/a.md:1: the link other.md leads nowhere",
+                "docs/a.md:1: the link other.md is broken",
                 "docs/a.md:2: docs/a.md has no heading #gone",
                 "docs/a.md:3: there is no command cargo x chek",
                 "docs/a.md:4: cargo x check has no flag --all",

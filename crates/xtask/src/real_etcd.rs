@@ -20,21 +20,19 @@ pub fn fetch_3_5() -> Result<PathBuf> {
 
 /// The directory with etcd 3.7.4. It is built once, which takes a minute.
 ///
-/// None where there is no `go` for it: then `left_out` names what cannot run without
-/// it. With `CI=true` that is an error.
-pub fn build_3_7(left_out: &str) -> Result<Option<PathBuf>> {
-    built::build(left_out)
+/// Without a suitable `go`, prints that `skipped` is skipped and returns None. With `CI=true` that is an error.
+pub fn build_3_7(skipped: &str) -> Result<Option<PathBuf>> {
+    built::build(skipped)
 }
 
-fn is_whole(bin: &Path) -> bool {
+fn is_complete(bin: &Path) -> bool {
     PROGRAMS.iter().all(|name| bin.join(name).is_file())
 }
 
-/// Copies a program to its place. A rename after the copy: a broken copy is
-/// never taken for whole.
-fn place(from: &Path, bin: &Path, name: &str) -> Result<()> {
+/// Copies a program into `bin`. The final rename prevents a partial copy from being used.
+fn install(from: &Path, bin: &Path, name: &str) -> Result<()> {
     if !from.is_file() {
-        bail!("{name} is not where it should be: {}", from.display());
+        bail!("cannot find {name} at {}", from.display());
     }
     fs::create_dir_all(bin)?;
     let part = bin.join(format!("{name}.part"));

@@ -1,4 +1,4 @@
-//! Running other programs, loudly.
+//! Runs other programs and shows their output.
 
 use anyhow::{Context, Result, bail};
 use std::io::{Read, Write};
@@ -8,7 +8,7 @@ use std::process::{Command, ExitStatus};
 /// The root of the project.
 pub fn root() -> PathBuf {
     let own = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    own.ancestors().nth(2).map(PathBuf::from).expect("xtask lies two folders below the root")
+    own.ancestors().nth(2).map(PathBuf::from).expect("xtask is two folders below the root")
 }
 
 /// Where cargo puts what it builds.
@@ -26,29 +26,29 @@ pub fn cargo(arguments: &[&str]) -> Command {
 /// Runs to the end; an exit code other than 0 is an error that repeats the
 /// command.
 pub fn run(mut command: Command) -> Result<()> {
-    let words = format!("{command:?}");
-    let status = command.status().with_context(|| format!("cannot start {words}"))?;
+    let command_line = format!("{command:?}");
+    let status = command.status().with_context(|| format!("cannot start {command_line}"))?;
     if !status.success() {
-        bail!("{words} ended with {status}");
+        bail!("{command_line} exited with {status}");
     }
     Ok(())
 }
 
 /// What a command printed, and how it ended.
 pub struct Captured {
-    /// How it ended.
+    /// The exit status.
     pub status: ExitStatus,
-    /// Its output and its errors, as they came.
+    /// Its stdout and stderr, interleaved.
     pub output: String,
 }
 
 /// Runs to the end. What it prints is printed at once, and kept.
 pub fn capture(mut command: Command) -> Result<Captured> {
-    let words = format!("{command:?}");
+    let command_line = format!("{command:?}");
     let (mut reader, writer) = std::io::pipe()?;
     command.stdout(writer.try_clone()?).stderr(writer);
-    let mut child = command.spawn().with_context(|| format!("cannot start {words}"))?;
-    // The command holds the pipe's other end too; only the child may.
+    let mut child = command.spawn().with_context(|| format!("cannot start {command_line}"))?;
+    // Close the command's copy of the write end, or EOF never arrives.
     drop(command);
     let (mut output, mut piece) = (Vec::new(), [0; 4096]);
     loop {
@@ -64,18 +64,17 @@ pub fn capture(mut command: Command) -> Result<Captured> {
     Ok(Captured { status: child.wait()?, output: String::from_utf8_lossy(&output).into_owned() })
 }
 
-/// Whether a program of this name lies in the path.
-pub fn is_there(tool: &str) -> bool {
+/// Whether a program of this name is in `PATH`.
+pub fn is_installed(tool: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder: PathBuf| folder.join(tool).is_file())
 }
 
-/// Says what does not run because a tool is absent. With `CI=true` nothing may
-/// be left out.
-pub fn leave_out(tool: &str, what: &str) -> Result<()> {
+/// Prints that `what` is skipped because a tool is missing. With `CI=true` that is an error.
+pub fn skip(tool: &str, what: &str) -> Result<()> {
     if std::env::var("CI").is_ok_and(|value| value == "true") {
-        bail!("{tool} is absent, and with it {what}: CI runs everything");
+        bail!("{tool} is missing, and CI must not skip {what}");
     }
-    println!("left out, because {tool} is absent: {what}");
+    println!("skipped, because {tool} is missing: {what}");
     Ok(())
 }

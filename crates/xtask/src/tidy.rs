@@ -1,4 +1,4 @@
-//! The walls between crates, the sizes of files and what pages refer to, held by a tool.
+//! Checks crate dependencies, import cycles, file sizes and references in the docs.
 
 use crate::{Arguments, imports, pages, rules, shell};
 use anyhow::{Context, Result, bail};
@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What each crate of ours may know of ours. What is not here, it must not.
-const FLOORS: [(&str, &[&str]); 18] = [
+/// The workspace crates that each crate may depend on.
+const LAYERS: [(&str, &[&str]); 18] = [
     ("raft", &[]),
     ("disk", &[]),
     ("proto", &[]),
@@ -30,11 +30,11 @@ const FLOORS: [(&str, &[&str]); 18] = [
     ("xtask", &[]),
 ];
 
-/// Crates that must not reach the world, and what would let them.
+/// Crates that must be deterministic, and the dependencies that they must not have.
 const PURE: [&str; 7] = ["raft", "disk", "proto", "bolt", "store", "member", "sim"];
-const WORLDLY: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "rand", "getrandom", "arc-swap"];
+const IMPURE: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "rand", "getrandom", "arc-swap"];
 
-/// A file longer than this says too much.
+/// Longer files must be split.
 const LINES_MAX: usize = 800;
 /// How many files may be longer than `LINES_MANY`.
 const LONG_FILES_MAX: usize = 12;
@@ -42,64 +42,66 @@ const LINES_MANY: usize = 600;
 /// Half of all files must be at most this long.
 const MEDIAN_MAX: usize = 250;
 
-/// Words that no file may hold.
+/// Strings that no file may contain, with advice.
 const FORBIDDEN: [(&str, &str); 3] =
-    [("todo!(", "finish it"), ("unimplemented!(", "finish it"), ("#[ignore", "a test that does not run is no test")];
+    [("todo!(", "finish it"), ("unimplemented!(", "finish it"), ("#[ignore", "fix the test or delete it")];
 
-/// Checks all of it and names everything that does not hold.
+/// Runs all checks and reports every problem.
 pub fn tidy() -> Result<()> {
-    let mut wrong = Vec::new();
-    walls(&mut wrong)?;
-    clippy_files(&mut wrong);
-    sizes(&mut wrong)?;
-    imports::check(&shell::root().join("crates"), &mut wrong)?;
-    rules::check(&mut wrong)?;
-    pages::check(&Arguments::command(), &mut wrong)?;
-    if !wrong.is_empty() {
-        bail!("not tidy:\n  {}", wrong.join("\n  "));
+    let mut problems = Vec::new();
+    dependencies(&mut problems)?;
+    clippy_files(&mut problems);
+    sizes(&mut problems)?;
+    imports::check(&shell::root().join("crates"), &mut problems)?;
+    rules::check(&mut problems)?;
+    pages::check(&Arguments::command(), &mut problems)?;
+    if !problems.is_empty() {
+        bail!("not tidy:\n  {}", problems.join("\n  "));
     }
     Ok(())
 }
 
-fn walls(wrong: &mut Vec<String>) -> Result<()> {
+fn dependencies(problems: &mut Vec<String>) -> Result<()> {
     let output = shell::cargo(&["metadata", "--format-version", "1", "--no-deps"]).output()?;
-    let metadata: Value = serde_json::from_slice(&output.stdout).context("cargo metadata speaks JSON")?;
-    let floors: BTreeMap<&str, BTreeSet<&str>> =
-        FLOORS.iter().map(|(name, may)| (*name, may.iter().copied().collect())).collect();
+    let metadata: Value =
+        serde_json::from_slice(&output.stdout).context("cannot parse the output of cargo metadata")?;
+    let layers: BTreeMap<&str, BTreeSet<&str>> =
+        LAYERS.iter().map(|(name, allowed)| (*name, allowed.iter().copied().collect())).collect();
     for package in metadata["packages"].as_array().into_iter().flatten() {
         let name = package["name"].as_str().unwrap_or_default();
-        let Some(may) = floors.get(name) else {
-            wrong.push(format!("crate {name} has no floor in crates/xtask/src/tidy.rs"));
+        let Some(allowed) = layers.get(name) else {
+            problems.push(format!("crate {name} is not listed in crates/xtask/src/tidy.rs"));
             continue;
         };
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             let on = dependency["name"].as_str().unwrap_or_default();
             let shipped = dependency["kind"].is_null();
-            if shipped && floors.contains_key(on) && !may.contains(on) {
-                wrong.push(format!("crate {name} must not know {on}"));
+            if shipped && layers.contains_key(on) && !allowed.contains(on) {
+                problems.push(format!("crate {name} must not depend on {on}"));
             }
-            if shipped && PURE.contains(&name) && WORLDLY.contains(&on) {
-                wrong.push(format!("crate {name} is pure and must not depend on {on}"));
+            if shipped && PURE.contains(&name) && IMPURE.contains(&on) {
+                problems.push(format!("crate {name} is pure and must not depend on {on}"));
             }
             if dependency["source"].as_str().is_some_and(|source| source.starts_with("git+")) {
-                wrong.push(format!("crate {name}: {on} comes from a git repository"));
+                problems.push(format!("crate {name}: {on} comes from a git repository"));
             }
         }
     }
     Ok(())
 }
 
-/// Pure crates carry the list of what they must not call.
-fn clippy_files(wrong: &mut Vec<String>) {
+/// Each pure crate needs a `clippy.toml` with its forbidden functions.
+fn clippy_files(problems: &mut Vec<String>) {
     for name in PURE {
         let path = shell::root().join("crates").join(name).join("clippy.toml");
         if !path.is_file() {
-            wrong.push(format!("crates/{name}/clippy.toml is missing: the pure crates name what they must not call"));
+            problems
+                .push(format!("crates/{name}/clippy.toml is missing: the pure crates name what they must not call"));
         }
     }
 }
 
-fn sizes(wrong: &mut Vec<String>) -> Result<()> {
+fn sizes(problems: &mut Vec<String>) -> Result<()> {
     let mut files = Vec::new();
     rust_files(&shell::root().join("crates"), &mut files)?;
     let mut lengths = Vec::new();
@@ -109,12 +111,12 @@ fn sizes(wrong: &mut Vec<String>) -> Result<()> {
         let lines = text.lines().count();
         lengths.push(lines);
         if lines > LINES_MAX {
-            wrong.push(format!("{name} has {lines} lines; {LINES_MAX} is the most: split it"));
+            problems.push(format!("{name} has {lines} lines; {LINES_MAX} is the limit: split it"));
         }
         if name != "crates/xtask/src/tidy.rs" {
             for (word, advice) in FORBIDDEN {
                 if text.contains(word) {
-                    wrong.push(format!("{name} holds {word}: {advice}"));
+                    problems.push(format!("{name} contains {word}: {advice}"));
                 }
             }
         }
@@ -122,11 +124,11 @@ fn sizes(wrong: &mut Vec<String>) -> Result<()> {
     lengths.sort_unstable();
     let long = lengths.iter().filter(|&&lines| lines > LINES_MANY).count();
     if long > LONG_FILES_MAX {
-        wrong.push(format!("{long} files have more than {LINES_MANY} lines; {LONG_FILES_MAX} is the most"));
+        problems.push(format!("{long} files have more than {LINES_MANY} lines; {LONG_FILES_MAX} is the limit"));
     }
     let median = lengths.get(lengths.len() / 2).copied().unwrap_or_default();
     if median > MEDIAN_MAX {
-        wrong.push(format!("half of all files have more than {median} lines; {MEDIAN_MAX} is the most"));
+        problems.push(format!("half of all files have more than {median} lines; {MEDIAN_MAX} is the limit"));
     }
     Ok(())
 }

@@ -9,8 +9,7 @@ use std::process::Command;
 /// The program that makes them.
 pub const TOOL: &str = "openssl";
 
-/// What each may be used for. The system's own settings would make an
-/// authority of every one.
+/// The extensions of each certificate. With the system's defaults every one would be a CA.
 const EXTENSIONS: &str = "\
 [req]
 distinguished_name = name
@@ -40,7 +39,7 @@ impl Certificates {
         Ok(Certificates { folder })
     }
 
-    /// Client and peer URLs are `https`, and both want a certificate.
+    /// The members' flags: TLS with client certificates on both ports.
     pub fn flags(&self) -> Vec<String> {
         let mut flags = Vec::new();
         for side in ["", "peer-"] {
@@ -54,7 +53,7 @@ impl Certificates {
         flags
     }
 
-    /// What programs are told.
+    /// The environment of the test programs.
     pub fn environment(&self) -> [(&'static str, PathBuf); 3] {
         [("COMPAT_CACERT", "authority.pem"), ("COMPAT_CERT", "client.pem"), ("COMPAT_KEY", "client-key.pem")]
             .map(|(name, file)| (name, self.folder.join(file)))
@@ -70,7 +69,7 @@ fn issue(folder: &Path, name: &str, signer: &[&str]) -> Result<()> {
     command.args(["-out", &format!("{name}.pem")]).args(signer);
     let output = command.output().with_context(|| format!("cannot start {TOOL}"))?;
     if !output.status.success() {
-        bail!("{command:?} ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr));
+        bail!("{command:?} exited with {}: {}", output.status, String::from_utf8_lossy(&output.stderr));
     }
     Ok(())
 }

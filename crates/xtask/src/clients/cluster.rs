@@ -1,4 +1,4 @@
-//! Three members on free ports of loopback, ended when dropped.
+//! Three members on free loopback ports, killed on drop.
 
 use super::certificates::Certificates;
 use crate::outcome::Outcome;
@@ -14,8 +14,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const MEMBERS: u16 = 3;
-/// Until all members are healthy.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Time for all members to become healthy.
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Ports of a block; the first marks the block as taken, as the harness of
 /// `crates/etcd/tests` does.
 const BLOCK: u16 = 24;
@@ -28,16 +28,16 @@ const FLAGS: [&str; 5] = [
     "--initial-cluster-token=foreign-clients",
     "--log-level=info",
 ];
-/// And one more, which 3.5 knows by another name.
+/// One more flag, which has another name in 3.5.
 pub const NOTIFY: &str = "--watch-progress-notify-interval=500ms";
 pub const NOTIFY_3_5: &str = "--experimental-watch-progress-notify-interval=500ms";
 
-/// A program that members are processes of.
+/// A server program.
 pub struct Server {
-    /// For people.
+    /// The name in messages.
     pub name: &'static str,
     pub program: PathBuf,
-    /// [`NOTIFY`], as it knows it.
+    /// [`NOTIFY`] or [`NOTIFY_3_5`].
     pub notify: &'static str,
 }
 
@@ -89,25 +89,24 @@ impl Cluster {
 
     /// Waits until each member is healthy.
     pub fn ready(&mut self) -> Outcome {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let logs = format!("logs: {}", self.directory.display());
         for number in 0..MEMBERS {
             while !is_healthy(self.ports.health(number)) {
                 let ended = |member: &mut Child| member.try_wait().ok().flatten();
                 if let Some(status) = self.members.iter_mut().find_map(ended) {
-                    return Outcome::Broken(format!("a member ended with {status}; {logs}"));
+                    return Outcome::Failed(format!("a member exited with {status}; {logs}"));
                 }
                 if Instant::now() > deadline {
-                    return Outcome::Unmet(format!("member m{number} is not healthy after {PATIENCE:?}; {logs}"));
+                    return Outcome::Inconclusive(format!("member m{number} is not healthy after {TIMEOUT:?}; {logs}"));
                 }
                 thread::sleep(Duration::from_millis(20));
             }
         }
-        Outcome::Held
+        Outcome::Passed
     }
 
-    /// The variables in compat/clients/README.md. The members are not waited for
-    /// before they are dropped, so their ids cannot come to mean others.
+    /// The variables in compat/clients/README.md. Members are reaped only on drop, so their pids cannot be reused.
     pub fn environment(&self) -> Vec<(&'static str, OsString)> {
         let scheme = if self.certificates.is_some() { "https://" } else { "" };
         let endpoints: Vec<String> =
@@ -133,8 +132,8 @@ impl Drop for Cluster {
 /// The first panic that a member of ours has logged in this directory.
 pub fn panic(directory: &Path) -> Result<Option<String>> {
     for number in 0..MEMBERS {
-        let said = fs::read(directory.join(format!("m{number}.log")))?;
-        if let Some(line) = String::from_utf8_lossy(&said).lines().find(|line| line.contains("panicked at ")) {
+        let output = fs::read(directory.join(format!("m{number}.log")))?;
+        if let Some(line) = String::from_utf8_lossy(&output).lines().find(|line| line.contains("panicked at ")) {
             return Ok(Some(line.to_owned()));
         }
     }
@@ -142,15 +141,15 @@ pub fn panic(directory: &Path) -> Result<Option<String>> {
 }
 
 fn is_healthy(port: u16) -> bool {
-    let asked = || -> std::io::Result<String> {
+    let request = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(Duration::from_secs(2)))?;
         stream.write_all(b"GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
     };
-    asked().is_ok_and(|answer| answer.contains("\"health\":\"true\""))
+    request().is_ok_and(|response| response.contains("\"health\":\"true\""))
 }
 
 /// A block of ports below those that the system gives to outgoing connections.

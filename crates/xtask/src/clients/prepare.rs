@@ -11,7 +11,7 @@ fn source(name: &str) -> PathBuf {
     shell::root().join("compat").join("clients").join(name)
 }
 
-/// One program for several releases of the client: the module file tells which.
+/// Builds a Go program. The module file selects the release of the client.
 pub fn go(cache: &Path, folder: &str, module: &str) -> Result<Command> {
     let cache = cache.join("go");
     let program = cache.join("bin").join(format!("{folder}-{}", module.trim_end_matches(".mod")));
@@ -22,7 +22,7 @@ pub fn go(cache: &Path, folder: &str, module: &str) -> Result<Command> {
 }
 
 /// A workspace of its own, so that the lock file of the server stays lean. The
-/// client library wants a `protoc`: ours is a few lines around `protox`.
+/// client library needs a `protoc`: ours is a few lines around `protox`.
 pub fn rust(cache: &Path) -> Result<Command> {
     let manifest = source("rust").join("Cargo.toml");
     let target = cache.join("rust");
@@ -38,16 +38,15 @@ pub fn rust(cache: &Path) -> Result<Command> {
     Ok(Command::new(target.join("debug").join("compat-rust")))
 }
 
-/// A program of Python, in an environment of its own that knows nothing else of
-/// the machine than its Python. `requirements.txt` lists wheels; `sources.txt`,
-/// where there is one, what has none and is built with them.
+/// Prepares a Python program in its own virtual environment. `requirements.txt` lists wheels. The optional
+/// `sources.txt` lists packages without wheels, which are built afterwards.
 pub fn python(cache: &Path, name: &str) -> Result<Command> {
     let folder = cache.join(name);
     let python = folder.join("bin").join("python");
     let (wheels, sources) = (source(name).join("requirements.txt"), source(name).join("sources.txt"));
     let mut version = Command::new("python3");
     version.args(["-c", "import sys; print(sys.version, sys.base_prefix)"]);
-    let mut from = vec![said(version)?, read(&wheels)?];
+    let mut from = vec![stdout_of(version)?, read(&wheels)?];
     if sources.exists() {
         from.push(read(&sources)?);
     }
@@ -69,7 +68,7 @@ pub fn python(cache: &Path, name: &str) -> Result<Command> {
     Ok(program)
 }
 
-/// The client beside a copy of the lock file; the program finds it by `NODE_PATH`.
+/// Installs the client next to a copy of the lock file. The program finds it through `NODE_PATH`.
 pub fn node(cache: &Path) -> Result<Command> {
     let folder = cache.join("node");
     let files = ["package.json", "package-lock.json"].map(|name| (name, source("node").join(name)));
@@ -88,7 +87,7 @@ pub fn node(cache: &Path) -> Result<Command> {
     Ok(program)
 }
 
-/// Maven fetches the libraries and tells where they lie, javac compiles.
+/// Maven fetches the libraries and writes the classpath, and javac compiles.
 pub fn java(cache: &Path) -> Result<Command> {
     let folder = cache.join("java");
     let model = source("java").join("pom.xml");
@@ -99,7 +98,7 @@ pub fn java(cache: &Path) -> Result<Command> {
         fetch.args(["--quiet", "--batch-mode", "--file"]).arg(&model);
         fetch.arg(format!("-Dmaven.repo.local={}", folder.join("repository").display()));
         fetch.arg("dependency:build-classpath").arg(format!("-Dmdep.outputFile={}", libraries.display()));
-        said(fetch).map(drop)
+        stdout_of(fetch).map(drop)
     })?;
     let libraries = read(&libraries)?;
     let mut sources = Vec::new();
@@ -122,11 +121,10 @@ pub fn java(cache: &Path) -> Result<Command> {
     Ok(program)
 }
 
-/// Makes what a folder holds, unless it was made there from the same. What is
-/// half made is made anew.
+/// Rebuilds `folder` with `make`, unless an earlier build from the same inputs has completed.
 fn once(folder: &Path, from: &[String], make: impl FnOnce() -> Result<()>) -> Result<()> {
     let stamp = folder.join("made-from");
-    // Some of what is made names the folder: a copy elsewhere does not count.
+    // Some outputs contain the folder's path, so a moved copy is stale.
     let from = format!("{}\n{}", folder.display(), from.join("\n"));
     if fs::read_to_string(&stamp).is_ok_and(|text| text == from) {
         return Ok(());
@@ -144,12 +142,12 @@ fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// What a command prints.
-fn said(mut command: Command) -> Result<String> {
+/// Runs a command and returns its stdout.
+fn stdout_of(mut command: Command) -> Result<String> {
     let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
     if !output.status.success() {
-        let words = [output.stdout, output.stderr].concat();
-        bail!("{command:?} ended with {}: {}", output.status, String::from_utf8_lossy(&words));
+        let message = [output.stdout, output.stderr].concat();
+        bail!("{command:?} exited with {}: {}", output.status, String::from_utf8_lossy(&message));
     }
     Ok(String::from_utf8(output.stdout)?)
 }

@@ -1,6 +1,6 @@
 //! etcd 3.7.4, built from the modules that `compat/etcd-3.7` names.
 
-use super::{PROGRAMS, is_whole, place};
+use super::{PROGRAMS, install, is_complete};
 use crate::{go, shell};
 use anyhow::{Context, Result};
 use std::fs;
@@ -8,16 +8,16 @@ use std::path::PathBuf;
 
 /// Builds it once into `.cache/etcd-3.7` and returns the directory with the
 /// programs.
-pub fn build(left_out: &str) -> Result<Option<PathBuf>> {
+pub fn build(skipped: &str) -> Result<Option<PathBuf>> {
     let module = shell::root().join("compat").join("etcd-3.7");
     let cache = shell::root().join(".cache").join("etcd-3.7");
     let (bin, stamp) = (cache.join("bin"), cache.join("made-from"));
     let sums = fs::read_to_string(module.join("go.sum")).context("the module of the real etcd")?;
-    if is_whole(&bin) && fs::read_to_string(&stamp).is_ok_and(|text| text == sums) {
+    if is_complete(&bin) && fs::read_to_string(&stamp).is_ok_and(|text| text == sums) {
         return Ok(Some(bin));
     }
-    if !go::is_there() {
-        shell::leave_out(go::NEEDED, left_out)?;
+    if !go::is_installed() {
+        shell::skip(go::NEEDED, skipped)?;
         return Ok(None);
     }
     let built = cache.join("built");
@@ -27,9 +27,9 @@ pub fn build(left_out: &str) -> Result<Option<PathBuf>> {
     build.arg("-o").arg(&built).arg("tool").env("CGO_ENABLED", "0");
     shell::run(build).context("the real etcd 3.7.4 is built from Go's module proxy")?;
     for name in PROGRAMS {
-        // Its package is called so.
+        // Go names the program after its package.
         let package = if name == "etcd" { "server" } else { name };
-        place(&built.join(package), &bin, name)?;
+        install(&built.join(package), &bin, name)?;
     }
     fs::remove_dir_all(&built)?;
     fs::write(&stamp, sums)?;

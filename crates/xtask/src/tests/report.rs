@@ -1,86 +1,86 @@
-//! Reads what `cargo test --no-fail-fast` prints: which tests of which programs
-//! failed, and what each of them said.
+//! Parses the output of `cargo test --no-fail-fast` into the failed tests and their output.
 
-use crate::outcome::{Outcome, only_waited};
+use crate::outcome::{Outcome, only_timed_out};
 
-/// A program of tests that failed.
+/// A test binary that failed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Target {
-    /// What makes cargo run it and none of its kind: `--test cluster`, `--lib`.
-    pub choice: Vec<String>,
-    /// What failed in it. None where the program has a `main` of its own.
+    /// The cargo arguments that select it, such as `--test cluster` or `--lib`.
+    pub selector: Vec<String>,
+    /// Its failed tests. Empty if the binary has its own `main`.
     pub tests: Vec<Test>,
-    /// All it printed, if there are none.
-    said: String,
+    /// Its output, used if `tests` is empty.
+    output: String,
 }
 
 /// A test that failed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Test {
-    /// With its modules.
+    /// The name with its module path.
     pub name: String,
-    said: String,
+    output: String,
 }
 
 impl Target {
-    /// All failed tests, for people.
+    /// Lists all failed tests for a message.
     pub fn names(targets: &[Target]) -> String {
         let all = targets.iter().map(|target| {
             let tests: Vec<&str> = target.tests.iter().map(|test| test.name.as_str()).collect();
-            format!("{} {}", target.choice.join(" "), tests.join(" ")).trim_end().to_owned()
+            format!("{} {}", target.selector.join(" "), tests.join(" ")).trim_end().to_owned()
         });
         let all: Vec<String> = all.collect();
-        if all.is_empty() { "cargo says why above".to_owned() } else { all.join(", ") }
+        if all.is_empty() { "see cargo's output above".to_owned() } else { all.join(", ") }
     }
 
-    fn only_waited(&self) -> bool {
+    fn only_timed_out(&self) -> bool {
         if self.tests.is_empty() {
-            only_waited(&self.said)
+            only_timed_out(&self.output)
         } else {
-            self.tests.iter().all(|test| only_waited(&test.said))
+            self.tests.iter().all(|test| only_timed_out(&test.output))
         }
     }
 }
 
-/// What all failures come to.
+/// Classifies all failures together.
 pub fn outcome(failed: &[Target]) -> Outcome {
     let names = Target::names(failed);
-    let unmet = !failed.is_empty() && failed.iter().all(Target::only_waited);
-    if unmet { Outcome::Unmet(names) } else { Outcome::Broken(names) }
+    let inconclusive = !failed.is_empty() && failed.iter().all(Target::only_timed_out);
+    if inconclusive { Outcome::Inconclusive(names) } else { Outcome::Failed(names) }
 }
 
 /// The programs that failed, in order.
 pub fn read(printed: &str) -> Vec<Target> {
-    let (mut targets, mut tests, mut said) = (Vec::new(), Vec::<Test>::new(), String::new());
+    let (mut targets, mut tests, mut output) = (Vec::new(), Vec::<Test>::new(), String::new());
     let mut inside = false;
     for line in printed.lines() {
         if let Some(name) = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----")) {
-            tests.push(Test { name: name.to_owned(), said: String::new() });
+            tests.push(Test { name: name.to_owned(), output: String::new() });
             inside = true;
-        } else if let Some(choice) = line.split_once("to rerun pass `").and_then(|(_, rest)| rest.strip_suffix('`')) {
+        } else if let Some(selector) = line.split_once("to rerun pass `").and_then(|(_, rest)| rest.strip_suffix('`')) {
             let tests = std::mem::take(&mut tests);
-            targets.push(Target { choice: without_package(choice), tests, said: std::mem::take(&mut said) });
+            targets.push(Target { selector: without_package(selector), tests, output: std::mem::take(&mut output) });
             inside = false;
         } else if line == "failures:" {
             inside = false;
         } else if line.starts_with("test result: ") {
-            said.clear();
+            output.clear();
         } else {
-            let said = if inside { tests.last_mut().map_or(&mut said, |test| &mut test.said) } else { &mut said };
-            said.push_str(line);
-            said.push('\n');
+            let output =
+                if inside { tests.last_mut().map_or(&mut output, |test| &mut test.output) } else { &mut output };
+            output.push_str(line);
+            output.push('\n');
         }
     }
     targets
 }
 
-/// The workspace is named as a whole, so that its features stay.
-fn without_package(choice: &str) -> Vec<String> {
-    let mut words = choice.split_whitespace();
+/// Removes `-p NAME`. Selecting the whole workspace keeps the features the same.
+fn without_package(selector: &str) -> Vec<String> {
+    let mut arguments = selector.split_whitespace();
     let mut kept = Vec::new();
-    while let Some(word) = words.next() {
+    while let Some(word) = arguments.next() {
         if word == "-p" {
-            words.next();
+            arguments.next();
         } else {
             kept.push(word.to_owned());
         }
@@ -139,20 +139,20 @@ error: 2 targets failed:
     fn the_failures_of_each_program_are_found() {
         let failed = failed("in time: Elapsed(())");
         assert_eq!(Target::names(&failed), "--test cluster leases::renewed locks::order, --test checkpoints");
-        assert_eq!(failed[0].choice, ["--test", "cluster"]);
-        assert!(failed[0].tests[0].said.contains("in vain until all running members"));
+        assert_eq!(failed[0].selector, ["--test", "cluster"]);
+        assert!(failed[0].tests[0].output.contains("in vain until all running members"));
         assert!(failed[1].tests.is_empty());
     }
 
     #[test]
-    fn one_wrong_answer_among_timeouts_is_a_broken_promise() {
-        assert!(matches!(outcome(&failed("in time: Elapsed(())")), Outcome::Unmet(_)));
-        assert!(matches!(outcome(&failed("assertion `left == right` failed")), Outcome::Broken(_)));
+    fn one_assertion_among_timeouts_is_a_failure() {
+        assert!(matches!(outcome(&failed("in time: Elapsed(())")), Outcome::Inconclusive(_)));
+        assert!(matches!(outcome(&failed("assertion `left == right` failed")), Outcome::Failed(_)));
     }
 
     #[test]
-    fn what_is_no_failure_of_a_test_is_broken() {
+    fn a_compile_error_is_a_failure() {
         let failed = read("error[E0425]: cannot find value `x` in this scope\nerror: could not compile `etcd`\n");
-        assert_eq!(outcome(&failed), Outcome::Broken("cargo says why above".to_owned()));
+        assert_eq!(outcome(&failed), Outcome::Failed("see cargo's output above".to_owned()));
     }
 }
