@@ -1,8 +1,8 @@
-//! Membership changes: proposing one at a time, taking them into effect, leaving joint configurations.
+//! Membership changes: proposing one at a time, applying them, and leaving joint configurations.
 //!
-//! A change takes effect on each member when that member *applies* it, not when it is appended. What keeps that safe is
-//! that no second change is proposed before the first is applied by the leader, and that nobody campaigns over a change
-//! that is committed but not applied.
+//! A change takes effect on each member when that member *applies* it, not when it is appended. This is safe because
+//! the leader proposes no second change before it has applied the first, and no member campaigns while it has a
+//! committed change that is not applied.
 
 use bytes::Bytes;
 
@@ -20,10 +20,10 @@ impl Raft {
     /// See [`ProposeError`]; nothing was proposed then.
     pub fn propose_change(&mut self, kind: EntryKind, data: Bytes) -> Result<(), ProposeError> {
         assert!(kind.is_change(), "a normal entry is proposed by `propose`");
-        self.offer(NO_MEMBER, vec![Entry { kind, data, ..Entry::default() }], None)
+        self.route_proposal(NO_MEMBER, vec![Entry { kind, data, ..Entry::default() }], None)
     }
 
-    /// Whether a configuration could come out of this change now. The state machine asks before it accepts one.
+    /// Checks that the change results in a valid configuration. The state machine calls this before it accepts one.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -31,15 +31,16 @@ impl Raft {
         self.voters.changed(change).map(|_| ())
     }
 
-    /// The Store has come to the next entry that carries a change: exactly one call for each, in order, and before
-    /// [`Raft::applied`] for that entry. What the Store refused comes as [`ConfChange::refused`]. A change that no
-    /// configuration can take ([`Raft::check_change`]) counts as refused, on every member alike.
+    /// Applies the next committed change. Call it exactly once for each change entry, in order, and before
+    /// [`Raft::applied`] for that entry. If the Store refused the change, pass [`ConfChange::refused`]. An invalid
+    /// change ([`Raft::check_change`]) counts as refused on every member.
     ///
     /// Returns the configuration in effect afterwards.
     pub fn apply_change(&mut self, change: ConfChange) -> ConfState {
-        let index = self.owed_changes.pop_front().expect("every change applied was handed out as a committed entry");
+        let index =
+            self.unapplied_changes.pop_front().expect("every change applied was handed out as a committed entry");
         if index <= self.configured_at {
-            // A snapshot that came later has told the configuration already.
+            // A later snapshot has already set the configuration.
             return self.voters.state();
         }
         self.configured_at = index;
@@ -69,7 +70,7 @@ impl Raft {
         let new: Vec<MemberId> = members.iter().copied().filter(|id| !leader.progress.contains_key(id)).collect();
         for id in new {
             let mut peer = self.new_progress(id, last);
-            // Or the next quorum check would count it as silent before it had a chance to speak.
+            // Otherwise the next quorum check could count it as inactive before it can respond.
             peer.recent_active = true;
             if id == self.config.id {
                 peer.acknowledge(self.tail.durable());
@@ -93,7 +94,7 @@ impl Raft {
 
     /// Replaces changes that may not be made now by empty entries. Returns what [`Leader::pending_change`] will be when the
     /// entries are appended.
-    pub(crate) fn vet_changes(&self, mut pending_change: Index, entries: &mut [Entry]) -> Index {
+    pub(crate) fn filter_changes(&self, mut pending_change: Index, entries: &mut [Entry]) -> Index {
         for (entry, index) in entries.iter_mut().zip(self.tail.last_index() + 1..) {
             if !entry.kind.is_change() {
                 continue;

@@ -1,12 +1,12 @@
-//! Messages that are sound in form and that no correct member can have sent.
+//! Well-formed messages that no correct member can have sent.
 //!
-//! Somebody at the other end is broken, has lost what it had on disk, or is no member at all. Such a message is refused before
-//! anything changes: it must neither end this process nor be followed, and least of all may it replace what is committed.
-//! What this member finds wrong with *itself* still ends in an assertion elsewhere; nothing here looks for that.
+//! The sender is faulty, has lost its data, or is not a member. Such a message is refused before any state changes. It
+//! must not crash the process or take effect, and above all must not replace committed entries. Violations of this
+//! member's own invariants are caught by assertions elsewhere.
 //!
-//! One contradiction can be this member's own fault: a leader that counts on entries which are not here. Perhaps the disk has
-//! lost them, and with them promises that were made. Until they are back (or a restart has looked at the disk again) this
-//! member neither votes nor campaigns: it could help to elect somebody who lacks committed entries.
+//! One contradiction may be this member's fault: the leader's commit index is beyond the local log. The disk may have
+//! lost acknowledged entries. Until they are back, or the member restarts, it neither votes nor campaigns. Otherwise it
+//! could help to elect a leader that lacks committed entries.
 
 use crate::role::State;
 use crate::{Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
@@ -16,35 +16,35 @@ use crate::{Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
 pub enum Contradiction {
     /// A second leader in one term.
     TwoLeaders {
-        /// Who leads in that term, as known here; maybe this member itself.
+        /// The known leader of that term, possibly this member.
         known: MemberId,
         /// The term.
         term: Term,
     },
-    /// A leader counts on an entry here that this log does not reach.
+    /// A heartbeat commits an entry beyond the local log.
     CommitBeyondLog {
-        /// What it says is committed here.
+        /// The commit index in the heartbeat.
         commit: Index,
         /// The end of the log.
         last: Index,
     },
-    /// Another entry, or another term of an entry, in the place of a committed one.
+    /// An entry or snapshot conflicts with a committed entry.
     CommittedReplaced {
-        /// The place.
+        /// The conflicting index.
         index: Index,
-        /// How far is committed here.
+        /// The local commit index.
         commit: Index,
     },
     /// An acknowledgement of more than this leader has.
     AckBeyondLog {
-        /// What is acknowledged.
+        /// The acknowledged index.
         index: Index,
         /// The end of the log.
         last: Index,
     },
-    /// A read is answered by somebody who does not lead.
+    /// A read response from a member that is not the leader.
     NotTheLeader {
-        /// Who does.
+        /// The known leader.
         known: MemberId,
     },
 }
@@ -58,7 +58,7 @@ impl std::fmt::Display for Contradiction {
             Contradiction::CommitBeyondLog { commit, last } => write!(
                 f,
                 "it says that {commit} is committed here, but the log ends at {last}: was it lost or damaged? \
-                 If it was, this member must be removed and added anew"
+                 If it was, this member must be removed and added again"
             ),
             Contradiction::CommittedReplaced { index, commit } => {
                 write!(f, "it has another entry at {index}, but everything up to {commit} is committed here")
@@ -72,11 +72,11 @@ impl std::fmt::Display for Contradiction {
 }
 
 impl Raft {
-    /// Finds what is impossible in a message that is sound in form. Changes nothing but the doubt about this member's own log.
+    /// Checks a well-formed message against the local state. Changes nothing but `suspected_loss`.
     pub(crate) fn contradicts(&mut self, message: &Message) -> Result<(), Contradiction> {
         use MessageKind::*;
         if message.kind.is_termless() || message.term < self.term {
-            return Ok(()); // Of an older term nothing is believed anyway.
+            return Ok(()); // Messages of older terms change no state anyway.
         }
         match message.kind {
             App | Heartbeat | Snap => {
@@ -100,9 +100,9 @@ impl Raft {
         }
     }
 
-    /// Whether this member may have lost entries that somebody counts on.
-    pub(crate) fn is_in_doubt(&self) -> bool {
-        self.doubted > self.tail.last_index()
+    /// Whether this member may have lost entries that it has acknowledged.
+    pub(crate) fn may_have_lost_entries(&self) -> bool {
+        self.suspected_loss > self.tail.last_index()
     }
 
     fn leads(&self) -> bool {
@@ -123,12 +123,12 @@ impl Raft {
             return Ok(());
         }
         if self.voters.is_voter(message.from) {
-            self.doubted = self.doubted.max(commit);
+            self.suspected_loss = self.suspected_loss.max(commit);
         }
         Err(Contradiction::CommitBeyondLog { commit, last })
     }
 
-    /// A leader has all that is committed. What is compacted here is not compared any more.
+    /// A leader has all committed entries. Compacted entries are not compared.
     fn replaces_committed(&self, message: &Message) -> Result<(), Contradiction> {
         let before = std::iter::once((message.index, message.log_term));
         let entries = message.entries.iter().map(|entry| (entry.index, entry.term));
@@ -140,7 +140,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Terms never fall along a log, and a snapshot of what is committed here says the same.
+    /// A snapshot at a committed index must have that entry's term. A later one must not have a lower term.
     fn snapshot_replaces_committed(&self, message: &Message) -> Result<(), Contradiction> {
         let Some(meta) = message.snapshot.as_ref().map(|snapshot| &snapshot.meta) else { return Ok(()) };
         let (index, commit) = (meta.index, self.commit);

@@ -1,16 +1,16 @@
-//! How leaders come and go: time passing, campaigns, votes, the quorum check.
+//! Elections: ticks, campaigns, votes and the quorum check.
 //!
 //! ```text
 //!              time out                 could win               won
 //!  ┌──────────┐ ─────▶ ┌──────────────┐ ─────▶ ┌───────────┐ ─────▶ ┌────────┐
 //!  │ Follower │        │ PreCandidate │        │ Candidate │        │ Leader │
 //!  └──────────┘ ◀───── └──────────────┘        └───────────┘        └────────┘
-//!        ▲       lost or a leader is heard            │                 │
-//!        └────────────── lost or a higher term ───────┴─────────────────┘ (or no quorum hears it)
+//!        ▲       lost or a leader is found            │                 │
+//!        └────────────── lost or a higher term ───────┴─────────────────┘ (or quorum check fails)
 //! ```
 //!
-//! Without pre-vote, and when leadership is handed over, the second box is skipped. A member's own vote counts when the
-//! term and the vote are durable, and only then are others asked for theirs.
+//! `PreCandidate` is skipped without pre-vote and in a leadership transfer. A member counts its own vote, and requests
+//! other votes, only when its term and vote are durable.
 
 use bytes::Bytes;
 
@@ -22,7 +22,7 @@ use crate::role::{Leader, State, Votes};
 use crate::{Entry, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
 
 impl Raft {
-    /// Time passes. How long a tick is, the driver knows.
+    /// Advances the logical clock by one tick. The driver defines the length of a tick.
     pub fn tick(&mut self) {
         self.election_elapsed = self.election_elapsed.saturating_add(1);
         if matches!(self.state, State::Leader(_)) {
@@ -40,27 +40,27 @@ impl Raft {
             return;
         }
         match self.config.pre_vote {
-            true => self.ask_pre_votes(),
-            false => self.ask_votes(false),
+            true => self.request_pre_votes(),
+            false => self.request_votes(false),
         }
     }
 
-    /// A follower behaves as if it did not know the leader, which lets others win its vote. Any other role ignores it.
+    /// Makes a follower forget its leader, so that it can vote for another member. No effect in other roles.
     pub fn forget_leader(&mut self) {
         if let State::Follower { leader } = &mut self.state {
             *leader = NO_MEMBER;
         }
     }
 
-    /// The leader wants this member to take over at once.
-    pub(crate) fn hear_timeout_now(&mut self) {
+    /// Handles a leadership transfer by campaigning at once.
+    pub(crate) fn handle_timeout_now(&mut self) {
         if matches!(self.state, State::Follower { .. }) && self.may_campaign() {
-            self.ask_votes(true);
+            self.request_votes(true);
         }
     }
 
     fn is_promotable(&self) -> bool {
-        self.voters.is_voter(self.config.id) && self.restoring == 0 && !self.is_in_doubt()
+        self.voters.is_voter(self.config.id) && self.restoring == 0 && !self.may_have_lost_entries()
     }
 
     fn may_campaign(&self) -> bool {
@@ -69,24 +69,24 @@ impl Raft {
             && !self.tail.has_change(self.applied, self.commit)
     }
 
-    fn ask_pre_votes(&mut self) {
+    fn request_pre_votes(&mut self) {
         self.state = State::PreCandidate { votes: Votes::new() };
-        self.ask_peers(MessageKind::PreVote, self.term + 1, Bytes::new());
-        // Nothing needs to be durable for this: no promise is made.
+        self.send_vote_requests(MessageKind::PreVote, self.term + 1, Bytes::new());
+        // A pre-vote is not binding, so nothing needs to be durable.
         self.record_vote(self.config.id, true);
     }
 
-    fn ask_votes(&mut self, transfer: bool) {
+    fn request_votes(&mut self, transfer: bool) {
         assert!(!matches!(self.state, State::Leader(_)), "a leader does not campaign");
         self.enter_term(self.term + 1);
         self.vote = self.config.id;
         self.state = State::Candidate { votes: Votes::new() };
         self.writes.held.own_vote = Some(self.term);
         let context = if transfer { Bytes::from_static(CAMPAIGN_TRANSFER) } else { Bytes::new() };
-        self.ask_peers(MessageKind::Vote, self.term, context);
+        self.send_vote_requests(MessageKind::Vote, self.term, context);
     }
 
-    fn ask_peers(&mut self, kind: MessageKind, term: Term, context: Bytes) {
+    fn send_vote_requests(&mut self, kind: MessageKind, term: Term, context: Bytes) {
         for to in self.voters.voter_ids() {
             if to == self.config.id {
                 continue;
@@ -100,27 +100,27 @@ impl Raft {
         }
     }
 
-    /// A member asks for its (pre-)vote. Learners answer too: they may have been promoted without knowing it yet.
-    pub(crate) fn answer_vote(&mut self, message: &Message) {
+    /// Handles a vote or pre-vote request. Learners respond too: they may have been promoted without knowing it yet.
+    pub(crate) fn handle_vote_request(&mut self, message: &Message) {
         let pre = message.kind == MessageKind::PreVote;
-        let free = self.vote == message.from
+        let can_vote = self.vote == message.from
             || (self.vote == NO_MEMBER && self.leader() == NO_MEMBER)
             || (pre && message.term > self.term);
         let ours = (self.tail.last_term(), self.tail.last_index());
-        let grant = free && (message.log_term, message.index) >= ours && !self.is_in_doubt();
+        let grant = can_vote && (message.log_term, message.index) >= ours && !self.may_have_lost_entries();
         let kind = if pre { MessageKind::PreVoteResp } else { MessageKind::VoteResp };
-        let mut answer = Message::new(kind, message.from);
-        answer.reject = !grant;
-        // A granted pre-vote carries the term asked for, or the one who asks would take it for outdated.
-        answer.term = if grant { message.term } else { self.term };
-        self.send(answer);
+        let mut response = Message::new(kind, message.from);
+        response.reject = !grant;
+        // A granted pre-vote carries the requested term. Otherwise the candidate could discard it as stale.
+        response.term = if grant { message.term } else { self.term };
+        self.send(response);
         if grant && !pre {
             self.election_elapsed = 0;
             self.vote = message.from;
         }
     }
 
-    /// Another member's answer. Only the answers to the present campaign count.
+    /// Handles a vote response. Only responses of the current campaign's kind count.
     pub(crate) fn count_vote(&mut self, message: &Message) {
         let expected = match &self.state {
             State::PreCandidate { .. } => MessageKind::PreVoteResp,
@@ -149,7 +149,7 @@ impl Raft {
         match self.voters.tally(|id| votes.get(&id).copied()) {
             Tally::Pending => {}
             Tally::Lost => self.become_follower(self.term, NO_MEMBER),
-            Tally::Won if pre => self.ask_votes(false),
+            Tally::Won if pre => self.request_votes(false),
             Tally::Won => self.become_leader(),
         }
     }
@@ -159,9 +159,9 @@ impl Raft {
         self.state = State::Follower { leader };
     }
 
-    /// Begins `term`, or begins anew in it.
+    /// Enters `term`, which may be the current one, and resets the election timer.
     fn enter_term(&mut self, term: Term) {
-        assert!(term >= self.term, "terms never fall: {term} after {}", self.term);
+        assert!(term >= self.term, "terms never decrease: {term} after {}", self.term);
         if term != self.term {
             self.term = term;
             self.vote = NO_MEMBER;
@@ -172,7 +172,7 @@ impl Raft {
 
     pub(crate) fn draw_election_limit(&mut self) {
         let ticks = self.config.election_ticks;
-        self.election_limit = ticks + self.chance.u32(0..ticks);
+        self.election_limit = ticks + self.rng.u32(0..ticks);
     }
 
     fn become_leader(&mut self) {
@@ -188,13 +188,13 @@ impl Raft {
             progress,
             reads: Reads::default(),
             transferee: NO_MEMBER,
-            // Some entry of an earlier leader may be a change that is not applied yet; waiting for all is simple and rare.
+            // An earlier leader's entries may include an unapplied change. Waiting for all of them is simple and rare.
             pending_change: last,
             uncommitted_bytes: 0,
             heartbeat_elapsed: 0,
             broadcast: true,
-            tell_commits: false,
-            owes_commits: false,
+            flush_commits: false,
+            has_deferred_commits: false,
             // Others learn at once that their proposals are bound to this term.
             heartbeat: true,
         }));
@@ -228,16 +228,16 @@ impl Raft {
         }
     }
 
-    /// Whether a quorum was heard since the last call; everyone starts from silence again.
+    /// Whether a quorum was active since the last call. Resets the activity of all peers.
     fn is_quorum_active(&mut self) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
         let active = |id| leader.progress.get(&id).map(|peer| peer.recent_active);
-        let heard = self.voters.tally(active) == Tally::Won;
+        let has_quorum = self.voters.tally(active) == Tally::Won;
         for (id, peer) in &mut leader.progress {
             peer.recent_active = *id == self.config.id;
         }
-        heard
+        has_quorum
     }
 }

@@ -1,56 +1,56 @@
-//! What a member does on a leader's word: take entries, learn the commit, start anew from a snapshot.
+//! Handles the leader's messages: entries, commit indexes and snapshots.
 //!
-//! Acknowledgements are only formed here; they leave when what they say is durable.
+//! Acknowledgements are created here, but sent only when the acknowledged entries are durable.
 
 use crate::role::State;
 use crate::{Message, MessageKind, NO_MEMBER, Raft, Refused, Snapshot};
 
 impl Raft {
-    /// `App`, `Heartbeat` or `Snap` in this term: its sender leads.
-    pub(crate) fn hear_leader(&mut self, message: Message) -> Result<(), Refused> {
+    /// Handles an `App`, `Heartbeat` or `Snap` of this term. Its sender is the leader.
+    pub(crate) fn handle_leader_message(&mut self, message: Message) -> Result<(), Refused> {
         match &mut self.state {
             State::Follower { leader } => {
-                assert!(*leader == NO_MEMBER || *leader == message.from, "a second leader is refused at the door");
+                assert!(*leader == NO_MEMBER || *leader == message.from, "a second leader is refused by `step`");
                 *leader = message.from;
                 self.election_elapsed = 0;
             }
             State::PreCandidate { .. } | State::Candidate { .. } => self.become_follower(self.term, message.from),
-            State::Leader(_) => unreachable!("another leader in this leader's own term is refused at the door"),
+            State::Leader(_) => unreachable!("another leader in this leader's own term is refused by `step`"),
         }
         match message.kind {
-            MessageKind::App => self.take_entries(message),
+            MessageKind::App => self.handle_append(message),
             MessageKind::Heartbeat => {
                 if message.log_term == self.term {
-                    self.binds_in = self.term;
+                    self.binding_announced_in = self.term;
                 }
                 self.commit_to(message.commit);
-                let mut answer = Message::new(MessageKind::HeartbeatResp, message.from);
-                answer.context = message.context;
-                self.send(answer);
+                let mut response = Message::new(MessageKind::HeartbeatResp, message.from);
+                response.context = message.context;
+                self.send(response);
             }
             MessageKind::Snap => {
                 let snapshot = message.snapshot.ok_or(Refused::Malformed)?;
-                self.take_snapshot(message.from, snapshot);
+                self.handle_snapshot(message.from, snapshot);
             }
-            other => unreachable!("{other:?} is not said by leaders"),
+            other => unreachable!("{other:?} is not sent by leaders"),
         }
         Ok(())
     }
 
-    fn take_entries(&mut self, message: Message) {
-        let mut answer = Message::new(MessageKind::AppResp, message.from);
+    fn handle_append(&mut self, message: Message) {
+        let mut response = Message::new(MessageKind::AppResp, message.from);
         if message.index < self.commit {
-            answer.index = self.commit;
-            return self.send(answer);
+            response.index = self.commit;
+            return self.send(response);
         }
         if !self.tail.matches(message.index, message.log_term) {
-            // Where may the logs agree? Not at a position whose term here is above the leader's term there.
+            // The logs cannot match at an index whose local term is above the leader's `log_term`.
             let (hint, term) = self.tail.conflict_hint(message.index.min(self.tail.last_index()), message.log_term);
-            answer.index = message.index;
-            answer.reject = true;
-            answer.reject_hint = hint;
-            answer.log_term = term;
-            return self.send(answer);
+            response.index = message.index;
+            response.reject = true;
+            response.reject_hint = hint;
+            response.log_term = term;
+            return self.send(response);
         }
         let last_new = message.index + message.entries.len() as u64;
         let known = message.entries.iter().take_while(|entry| self.tail.matches(entry.index, entry.term)).count();
@@ -68,18 +68,18 @@ impl Raft {
             self.tail.extend(message.entries.into_iter().skip(known));
         }
         self.commit_to(message.commit.min(last_new));
-        answer.index = last_new;
-        self.send(answer);
+        response.index = last_new;
+        self.send(response);
     }
 
-    fn take_snapshot(&mut self, from: crate::MemberId, snapshot: Snapshot) {
+    fn handle_snapshot(&mut self, from: crate::MemberId, snapshot: Snapshot) {
         let restored = self.restore(snapshot);
-        let mut answer = Message::new(MessageKind::AppResp, from);
-        answer.index = if restored { self.tail.last_index() } else { self.commit };
-        self.send(answer);
+        let mut response = Message::new(MessageKind::AppResp, from);
+        response.index = if restored { self.tail.last_index() } else { self.commit };
+        self.send(response);
     }
 
-    /// Starts anew from a snapshot, unless it says nothing new. The Store gets it once its position is durable.
+    /// Restarts the log from a snapshot, unless it is redundant. The Store gets it once its position is durable.
     fn restore(&mut self, snapshot: Snapshot) -> bool {
         let meta = &snapshot.meta;
         if meta.index <= self.commit {
@@ -87,7 +87,7 @@ impl Raft {
         }
         let voters = crate::voters::Voters::from_state(&meta.conf_state);
         if !voters.contains(self.config.id) {
-            return false; // It was not meant for us.
+            return false; // This member is not in its configuration.
         }
         if self.tail.matches(meta.index, meta.term) {
             // The entries are here already; knowing that they are committed is all that was missing.

@@ -1,8 +1,8 @@
-//! Consensus as a value.
+//! Raft consensus as a pure state machine.
 //!
-//! A [`Raft`] is one member's part in keeping one log equal everywhere. It is a value: messages, ticks and numbers go in
-//! through its methods, [`Raft::take`] brings work out, and nothing else happens. It never does IO, never looks at a clock,
-//! never asks the system for randomness (a seed is given at birth), and never looks inside an entry.
+//! A [`Raft`] is the consensus state of one member. Messages, ticks and log positions go in through its methods, and
+//! [`Raft::take`] returns the resulting work. It does no IO, reads no clock, takes its randomness from a seed, and
+//! never decodes an entry.
 //!
 //! ```text
 //!     tick ─┐                             ┌─▶ messages   to peers, may be lost
@@ -14,23 +14,23 @@
 //!           │        └─ applied ◀─┴─────────────── an index, applied ────┘
 //! ```
 //!
-//! It speaks etcd's raft (v3.7): the kinds of messages, their fields and their meaning are etcd's, so that members of both
-//! can share a cluster. Storage is asynchronous and that is the only mode: a leader sends entries to its peers and to its
-//! own Log at once, and counts its own copy when the Log says so.
+//! It implements the protocol of etcd's raft (v3.7) with the same messages and fields, so both can share a cluster.
+//! Storage is always asynchronous: a leader sends entries to its peers and to its own Log in parallel, and counts its
+//! own copy when the Log reports it durable.
 //!
-//! What always holds, and is asserted:
+//! Asserted invariants:
 //!
 //! * applied ≤ handed out ≤ min(commit, durable), and commit ≤ last.
-//! * Term and commit never fall; a committed entry is never replaced.
-//! * What promises something leaves only after the promise is durable: acknowledgements, votes and vote requests. (etcd
-//!   sends vote requests earlier. Waiting makes it impossible that a member that crashes in between campaigns twice in one
-//!   term and makes two different entries with equal index and term.)
-//! * An entry counts as durable only while no write under way could change it (see `writes`).
+//! * Term and commit never decrease; a committed entry is never replaced.
+//! * Acknowledgements, votes and vote requests are sent only after the state that they reflect is durable. (etcd
+//!   sends vote requests earlier. Waiting prevents a member that crashes in between from campaigning twice in one
+//!   term and creating two different entries with equal index and term.)
+//! * An entry counts as durable only while no write in flight could change it (see `writes`).
 //!
-//! The files: `message` (words), `tail` (the log in memory), `writes` (writes under way), `voters` and `quorum` (who
-//! decides), `role` (what each role holds), `election`, `replication` (leader), `follower`, `change` (membership),
-//! `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (the door for messages),
-//! `contradiction` (what no correct member says), `output`, `status`.
+//! The files: `message` (protocol types), `tail` (the log in memory), `writes` (writes in flight), `voters` and
+//! `quorum` (configurations and majorities), `role` (per-role state), `election`, `replication` (leader), `follower`,
+//! `change` (membership), `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (validation
+//! and dispatch of messages), `contradiction` (protocol violations), `error`, `output`, `status`.
 
 mod change;
 mod contradiction;
@@ -72,10 +72,10 @@ use tail::Tail;
 use voters::Voters;
 use writes::Writes;
 
-/// What a member is told at birth and never changes.
+/// The fixed settings of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Config {
-    /// This member. Not zero, and not one of etcd's two reserved ids at the very top.
+    /// This member. Not zero, and not one of the two highest ids, which etcd reserves.
     pub id: MemberId,
     /// Ticks without a leader before an election is considered; the real limit is drawn from `election_ticks..2 * election_ticks`.
     pub election_ticks: u32,
@@ -85,19 +85,19 @@ pub struct Config {
     pub message_bytes_max: usize,
     /// Append messages sent to one peer and not yet acknowledged.
     pub inflight_messages_max: usize,
-    /// Payload bytes in those messages; the message that reaches it may pass it.
+    /// Payload bytes in those messages. The last message may exceed the limit.
     pub inflight_bytes_max: usize,
-    /// Payload bytes a leader appends ahead of what it has applied; a single proposal may always pass.
+    /// Payload bytes that a leader may append beyond what it has applied. A single proposal may exceed the limit.
     pub uncommitted_bytes_max: usize,
-    /// Ask whether an election could be won before disturbing anyone.
+    /// Check that an election could be won before increasing the term.
     pub pre_vote: bool,
-    /// A leader that does not hear a quorum steps down, and votes are refused while a leader is heard.
+    /// A leader without an active quorum steps down, and vote requests are ignored while a leader is active.
     pub check_quorum: bool,
-    /// A commit alone is not sent at once: it goes with the next entries, with a heartbeat, or when the driver says so
-    /// ([`Raft::tell_commits`]). Whoever has handed on a proposal is told at once, and so is everyone while the leader's
+    /// Defers messages that only advance the commit index, until the next entries, a heartbeat or
+    /// [`Raft::tell_commits`]. They are not deferred for a member that forwarded the proposal, or while the leader's
     /// own disk lags.
     pub lazy_commits: bool,
-    /// The source of all chance in this value.
+    /// The seed for election timeouts.
     pub seed: u64,
 }
 
@@ -129,7 +129,7 @@ impl Config {
     }
 }
 
-/// What a member finds on its disk at birth. The caller has checked it; contradictions end in an assertion.
+/// The state read from disk at startup. The caller has validated it; inconsistencies fail an assertion.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Restored {
     /// As last written; the commit may lag behind `applied`.
@@ -142,11 +142,11 @@ pub struct Restored {
     pub applied: Index,
 }
 
-/// One member's part in consensus. See the crate.
+/// The consensus state of one member. See the crate documentation.
 #[derive(Debug)]
 pub struct Raft {
     config: Config,
-    chance: fastrand::Rng,
+    rng: fastrand::Rng,
     term: Term,
     vote: MemberId,
     state: State,
@@ -162,26 +162,26 @@ pub struct Raft {
     /// While the Store has not installed everything up to here, this member does not campaign. Zero: nothing is awaited.
     restoring: Index,
     /// Change entries given to the Store whose outcome has not come back through `apply_change`.
-    owed_changes: VecDeque<Index>,
-    /// Where the present configuration comes from: the last change applied, or a snapshot.
+    unapplied_changes: VecDeque<Index>,
+    /// Where the current configuration comes from: the last change applied, or a snapshot.
     configured_at: Index,
-    /// Somebody counts on entries here up to this index; see `contradiction`.
-    doubted: Index,
-    /// The last term whose leader has said that it appends only proposals that are bound to that term, or to none.
-    binds_in: Term,
+    /// The highest commit index that a leader has sent beyond the local log; see `contradiction`.
+    suspected_loss: Index,
+    /// The last term whose leader has announced that it appends only proposals that are bound to that term, or to none.
+    binding_announced_in: Term,
     election_elapsed: u32,
     election_limit: u32,
     contexts: Contexts,
     messages: Vec<Message>,
     reads: Vec<ReadReady>,
-    told_soft: SoftState,
+    reported_soft: SoftState,
 }
 
 impl Raft {
-    /// A member as it is after its disk was read: a follower that knows no leader.
+    /// Creates a follower without a leader from the state on disk.
     ///
     /// The hard state's term may lag behind the last entry's (a torn last write); the vote of such a term cannot have
-    /// been cast. The commit is the highest of what hard state, snapshot and `applied` say.
+    /// been cast. The commit is the highest of those in hard state, snapshot and `applied`.
     pub fn new(config: Config, restored: Restored) -> Raft {
         config.check();
         let Restored { hard_state, snapshot, entries, applied } = restored;
@@ -192,7 +192,7 @@ impl Raft {
         let lost_term = hard_state.term < tail.last_term();
         let mut raft = Raft {
             config,
-            chance: fastrand::Rng::with_seed(config.seed),
+            rng: fastrand::Rng::with_seed(config.seed),
             term: hard_state.term.max(tail.last_term()),
             vote: if lost_term { NO_MEMBER } else { hard_state.vote },
             state: State::Follower { leader: NO_MEMBER },
@@ -204,38 +204,40 @@ impl Raft {
             applied,
             snapshot: None,
             restoring: 0,
-            owed_changes: VecDeque::new(),
+            unapplied_changes: VecDeque::new(),
             configured_at: applied,
-            doubted: 0,
-            binds_in: 0,
+            suspected_loss: 0,
+            binding_announced_in: 0,
             election_elapsed: 0,
             election_limit: 0,
             contexts: Contexts::default(),
             messages: Vec::new(),
             reads: Vec::new(),
-            told_soft: SoftState { leader: NO_MEMBER, role: Role::Follower },
+            reported_soft: SoftState { leader: NO_MEMBER, role: Role::Follower },
         };
         raft.draw_election_limit();
         raft
     }
 
-    /// Proposes normal entries, all or none, in this order. A follower hands them on to the leader and hears no more of it.
+    /// Proposes normal entries, all or none, in this order. A follower forwards them to the leader without
+    /// confirmation.
     ///
     /// # Errors
     /// See [`ProposeError`]; nothing was proposed then.
     pub fn propose(&mut self, data: Vec<Bytes>) -> Result<(), ProposeError> {
         let entries = data.into_iter().map(|data| Entry { data, ..Entry::default() }).collect();
-        self.offer(NO_MEMBER, entries, None)
+        self.route_proposal(NO_MEMBER, entries, None)
     }
 
-    /// The term to which proposals made now are bound: only the leader of that term appends them, and no member hands them
-    /// on. Once an entry of a later term has been applied, such a proposal is either applied too or never will be.
+    /// The term to which new proposals are bound: only the leader of that term appends them, and no member forwards
+    /// them further. Once an entry of a later term has been applied, such a proposal is either applied too or never
+    /// will be.
     ///
-    /// None: they are bound to no term, because no leader is known, or the leader has not said that it keeps to this.
+    /// None if no leader is known, or the leader has not announced support for binding.
     pub fn binding_term(&self) -> Option<Term> {
         let binds = match self.state {
             State::Leader(_) => true,
-            State::Follower { leader } => leader != NO_MEMBER && self.binds_in == self.term,
+            State::Follower { leader } => leader != NO_MEMBER && self.binding_announced_in == self.term,
             State::PreCandidate { .. } | State::Candidate { .. } => false,
         };
         binds.then_some(self.term)
@@ -246,17 +248,17 @@ impl Raft {
         self.tail.last_index()
     }
 
-    /// Asks for a read round. The answer comes as [`ReadReady`] with the same context, or never (messages get lost, leaders
-    /// change): the caller asks again after a while and after every change of leader, with another context.
+    /// Starts a read round. The result is a [`ReadReady`] with the same context. It may never arrive, so the caller
+    /// retries with a new context after a timeout and after every leader change.
     ///
-    /// A context must not be empty and must never be used again, by no member of the cluster; that the caller keeps this
-    /// for itself is asserted.
+    /// A context must not be empty and must never be reused by any member. Reuse of a recent local context fails an
+    /// assertion.
     ///
     /// # Errors
     /// [`ProposeError`]; the context counts as used.
     pub fn read(&mut self, context: Bytes) -> Result<(), ProposeError> {
-        self.contexts.note(&context);
-        self.ask(ReadRequest { from: self.config.id, context })
+        self.contexts.record(&context);
+        self.route_read(ReadRequest { from: self.config.id, context })
     }
 
     /// The Log has this append and all before it. Marks may be skipped, repeated and late.
@@ -277,10 +279,10 @@ impl Raft {
         if index <= self.applied {
             return;
         }
-        while let Some(change) = self.owed_changes.pop_front_if(|change| *change <= index) {
+        while let Some(change) = self.unapplied_changes.pop_front_if(|change| *change <= index) {
             assert!(
                 change <= self.configured_at,
-                "the change at {change} must be made known before it counts as applied"
+                "the change at {change} must be passed to `apply_change` before it counts as applied"
             );
         }
         self.free_uncommitted(self.applied, index);
@@ -291,7 +293,7 @@ impl Raft {
         self.leave_joint_if_due();
     }
 
-    /// The snapshot that was taken and that the Store has not installed yet; 0 if there is none.
+    /// The index of the accepted snapshot that the Store has not installed yet, or 0.
     pub fn restoring(&self) -> Index {
         self.restoring
     }
@@ -306,20 +308,20 @@ impl Raft {
     pub fn take(&mut self, out: &mut Output) {
         self.flush();
         self.take_append(out);
-        let free = self.writes.settle();
-        assert!(free.own_vote.is_none(), "a vote is always written before it counts");
-        self.messages.extend(free.messages);
+        let released = self.writes.settle();
+        assert!(released.own_vote.is_none(), "a vote is always written before it counts");
+        self.messages.extend(released.messages);
         self.hand_out(out);
         out.messages.append(&mut self.messages);
         out.reads.append(&mut self.reads);
         let soft = self.soft_state();
-        if soft != self.told_soft {
-            self.told_soft = soft;
+        if soft != self.reported_soft {
+            self.reported_soft = soft;
             out.soft = Some(soft);
         }
     }
 
-    /// Whether [`Raft::take`] would bring anything out.
+    /// Whether [`Raft::take`] would return any work.
     pub fn has_work(&self) -> bool {
         !self.messages.is_empty()
             || !self.reads.is_empty()
@@ -328,7 +330,7 @@ impl Raft {
             || self.restore_is_ready()
             || (self.snapshot.is_none() && self.commit.min(self.tail.durable()) > self.handed)
             || (!self.writes.held.is_empty() && self.writes.is_clear())
-            || self.soft_state() != self.told_soft
+            || self.soft_state() != self.reported_soft
     }
 
     /// The configuration as it is now.
@@ -336,7 +338,7 @@ impl Raft {
         self.voters.state()
     }
 
-    /// The term of the entry at `index`, while it (or a neighbour that remembers it) is in memory.
+    /// The term at `index`, if that entry is in memory or is the last compacted one.
     pub fn term_of(&self, index: Index) -> Option<Term> {
         self.tail.term(index)
     }
@@ -355,7 +357,7 @@ impl Raft {
 
     fn wants_append(&self) -> bool {
         let snapshot_waits = matches!(self.snapshot, Some((_, None)));
-        self.tail.has_untaken() || snapshot_waits || self.hard_state() != self.writes.told
+        self.tail.has_untaken() || snapshot_waits || self.hard_state() != self.writes.submitted
     }
 
     /// Everything new since the last append, as one write.
@@ -363,21 +365,24 @@ impl Raft {
         if !self.wants_append() {
             return;
         }
-        let told = self.writes.told;
+        let submitted = self.writes.submitted;
         let now = self.hard_state();
-        assert!(now.term >= told.term && now.commit >= told.commit, "term and commit never fall: {told:?} to {now:?}");
+        assert!(
+            now.term >= submitted.term && now.commit >= submitted.commit,
+            "term and commit never decrease: {submitted:?} to {now:?}"
+        );
         assert!(now.commit <= self.tail.last_index(), "no entry is committed that does not exist");
         let entries = self.tail.take();
         let new_snapshot = matches!(self.snapshot, Some((_, None)));
-        let must_sync = !entries.is_empty() || new_snapshot || (now.term, now.vote) != (told.term, told.vote);
+        let must_sync = !entries.is_empty() || new_snapshot || (now.term, now.vote) != (submitted.term, submitted.vote);
         let mark = self.writes.begin(self.tail.last_index(), self.tail.last_term(), must_sync);
         let mut snapshot = None;
         if new_snapshot && let Some((content, sequence)) = &mut self.snapshot {
             *sequence = Some(mark.sequence);
             snapshot = Some(content.meta.clone());
         }
-        self.writes.told = now;
-        let hard_state = (now != told).then_some(now);
+        self.writes.submitted = now;
+        let hard_state = (now != submitted).then_some(now);
         out.appends.push(Append { mark, entries, hard_state, snapshot, must_sync });
     }
 
@@ -385,13 +390,13 @@ impl Raft {
         matches!(self.snapshot, Some((_, Some(sequence))) if self.writes.is_done(sequence))
     }
 
-    /// What the Store may have: nobody answers for what its own disk does not hold.
+    /// Outputs the snapshot and the committed entries for the Store, as far as they are durable locally.
     fn hand_out(&mut self, out: &mut Output) {
         if self.restore_is_ready()
             && let Some((snapshot, _)) = self.snapshot.take()
         {
             assert!(out.restore.is_none() && out.committed.is_empty(), "the driver empties an output before the next");
-            assert!(snapshot.meta.index > self.handed, "a snapshot never takes the Store back");
+            assert!(snapshot.meta.index > self.handed, "a snapshot is ahead of the Store");
             self.handed = snapshot.meta.index;
             out.restore = Some(snapshot);
         }
@@ -401,7 +406,7 @@ impl Raft {
         }
         let entries = self.tail.slice(self.handed + 1..=ready);
         let changes = entries.iter().filter(|entry| entry.kind.is_change());
-        self.owed_changes.extend(changes.map(|entry| entry.index));
+        self.unapplied_changes.extend(changes.map(|entry| entry.index));
         self.handed = ready;
         out.committed.extend(entries);
     }
@@ -419,7 +424,7 @@ impl Raft {
         self.commit = index;
     }
 
-    /// Puts a message on its way, or keeps it until what it promises is durable.
+    /// Queues a message. Votes, vote requests and acknowledgements are held until the state they reflect is durable.
     fn send(&mut self, mut message: Message) {
         use MessageKind::*;
         if message.from == NO_MEMBER {

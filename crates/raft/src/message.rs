@@ -1,21 +1,21 @@
-//! What members say to each other and what they keep: the words of consensus, without their encoding.
+//! The messages and persistent types of the protocol, without their encoding.
 //!
-//! Numbers and field meanings mirror etcd's `raftpb` exactly; turning these values into bytes and back is the edge's work.
-//! Nothing here decides anything, and nothing here looks inside an entry's data.
+//! Numbers and field meanings mirror etcd's `raftpb` exactly. Callers encode and decode them. This module has no
+//! protocol logic and never looks inside an entry's data.
 
 use bytes::Bytes;
 
-/// Identifies a member for ever. Zero ([`NO_MEMBER`]) means "nobody".
+/// Identifies a member permanently. Zero is [`NO_MEMBER`].
 pub type MemberId = u64;
 /// A period with at most one leader. Zero is before any election.
 pub type Term = u64;
 /// The position of an entry in the log. The first entry has index 1.
 pub type Index = u64;
 
-/// "Nobody": no vote cast, no leader known, no transfer under way.
+/// No vote cast, no leader known, no transfer under way.
 pub const NO_MEMBER: MemberId = 0;
 
-/// The bytes that mark a vote request made on the leader's own wish (a transfer), which leases must not stop.
+/// The context of vote requests in a leadership transfer. They override the leader's lease.
 pub const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
 /// A number that names no variant of the enum it was turned into.
@@ -95,7 +95,7 @@ fn varint_len(value: u64) -> usize {
     bits.div_ceil(7)
 }
 
-/// What a member must find again after a crash, besides its entries.
+/// The state that must survive a crash, besides the entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct HardState {
     /// The highest term seen.
@@ -111,9 +111,9 @@ pub struct HardState {
 pub struct ConfState {
     /// Members whose votes and acknowledgements count.
     pub voters: Vec<MemberId>,
-    /// Members that receive everything and count for nothing.
+    /// Members that receive entries but do not count towards a quorum.
     pub learners: Vec<MemberId>,
-    /// The voters being left behind. Not empty means the configuration is joint: both majorities are needed.
+    /// The voters of the old configuration. Not empty means the configuration is joint: both majorities are needed.
     pub voters_outgoing: Vec<MemberId>,
     /// Outgoing voters that become learners when the joint configuration is left.
     pub learners_next: Vec<MemberId>,
@@ -121,7 +121,7 @@ pub struct ConfState {
     pub auto_leave: bool,
 }
 
-/// Where a snapshot stands in the log, and the configuration there.
+/// A snapshot's position in the log, and the configuration at that position.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SnapshotMeta {
     /// The last entry the snapshot covers.
@@ -149,7 +149,7 @@ pub enum MessageKind {
     Hup = 0,
     /// Local: send heartbeats.
     Beat = 1,
-    /// A proposal handed on to the leader; carries entries of which only kind and data count, and no term.
+    /// A proposal forwarded to the leader; carries entries of which only kind and data count, and no term.
     Prop = 2,
     /// Entries after `(index, log_term)`, and the leader's commit.
     App = 3,
@@ -161,7 +161,7 @@ pub enum MessageKind {
     VoteResp = 6,
     /// A snapshot for a member whose next entry the leader no longer holds.
     Snap = 7,
-    /// The leader lives; `commit` is safe for this member; `context` belongs to a read round.
+    /// The leader is alive. `commit` is safe for the receiver, and `context` identifies a read round.
     Heartbeat = 8,
     /// Answers a heartbeat, echoing its context.
     HeartbeatResp = 9,
@@ -169,7 +169,7 @@ pub enum MessageKind {
     Unreachable = 10,
     /// Local: how sending a snapshot ended.
     SnapStatus = 11,
-    /// Local: the leader must make sure that a quorum still hears it.
+    /// Local: check that a quorum is still active.
     CheckQuorum = 12,
     /// Asks the leader to hand leadership to `from`.
     TransferLeader = 13,
@@ -181,7 +181,7 @@ pub enum MessageKind {
     ReadIndexResp = 16,
     /// Asks whether a vote would be granted in `term`, changing nothing.
     PreVote = 17,
-    /// Answers that question.
+    /// Grants or rejects a pre-vote.
     PreVoteResp = 18,
     /// Local to etcd's storage threads; never used here.
     StorageAppend = 19,
@@ -191,7 +191,7 @@ pub enum MessageKind {
     StorageApply = 21,
     /// Local to etcd's storage threads; never used here.
     StorageApplyResp = 22,
-    /// Local wish: behave as if the leader were unknown.
+    /// Local: forget the current leader.
     ForgetLeader = 23,
 }
 
@@ -226,7 +226,7 @@ impl MessageKind {
         ]
     };
 
-    /// Kinds that a member says only to itself. From the network they are refused.
+    /// Kinds that are only used within a member. They are refused from the network.
     pub fn is_local(self) -> bool {
         use MessageKind::*;
         matches!(
@@ -242,13 +242,13 @@ impl MessageKind {
         )
     }
 
-    /// Kinds that answer something. They are taken only from members of the configuration.
+    /// Response kinds. They are accepted only from members of the configuration.
     pub fn is_response(self) -> bool {
         use MessageKind::*;
         matches!(self, AppResp | VoteResp | HeartbeatResp | ReadIndexResp | PreVoteResp)
     }
 
-    /// Requests handed on towards the leader, which belong to no term.
+    /// Requests forwarded towards the leader, which belong to no term.
     pub(crate) fn is_termless(self) -> bool {
         matches!(self, MessageKind::Prop | MessageKind::ReadIndex)
     }
@@ -273,28 +273,28 @@ impl TryFrom<u8> for MessageKind {
 /// One message between members. Fields that a kind does not use are zero or empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
-    /// What it is.
+    /// The message type.
     pub kind: MessageKind,
     /// The receiver.
     pub to: MemberId,
-    /// The sender; for `TransferLeader` the member that shall lead.
+    /// The sender; for `TransferLeader` the transferee.
     pub from: MemberId,
     /// The sender's term; for (pre-)votes and granted pre-votes the term campaigned for; zero on `Prop` and `ReadIndex`.
     pub term: Term,
     /// The term of the entry at `index` (`App`, votes), or at `reject_hint` (rejecting `AppResp`). `Prop`: the term to which it
-    /// is bound, or zero. `Heartbeat`: the leader's term if it keeps to such bounds.
+    /// is bound, or zero. `Heartbeat`: the leader's term if it supports bound proposals.
     pub log_term: Term,
     /// See the kind.
     pub index: Index,
     /// `App`: contiguous from `index + 1`. `Prop`, `ReadIndex`, `ReadIndexResp`: see the kind.
     pub entries: Vec<Entry>,
-    /// The leader's commit (`App`), or what of it this member surely holds (`Heartbeat`).
+    /// The leader's commit index (`App`), limited to the receiver's matched index (`Heartbeat`).
     pub commit: Index,
     /// Unused between members.
     pub vote: MemberId,
     /// Only on `Snap`.
     pub snapshot: Option<Snapshot>,
-    /// The answer is "no".
+    /// The request is rejected.
     pub reject: bool,
     /// Where the logs may agree.
     pub reject_hint: Index,

@@ -1,8 +1,8 @@
-//! What comes out of the value: everything the driver must do next, as plain data.
+//! The work that the driver must do next, as plain data.
 //!
 //! An `Output` is filled by [`Raft::take`](crate::Raft::take) and emptied by the driver before the next one. The parts do
 //! not wait for each other, except that `restore` comes before `committed`, and that appends and committed entries keep
-//! their order. Nothing in `messages` waits for the disk any more: what had to, has.
+//! their order. `messages` can be sent at once: any write that they depend on is already durable.
 
 use bytes::Bytes;
 
@@ -15,13 +15,13 @@ pub struct Output {
     pub messages: Vec<Message>,
     /// For the Log, in order.
     pub appends: Vec<Append>,
-    /// For the Store: committed and durable here; each exactly once, in order, without holes but for `restore`.
+    /// For the Store: committed and durable here; each exactly once, in order, without gaps except after `restore`.
     pub committed: Vec<Entry>,
     /// For the Store, before `committed`: replace the whole state by this snapshot, which is durable in the log.
     pub restore: Option<Snapshot>,
-    /// Read rounds that have ended well.
+    /// Confirmed read rounds.
     pub reads: Vec<ReadReady>,
-    /// Present when the role or the known leader is another than in the last output.
+    /// Present when the role or the known leader has changed since the last output.
     pub soft: Option<SoftState>,
 }
 
@@ -47,7 +47,7 @@ impl Output {
     }
 }
 
-/// Names one append. The Log gives it back when this append and all before it are durable.
+/// Identifies an append. The Log returns it when this append and all before it are durable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct AppendMark {
     /// Counts appends from 1 since this value was made.
@@ -67,7 +67,7 @@ pub struct Append {
     pub entries: Vec<Entry>,
     /// The new hard state, when it has changed.
     pub hard_state: Option<HardState>,
-    /// The log starts anew after this position; what was written before it counts no more.
+    /// The log restarts after this position. Everything written earlier is discarded.
     pub snapshot: Option<SnapshotMeta>,
     /// Whether `appended` must wait until the disk has it. When false only the commit has moved, and losing that is harmless.
     pub must_sync: bool,
@@ -82,7 +82,7 @@ pub struct ReadReady {
     pub context: Bytes,
 }
 
-/// What everybody likes to know and nobody needs to store.
+/// Volatile state, which is reported but not stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SoftState {
     /// The leader of this term, or [`NO_MEMBER`](crate::NO_MEMBER).

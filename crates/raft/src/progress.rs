@@ -1,4 +1,4 @@
-//! What the leader knows of one member's log, and how much it dares to send ahead.
+//! The leader's view of one member's log, and flow control for it.
 //!
 //! ```text
 //!            rejection, loss                 first entry is gone
@@ -12,7 +12,7 @@
 //!
 //! Probe: one message at a time until the logs are known to agree somewhere. Replicate: a stream of messages, bounded by
 //! count and by bytes, `next` moving ahead of acknowledgements. Snapshot: nothing until the snapshot has ended.
-//! It only counts; what to send is decided in `replication`.
+//! This module only keeps count. `replication` decides what to send.
 
 use std::collections::VecDeque;
 
@@ -75,15 +75,15 @@ pub(crate) struct Progress {
     /// The next entry to send. Always above `matched`.
     pub(crate) next: Index,
     pub(crate) stream: Stream,
-    /// Heard from since the last quorum check.
+    /// Has responded since the last quorum check.
     pub(crate) recent_active: bool,
     pub(crate) learner: bool,
     /// Wait for an acknowledgement or a heartbeat answer before sending more.
     paused: bool,
-    /// The highest commit the member has been told, as far as it can use it.
+    /// The commit index last sent to the member, as far as it can use it.
     sent_commit: Index,
-    /// The last entry that the member itself has asked for: its clients wait to hear that it is committed.
-    pub(crate) asked: Index,
+    /// The last entry that this member proposed. Its clients are waiting for the commit.
+    pub(crate) last_proposed: Index,
     in_flight: InFlight,
 }
 
@@ -97,7 +97,7 @@ impl Progress {
             learner,
             paused: false,
             sent_commit: 0,
-            asked: 0,
+            last_proposed: 0,
             in_flight: InFlight { sent: VecDeque::new(), bytes: 0, messages_max, bytes_max },
         }
     }
@@ -129,7 +129,7 @@ impl Progress {
         self.sent_commit = index;
     }
 
-    /// The snapshot being sent has ended. Either way: wait for a sign of life before sending again.
+    /// Sending a snapshot has succeeded or failed. Either way, pause until the member responds.
     pub(crate) fn snapshot_ended(&mut self, ok: bool) {
         if !ok {
             self.stream = Stream::Snapshot { pending: 0 };
@@ -175,21 +175,21 @@ impl Progress {
         self.sent_commit = commit;
     }
 
-    pub(crate) fn told_commit(&mut self, commit: Index) {
+    pub(crate) fn set_sent_commit(&mut self, commit: Index) {
         self.sent_commit = commit;
     }
 
-    /// Whether the member waits for a commit that it has not been told.
+    /// Whether the member waits for a commit index that has not been sent to it.
     pub(crate) fn waits_for_commit(&self) -> bool {
-        self.asked > self.sent_commit
+        self.last_proposed > self.sent_commit
     }
 
-    /// Whether telling `commit` would let the member commit more than it can so far.
+    /// Whether sending `commit` would let the member commit more than it can so far.
     pub(crate) fn can_bump_commit(&self, commit: Index) -> bool {
         commit > self.sent_commit && self.sent_commit < self.next - 1
     }
 
-    /// An acknowledgement. False when it says nothing new.
+    /// Handles an acknowledgement. Returns false if it is stale.
     pub(crate) fn acknowledge(&mut self, index: Index) -> bool {
         if index <= self.matched {
             return false;
@@ -205,7 +205,7 @@ impl Progress {
     }
 
     /// A rejection of the message before `rejected + 1`; `hint` is where the logs may agree.
-    /// False when it answers something older than what is known.
+    /// Returns false if the rejection is stale.
     pub(crate) fn step_back(&mut self, rejected: Index, hint: Index) -> bool {
         if self.stream == Stream::Replicate {
             if rejected <= self.matched {
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_is_told_once() {
+    fn a_commit_index_is_sent_once() {
         let mut peer = progress();
         peer.acknowledge(4);
         peer.become_replicate();

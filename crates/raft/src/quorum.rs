@@ -1,19 +1,19 @@
-//! What a majority agrees on. Only computes; knows members by id and nothing about roles or time.
+//! Majority computations over member ids, independent of roles and time.
 
 use crate::{Index, MemberId};
 
-/// How a vote stands.
+/// The state of a vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Tally {
-    /// A majority said yes.
+    /// A majority granted the vote.
     Won,
-    /// A majority said no, or can no longer say yes.
+    /// A majority can no longer be reached.
     Lost,
-    /// Open.
+    /// Not decided yet.
     Pending,
 }
 
-/// The highest index that a majority of `voters` holds; `None` when there are no voters, which holds nothing back.
+/// The highest index that a majority of `voters` holds. `None` without voters, which means no constraint.
 pub(crate) fn majority_index(voters: &[MemberId], held: impl Fn(MemberId) -> Index) -> Option<Index> {
     const ON_STACK: usize = 9;
     let count = voters.len();
@@ -35,7 +35,7 @@ pub(crate) fn majority_index(voters: &[MemberId], held: impl Fn(MemberId) -> Ind
     Some(found[(count - 1) / 2])
 }
 
-/// How `voters` decide, where `vote` tells what is known of each. No voters agree to everything.
+/// Tallies `voters`. `vote` returns the vote of each, if known. An empty set always wins.
 pub(crate) fn majority_vote(voters: &[MemberId], vote: impl Fn(MemberId) -> Option<bool>) -> Tally {
     let needed = voters.len() / 2 + 1;
     let mut yes = 0;

@@ -1,10 +1,10 @@
-//! Linearizable reads: proof that this leader still led after a read was asked for.
+//! Linearizable reads: confirms that this member was still the leader after a read was requested.
 //!
-//! Every read gets a position, counted from 1 within one leadership and never used again. A heartbeat carries the position
-//! of the newest waiting read; whoever answers it confirms all reads up to there and none after. An answer from another
-//! term never gets here (it is dropped by term), and within a term positions only grow: so a late answer can only confirm
-//! reads that were asked for before its heartbeat was sent. No clock is involved, and the contexts that callers and other
-//! members give are only handed back, never used as keys (etcd issue 20418).
+//! Every read gets a position, counted from 1 within one leadership and never reused. A heartbeat carries the position
+//! of the newest waiting read, and its response confirms all reads up to that position. Responses of other terms are
+//! dropped earlier, and positions only grow within a term. A late response can therefore only confirm reads that were
+//! requested before its heartbeat was sent. No clock is involved. The contexts of callers and other members are only
+//! returned, never used as keys (etcd issue 20418).
 //!
 //! A leader that has committed nothing in its term does not know yet what is committed: its reads are held back until then.
 
@@ -15,13 +15,13 @@ use bytes::Bytes;
 use crate::voters::Voters;
 use crate::{Index, MemberId};
 
-/// How many reads may wait at a leader; more are turned back.
+/// How many reads may wait at a leader; more are rejected.
 pub const READS_WAITING_MAX: usize = 65_536;
 
 /// How many contexts are remembered to catch a caller that uses one twice.
 const CONTEXTS_REMEMBERED: usize = 256;
 
-/// A read, and who asked for it.
+/// A read and the member that requested it.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadRequest {
     pub(crate) from: MemberId,
@@ -31,13 +31,13 @@ pub(crate) struct ReadRequest {
 /// The reads of one leadership.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
-    /// Asked for before the first commit of the term.
+    /// Requested before the first commit of the term.
     held: Vec<ReadRequest>,
-    /// Asked for, each with the commit of that moment. The first has position `confirmed + 1`.
+    /// Unconfirmed reads, each with the commit index at its start. The first has position `confirmed + 1`.
     waiting: VecDeque<(ReadRequest, Index)>,
     confirmed: u64,
     /// The highest position each member has confirmed.
-    answers: BTreeMap<MemberId, u64>,
+    responses: BTreeMap<MemberId, u64>,
 }
 
 impl Reads {
@@ -76,18 +76,18 @@ impl Reads {
         };
         let position = u64::from_le_bytes(bytes);
         if position > self.newest() {
-            return; // No heartbeat of ours said that.
+            return; // No heartbeat carried this position.
         }
-        let best = self.answers.entry(from).or_default();
+        let best = self.responses.entry(from).or_default();
         *best = position.max(*best);
     }
 
-    /// The reads that a quorum has confirmed since the last call. The leader `id` agrees with itself.
+    /// The reads that a quorum has confirmed since the last call. The leader `id` counts as having confirmed all.
     pub(crate) fn confirm(&mut self, id: MemberId, voters: &Voters) -> Vec<(ReadRequest, Index)> {
         let newest = self.newest();
         let position = |member| match member == id {
             true => newest,
-            false => self.answers.get(&member).copied().unwrap_or(0),
+            false => self.responses.get(&member).copied().unwrap_or(0),
         };
         let Some(agreed) = voters.quorum_index(position) else {
             return Vec::new();
@@ -101,7 +101,7 @@ impl Reads {
     }
 }
 
-/// The contexts given last, to hold callers to their promise never to use one twice.
+/// The most recent contexts, to detect reuse.
 #[derive(Debug, Default)]
 pub(crate) struct Contexts {
     order: VecDeque<Bytes>,
@@ -109,12 +109,12 @@ pub(crate) struct Contexts {
 }
 
 impl Contexts {
-    pub(crate) fn note(&mut self, context: &Bytes) {
+    pub(crate) fn record(&mut self, context: &Bytes) {
         assert!(!context.is_empty(), "a read round needs a context");
         assert!(self.known.insert(context.clone()), "the context of a read round must never be used again");
         self.order.push_back(context.clone());
         if self.order.len() > CONTEXTS_REMEMBERED {
-            let oldest = self.order.pop_front().expect("it was just found too long");
+            let oldest = self.order.pop_front().expect("the queue is not empty");
             self.known.remove(&oldest);
         }
     }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_confirms_what_was_asked_before_its_heartbeat() {
+    fn a_response_confirms_reads_requested_before_its_heartbeat() {
         let mut reads = Reads::default();
         assert!(reads.heartbeat_context().is_empty());
         reads.add(request("a"), 5);
@@ -150,7 +150,7 @@ mod tests {
         reads.answered(3, &late);
         assert_eq!(reads.confirm(1, &voters()).len(), 1);
         assert!(reads.heartbeat_context().is_empty());
-        // A repeated answer says nothing about a read that comes later.
+        // A duplicate response does not confirm a later read.
         reads.add(request("c"), 7);
         reads.answered(2, &late);
         reads.answered(3, &late);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_contexts_count_for_nothing() {
+    fn unknown_contexts_are_ignored() {
         let mut reads = Reads::default();
         reads.add(request("a"), 5);
         reads.answered(2, b"");
@@ -171,15 +171,15 @@ mod tests {
     #[should_panic(expected = "never be used again")]
     fn a_context_used_twice_is_noticed() {
         let mut contexts = Contexts::default();
-        contexts.note(&Bytes::from_static(b"x"));
-        contexts.note(&Bytes::from_static(b"x"));
+        contexts.record(&Bytes::from_static(b"x"));
+        contexts.record(&Bytes::from_static(b"x"));
     }
 
     #[test]
     fn remembering_contexts_is_bounded() {
         let mut contexts = Contexts::default();
         for number in 0..10 * CONTEXTS_REMEMBERED {
-            contexts.note(&Bytes::from(number.to_le_bytes().to_vec()));
+            contexts.record(&Bytes::from(number.to_le_bytes().to_vec()));
         }
         assert_eq!((contexts.order.len(), contexts.known.len()), (CONTEXTS_REMEMBERED, CONTEXTS_REMEMBERED));
     }

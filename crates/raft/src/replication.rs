@@ -1,8 +1,7 @@
-//! The leader's work: append what is proposed, bring it to everyone, and see what a quorum holds.
+//! The leader's side: appends proposals, replicates them and advances the commit index.
 //!
-//! Sending is put off until the next output ([`Raft::take`] flushes): many proposals and acknowledgements that came in
-//! between become one message for each peer. Answers that ask for something particular (a rejected probe, a heartbeat of a
-//! peer that lags) are acted on at once, as in etcd.
+//! Sending is deferred until [`Raft::take`], so that many proposals and acknowledgements result in one message per
+//! peer. Rejected probes and heartbeat responses of lagging peers are handled at once, as in etcd.
 
 use crate::progress::Stream;
 use crate::read::ReadRequest;
@@ -19,13 +18,13 @@ impl Raft {
             unreachable!("only a leader appends proposals");
         };
         if !self.voters.is_voter(self.config.id) {
-            // It only finishes what it has begun. More entries here than at the voters could stop them from electing.
+            // It only finishes pending entries. A longer log than the voters have could block their election.
             return Err(DropReason::Removed);
         }
         if leader.transferee != NO_MEMBER {
             return Err(DropReason::Transferring);
         }
-        let pending_change = self.vet_changes(leader.pending_change, &mut entries);
+        let pending_change = self.filter_changes(leader.pending_change, &mut entries);
         let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
         let waiting = leader.uncommitted_bytes;
         // Empty entries always pass: a leader's first one, and the end of a joint configuration.
@@ -60,7 +59,7 @@ impl Raft {
         matches!(&self.state, State::Leader(leader) if leader.broadcast || leader.heartbeat)
     }
 
-    /// Forms the messages that were put off.
+    /// Creates the deferred messages.
     pub(crate) fn flush(&mut self) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -70,7 +69,7 @@ impl Raft {
         if !broadcast && !heartbeat {
             return;
         }
-        leader.owes_commits &= !broadcast;
+        leader.has_deferred_commits &= !broadcast;
         let peers: Vec<MemberId> = leader.progress.keys().copied().filter(|id| *id != self.config.id).collect();
         for to in peers {
             if broadcast {
@@ -81,26 +80,28 @@ impl Raft {
             }
         }
         if let State::Leader(leader) = &mut self.state {
-            leader.tell_commits &= !broadcast;
+            leader.flush_commits &= !broadcast;
         }
     }
 
-    /// Whether a commit was put off, see [`crate::Config::lazy_commits`].
+    /// Whether a commit notification is deferred, see [`crate::Config::lazy_commits`].
+    // RENAME: has_deferred_commits
     pub fn owes_commits(&self) -> bool {
-        matches!(&self.state, State::Leader(leader) if leader.owes_commits)
+        matches!(&self.state, State::Leader(leader) if leader.has_deferred_commits)
     }
 
-    /// Commits that were put off go with the next output.
+    /// Sends the deferred commit notifications with the next output.
+    // RENAME: flush_commits
     pub fn tell_commits(&mut self) {
         if let State::Leader(leader) = &mut self.state
-            && leader.owes_commits
+            && leader.has_deferred_commits
         {
-            leader.tell_commits = true;
+            leader.flush_commits = true;
             leader.broadcast = true;
         }
     }
 
-    /// Sends what there is and what limits allow; if only the commit is news, that.
+    /// Sends pending entries within the limits, or an empty append if only the commit index is new.
     fn stream_to(&mut self, to: MemberId) {
         while self.send_append(to, false) {}
         let commit = self.commit;
@@ -111,14 +112,14 @@ impl Raft {
         let Some(peer) = leader.progress.get(&to).filter(|peer| peer.can_bump_commit(commit)) else {
             return;
         };
-        if lazy && !leader.tell_commits && !peer.waits_for_commit() {
-            leader.owes_commits = true;
+        if lazy && !leader.flush_commits && !peer.waits_for_commit() {
+            leader.has_deferred_commits = true;
         } else {
             self.send_append(to, true);
         }
     }
 
-    /// One append message (or a snapshot in its place), if the peer may be sent one. Whether entries went out.
+    /// Sends one append, or a snapshot instead, unless the peer is paused. Returns whether entries were sent.
     fn send_append(&mut self, to: MemberId, even_if_empty: bool) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
@@ -153,7 +154,7 @@ impl Raft {
         has_entries
     }
 
-    /// The peer needs entries that are gone. Whoever was not heard lately gets nothing: making a snapshot is dear.
+    /// The peer needs compacted entries. Inactive peers are skipped, because snapshots are expensive.
     fn send_snapshot(&mut self, to: MemberId) {
         let index = self.applied.max(self.configured_at);
         let term = self.tail.term(index).expect("the last applied entry's term is in memory");
@@ -178,17 +179,17 @@ impl Raft {
             return;
         };
         let commit = peer.matched.min(self.commit);
-        peer.told_commit(commit);
+        peer.set_sent_commit(commit);
         let mut message = Message::new(MessageKind::Heartbeat, to);
         message.commit = commit;
         message.context = leader.reads.heartbeat_context();
-        // etcd leaves this empty and does not look at it: a leader of etcd binds no proposals.
+        // Announces support for bound proposals. etcd leaves this field empty and ignores it.
         message.log_term = self.term;
         self.send(message);
     }
 
-    /// A follower has taken entries, or could not.
-    pub(crate) fn hear_append_answer(&mut self, message: &Message) {
+    /// Handles a follower's acknowledgement or rejection.
+    pub(crate) fn handle_append_response(&mut self, message: &Message) {
         let from = message.from;
         let last = self.tail.last_index();
         let first = self.tail.first();
@@ -200,7 +201,7 @@ impl Raft {
         };
         peer.recent_active = true;
         if message.reject {
-            // The follower says: at the hint my term is such. Anything here with a higher term cannot be there.
+            // `log_term` is the follower's term at the hint. Local entries with a higher term cannot match.
             let mut hint = message.reject_hint;
             if message.log_term > 0 {
                 (hint, _) = self.tail.conflict_hint(hint, message.log_term);
@@ -213,7 +214,7 @@ impl Raft {
             }
             return;
         }
-        assert!(message.index <= last, "an acknowledgement of more than there is, is refused at the door");
+        assert!(message.index <= last, "an acknowledgement beyond the log is refused by `step`");
         let recovers = peer.matched == message.index && peer.stream == Stream::Probe;
         if !peer.acknowledge(message.index) && !recovers {
             return;
@@ -221,7 +222,7 @@ impl Raft {
         match peer.stream {
             Stream::Probe => peer.become_replicate(),
             Stream::Snapshot { .. } if peer.matched + 1 >= first => {
-                // Whatever was installed there: what follows is here.
+                // The log covers everything after the peer's position, whichever snapshot it installed.
                 peer.become_probe();
                 peer.become_replicate();
             }
@@ -230,7 +231,7 @@ impl Raft {
         }
         let caught_up = peer.matched == last;
         let transferee = leader.transferee;
-        // Whatever more may be sent to this peer now goes with the next output, as does a higher commit to everyone.
+        // The next output sends further entries to this peer, and a higher commit index to all.
         leader.broadcast = true;
         self.advance_commit();
         if transferee == from && caught_up {
@@ -238,7 +239,7 @@ impl Raft {
         }
     }
 
-    pub(crate) fn hear_heartbeat_answer(&mut self, message: &Message) {
+    pub(crate) fn handle_heartbeat_response(&mut self, message: &Message) {
         let from = message.from;
         let last = self.tail.last_index();
         let State::Leader(leader) = &mut self.state else {
@@ -249,7 +250,7 @@ impl Raft {
         };
         peer.recent_active = true;
         peer.resume();
-        // Also when all that was in flight is lost, and when a probe of a peer that lacks nothing went unanswered.
+        // This also recovers from lost in-flight messages, and from an unanswered probe of an up-to-date peer.
         let lags = peer.matched < last || peer.stream == Stream::Probe;
         if !message.context.is_empty() {
             leader.reads.answered(from, &message.context);
@@ -308,7 +309,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Binds the read to the present commit and asks everyone whether this member still leads.
+    /// Binds the read to the current commit index and schedules heartbeats to confirm the leadership.
     fn begin_read(&mut self, request: ReadRequest) {
         if self.voters.is_only_voter(self.config.id) {
             return self.answer_read(request, self.commit);
@@ -341,8 +342,9 @@ impl Raft {
         self.send(message);
     }
 
-    /// Hands leadership to `to`. A follower asks its leader to do so. Proposals are dropped until it has happened or an
-    /// election timeout has passed. Learners, strangers and this leader itself are passed over silently, as in etcd.
+    /// Transfers leadership to `to`. A follower forwards the request to its leader. Proposals are dropped until the
+    /// transfer succeeds or an election timeout has passed. Learners, unknown ids and the leader itself are ignored as
+    /// targets, as in etcd.
     pub fn transfer_leader(&mut self, to: MemberId) {
         let last = self.tail.last_index();
         let leader = match &mut self.state {
@@ -374,7 +376,7 @@ impl Raft {
         }
     }
 
-    /// The driver could not reach a peer: what was sent ahead is probably lost.
+    /// The driver could not reach a peer. Messages in flight are probably lost.
     pub fn report_unreachable(&mut self, id: MemberId) {
         if let State::Leader(leader) = &mut self.state
             && let Some(peer) = leader.progress.get_mut(&id)

@@ -1,4 +1,4 @@
-//! The roles, each holding only what that role has. Changing role drops the rest.
+//! The roles and their state. Changing the role drops the old role's state.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use crate::progress::Progress;
 use crate::read::Reads;
 use crate::{Index, MemberId, NO_MEMBER};
 
-/// A member's part in its term.
+/// A member's role in its term.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum Role {
-    /// Listens to a leader, or waits for one.
+    /// Follows a leader, or waits for one.
     #[default]
     Follower,
     /// Asks whether an election could be won.
@@ -20,7 +20,7 @@ pub enum Role {
     Leader,
 }
 
-/// A role with its belongings.
+/// A role with its state.
 #[derive(Debug)]
 pub(crate) enum State {
     /// `leader` may be unknown ([`NO_MEMBER`]).
@@ -39,13 +39,13 @@ pub(crate) enum State {
 /// The first answer of each member counts.
 pub(crate) type Votes = BTreeMap<MemberId, bool>;
 
-/// What only a leader has.
+/// The state of a leader.
 #[derive(Debug)]
 pub(crate) struct Leader {
     /// Every member of the configuration, this one too (while it belongs to it).
     pub(crate) progress: BTreeMap<MemberId, Progress>,
     pub(crate) reads: Reads,
-    /// Who shall lead next, or [`NO_MEMBER`].
+    /// The target of a leadership transfer, or [`NO_MEMBER`].
     pub(crate) transferee: MemberId,
     /// No change may be proposed before this index is applied.
     pub(crate) pending_change: Index,
@@ -54,10 +54,10 @@ pub(crate) struct Leader {
     pub(crate) heartbeat_elapsed: u32,
     /// Entries or a commit wait to be sent with the next output.
     pub(crate) broadcast: bool,
-    /// Commits that were put off go with the next output.
-    pub(crate) tell_commits: bool,
-    /// Somebody has not been told of a commit.
-    pub(crate) owes_commits: bool,
+    /// Deferred commit notifications are sent with the next output.
+    pub(crate) flush_commits: bool,
+    /// The commit notification for some peer is deferred.
+    pub(crate) has_deferred_commits: bool,
     /// Heartbeats wait to be sent with the next output.
     pub(crate) heartbeat: bool,
 }

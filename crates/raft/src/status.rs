@@ -1,4 +1,4 @@
-//! A copy of the numbers, for metrics, for answers about the cluster's state, and for drivers that decide about compaction.
+//! A copy of the state for metrics, status requests and decisions about compaction.
 
 use std::collections::BTreeMap;
 
@@ -26,13 +26,14 @@ pub struct Status {
     pub durable: Index,
     /// Everything up to here is committed, as far as known.
     pub commit: Index,
-    /// What the Store was given.
+    /// The last index passed to the Store.
     pub handed: Index,
-    /// What the Store has applied.
+    /// The last index that the Store has applied.
     pub applied: Index,
     /// Payload bytes of the entries in memory.
     pub tail_bytes: usize,
     /// Appends that the Log has not acknowledged.
+    // RENAME: appends_in_flight
     pub appends_under_way: usize,
     /// Voters of both halves of the configuration, sorted.
     pub voters: Vec<MemberId>,
@@ -40,7 +41,7 @@ pub struct Status {
     pub learners: Vec<MemberId>,
     /// Leader only: no change may be proposed before this index is applied.
     pub pending_change: Index,
-    /// Leader only: who shall lead next, or [`NO_MEMBER`].
+    /// Leader only: the target of a leadership transfer, or [`NO_MEMBER`].
     pub transferee: MemberId,
     /// Leader only: every member, this one too.
     pub peers: BTreeMap<MemberId, PeerStatus>,
@@ -57,7 +58,7 @@ pub struct PeerStatus {
     pub stream: Stream,
     /// Nothing is sent until it answers.
     pub paused: bool,
-    /// Heard from since the last quorum check.
+    /// Has responded since the last quorum check.
     pub recent_active: bool,
     /// Whether it is a learner.
     pub learner: bool,
@@ -111,31 +112,31 @@ impl Raft {
     }
 }
 
-/// Single numbers of [`Status`], for those who ask often.
+/// Cheap accessors for single fields of [`Status`].
 impl Raft {
     /// The leader of this term, or [`NO_MEMBER`].
     pub fn leader_id(&self) -> MemberId {
         self.leader()
     }
 
-    /// Whether a leader is known here that has said nothing for longer than any voter would wait. Who cannot campaign (it
-    /// learns, or has no configuration yet) goes on knowing it for ever.
+    /// Whether the known leader has sent nothing for the longest election timeout. A member that cannot campaign (a
+    /// learner, or one without a configuration) never forgets its leader by itself.
     pub fn leader_is_silent(&self) -> bool {
         let is_led = matches!(self.state, State::Follower { leader } if leader != NO_MEMBER);
         is_led && self.election_elapsed >= 2 * self.config.election_ticks
     }
 
-    /// Whether this member leads and is handing that over; until then it takes no proposals.
+    /// Whether this member is transferring its leadership. It accepts no proposals meanwhile.
     pub fn is_transferring(&self) -> bool {
         matches!(&self.state, State::Leader(leader) if leader.transferee != NO_MEMBER)
     }
 
-    /// What this member is.
+    /// This member's role.
     pub fn role(&self) -> Role {
         self.state.role()
     }
 
-    /// The present term.
+    /// The current term.
     pub fn term(&self) -> Term {
         self.term
     }

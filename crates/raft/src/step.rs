@@ -1,7 +1,7 @@
-//! The door for messages: what is refused, what a term means, and who handles the rest.
+//! The entry point for messages: validation, term handling and dispatch.
 //!
-//! Nothing that a peer sends may break an assertion. What is wrong in form is refused here; what contradicts the protocol
-//! itself (a committed entry replaced, a commit beyond the log) in `contradiction`.
+//! No message from a peer may fail an assertion. Malformed messages are refused here. Protocol violations, such as a
+//! replaced committed entry or a commit beyond the log, are refused in `contradiction`.
 
 use bytes::Bytes;
 
@@ -12,23 +12,23 @@ use crate::role::State;
 use crate::voters::Voters;
 use crate::{Entry, EntryKind, Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
 
-/// Terms and indices above this are never reached by counting; believed, they would soon leave no number to go on with.
+/// Real terms and indexes never reach this. Accepting higher ones could lead to an overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
-/// Why a message was not taken. Nothing has changed then.
+/// Why a message was refused. It had no effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refused {
     /// The kind is only used inside a member.
     LocalOnly,
-    /// An answer, a proposal or a read from someone who is not in the configuration.
+    /// A response, proposal or read from a member outside the configuration.
     UnknownPeer,
-    /// Addressed to someone else, or from nobody or from this member itself.
+    /// The receiver is another member, or the sender is missing or is this member.
     BadAddress,
     /// The fields contradict each other.
     Malformed,
     /// No correct member can have sent it to this one.
     Contradiction(Contradiction),
-    /// A proposal or read handed on by another member cannot be taken.
+    /// A forwarded proposal or read cannot be accepted.
     Proposal(ProposeError),
 }
 
@@ -37,35 +37,35 @@ impl std::fmt::Display for Refused {
         match self {
             Refused::LocalOnly => f.write_str("a message of this kind never comes from a peer"),
             Refused::UnknownPeer => {
-                f.write_str("an answer, a proposal or a read from a member that is not in the configuration")
+                f.write_str("a response, a proposal or a read from a member that is not in the configuration")
             }
             Refused::BadAddress => f.write_str("the message's sender or receiver is wrong"),
             Refused::Malformed => f.write_str("the message contradicts itself"),
-            Refused::Contradiction(what) => write!(f, "the message cannot be true: {what}"),
-            Refused::Proposal(error) => write!(f, "a proposal handed on by a peer: {error}"),
+            Refused::Contradiction(what) => write!(f, "the message violates the protocol: {what}"),
+            Refused::Proposal(error) => write!(f, "a proposal forwarded by a peer: {error}"),
         }
     }
 }
 
 impl std::error::Error for Refused {}
 
-/// Why a proposal or a read cannot be taken here and now.
+/// Why a proposal or read cannot be accepted now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ProposeError {
     /// No leader is known in this term.
     NoLeader,
-    /// This leader takes nothing at the moment.
+    /// The request was dropped.
     Dropped(DropReason),
 }
 
-/// Why a leader takes nothing at the moment.
+/// Why a request was dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropReason {
     /// Too many bytes wait to be committed and applied.
     TooMuchUncommitted,
     /// Leadership is being handed to another member.
     Transferring,
-    /// This member still leads but is no voter any more.
+    /// This member still leads but is no longer a voter.
     Removed,
     /// Too many reads wait for a quorum.
     TooManyReads,
@@ -77,9 +77,9 @@ impl std::fmt::Display for ProposeError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             ProposeError::NoLeader => "no leader is known",
-            ProposeError::Dropped(DropReason::TooMuchUncommitted) => "too much waits to be committed",
+            ProposeError::Dropped(DropReason::TooMuchUncommitted) => "too much uncommitted data",
             ProposeError::Dropped(DropReason::Transferring) => "leadership is being transferred",
-            ProposeError::Dropped(DropReason::Removed) => "the leader is no voter any more",
+            ProposeError::Dropped(DropReason::Removed) => "the leader is no longer a voter",
             ProposeError::Dropped(DropReason::TooManyReads) => "too many reads are waiting",
             ProposeError::Dropped(DropReason::OtherTerm) => "the proposal is bound to the leader of another term",
         })
@@ -88,28 +88,28 @@ impl std::fmt::Display for ProposeError {
 
 impl std::error::Error for ProposeError {}
 
-/// What to do with a message after its term was looked at.
+/// What to do with a message after the term check.
 enum Verdict {
     Handle,
     Done,
 }
 
 impl Raft {
-    /// Takes one message from a peer.
+    /// Processes one message from a peer.
     ///
     /// # Errors
     /// See [`Refused`]; the caller drops the message (and may count it).
     pub fn step(&mut self, message: Message) -> Result<(), Refused> {
-        self.inspect(&message)?;
+        self.validate(&message)?;
         self.contradicts(&message).map_err(Refused::Contradiction)?;
-        match self.weigh_term(&message) {
+        match self.check_term(&message) {
             Verdict::Done => Ok(()),
             Verdict::Handle => self.handle(message),
         }
     }
 
-    /// Refuses what is wrong in form.
-    fn inspect(&self, message: &Message) -> Result<(), Refused> {
+    /// Refuses malformed messages.
+    fn validate(&self, message: &Message) -> Result<(), Refused> {
         use MessageKind::*;
         if message.kind.is_local() || message.kind == ForgetLeader {
             return Err(Refused::LocalOnly);
@@ -117,15 +117,14 @@ impl Raft {
         if message.to != self.config.id || message.from == NO_MEMBER {
             return Err(Refused::BadAddress);
         }
-        // `from` names the member that shall lead, which may be this leader itself, or the first sender of a
-        // request that others hand on.
-        let handed_on = message.kind == TransferLeader || message.kind.is_termless();
-        if message.from == self.config.id && !handed_on {
+        // In these kinds `from` is the transferee or the original sender, so it may be this member.
+        let forwarded = message.kind == TransferLeader || message.kind.is_termless();
+        if message.from == self.config.id && !forwarded {
             return Err(Refused::BadAddress);
         }
-        // Who answers, and who asks for something to be decided or read, is one of us. Who leads may be new to this one.
-        let of_members_only = message.kind.is_response() || matches!(message.kind, Prop | ReadIndex);
-        if of_members_only && !self.voters.contains(message.from) {
+        // Responses, proposals and reads must come from known members. A leader may not be known here yet.
+        let members_only = message.kind.is_response() || matches!(message.kind, Prop | ReadIndex);
+        if members_only && !self.voters.contains(message.from) {
             return Err(Refused::UnknownPeer);
         }
         if message.term > NUMBER_MAX || message.index > NUMBER_MAX {
@@ -135,8 +134,8 @@ impl Raft {
             Prop => message.term == 0 && !message.entries.is_empty(),
             ReadIndex => message.term == 0 && message.entries.len() == 1,
             ReadIndexResp => message.term != 0 && message.entries.len() == 1,
-            App => message.term != 0 && has_sound_entries(message),
-            Snap => message.term != 0 && has_sound_snapshot(message),
+            App => message.term != 0 && has_valid_entries(message),
+            Snap => message.term != 0 && has_valid_snapshot(message),
             _ => message.term != 0,
         };
         match well_formed {
@@ -145,8 +144,8 @@ impl Raft {
         }
     }
 
-    /// What the message's term means for this member's own.
-    fn weigh_term(&mut self, message: &Message) -> Verdict {
+    /// Compares the message's term with the local one, and steps down if necessary.
+    fn check_term(&mut self, message: &Message) -> Verdict {
         use MessageKind::*;
         if message.kind.is_termless() || message.term == self.term {
             return Verdict::Handle;
@@ -155,13 +154,14 @@ impl Raft {
             self.answer_old_term(message);
             return Verdict::Done;
         }
-        let asks_vote = matches!(message.kind, Vote | PreVote);
-        if asks_vote && self.has_lease() && message.context != CAMPAIGN_TRANSFER {
-            // A leader was heard of a moment ago: whoever asks has been cut off or removed, and must not disturb.
+        let is_vote_request = matches!(message.kind, Vote | PreVote);
+        if is_vote_request && self.has_lease() && message.context != CAMPAIGN_TRANSFER {
+            // The leader was active recently. The candidate was partitioned or removed, and must not disrupt the
+            // cluster.
             return Verdict::Done;
         }
         match message.kind {
-            // Asking changes nothing; and a granted pre-vote carries the term we asked for, which is not reached yet.
+            // Pre-vote requests and grants carry a future term, which must not be adopted.
             PreVote => {}
             PreVoteResp if !message.reject => {}
             App | Heartbeat | Snap => self.become_follower(message.term, message.from),
@@ -174,7 +174,7 @@ impl Raft {
         self.config.check_quorum && self.leader() != NO_MEMBER && self.election_elapsed < self.config.election_ticks
     }
 
-    /// A member of an older term is told the present one where silence could leave it stuck.
+    /// Sends the current term to a member of an older term that could otherwise get stuck.
     fn answer_old_term(&mut self, message: &Message) {
         use MessageKind::*;
         match message.kind {
@@ -183,10 +183,10 @@ impl Raft {
                 self.send(Message::new(AppResp, message.from));
             }
             PreVote => {
-                let mut answer = Message::new(PreVoteResp, message.from);
-                answer.term = self.term;
-                answer.reject = true;
-                self.send(answer);
+                let mut response = Message::new(PreVoteResp, message.from);
+                response.term = self.term;
+                response.reject = true;
+                self.send(response);
             }
             _ => {}
         }
@@ -195,20 +195,20 @@ impl Raft {
     fn handle(&mut self, message: Message) -> Result<(), Refused> {
         use MessageKind::*;
         match message.kind {
-            Vote | PreVote => self.answer_vote(&message),
+            Vote | PreVote => self.handle_vote_request(&message),
             VoteResp | PreVoteResp => self.count_vote(&message),
-            App | Heartbeat | Snap => return self.hear_leader(message),
-            TimeoutNow => self.hear_timeout_now(),
-            AppResp => self.hear_append_answer(&message),
-            HeartbeatResp => self.hear_heartbeat_answer(&message),
+            App | Heartbeat | Snap => return self.handle_leader_message(message),
+            TimeoutNow => self.handle_timeout_now(),
+            AppResp => self.handle_append_response(&message),
+            HeartbeatResp => self.handle_heartbeat_response(&message),
             TransferLeader => self.transfer_leader(message.from),
             Prop => {
                 let bound = (message.log_term != 0).then_some(message.log_term);
-                return self.offer(message.from, message.entries, bound).map_err(Refused::Proposal);
+                return self.route_proposal(message.from, message.entries, bound).map_err(Refused::Proposal);
             }
             ReadIndex => {
                 let context = first_data(message.entries);
-                return self.ask(ReadRequest { from: message.from, context }).map_err(Refused::Proposal);
+                return self.route_read(ReadRequest { from: message.from, context }).map_err(Refused::Proposal);
             }
             ReadIndexResp => {
                 if let State::Follower { .. } = self.state {
@@ -216,16 +216,16 @@ impl Raft {
                 }
             }
             Hup | Beat | Unreachable | SnapStatus | CheckQuorum | StorageAppend | StorageAppendResp | StorageApply
-            | StorageApplyResp | ForgetLeader => unreachable!("local kinds are refused at the door"),
+            | StorageApplyResp | ForgetLeader => unreachable!("local kinds are refused by `step`"),
         }
         Ok(())
     }
 
-    /// Entries to be proposed: appended here when leading, otherwise handed on. `from` is who asked, or nobody.
+    /// Appends proposals on the leader, and forwards them otherwise. `from` is [`NO_MEMBER`] for local proposals.
     ///
-    /// What is `bound` to a term may be appended by the leader of that term alone. It is never handed on, because its sender
+    /// Only the leader of term `bound` may append a bound proposal. It is never forwarded further, because its sender
     /// proposes it again once it is certain that it was not appended.
-    pub(crate) fn offer(
+    pub(crate) fn route_proposal(
         &mut self,
         from: MemberId,
         entries: Vec<Entry>,
@@ -244,7 +244,7 @@ impl Raft {
                 if let State::Leader(leader) = &mut self.state
                     && let Some(peer) = leader.progress.get_mut(&from)
                 {
-                    peer.asked = last;
+                    peer.last_proposed = last;
                 }
                 Ok(())
             }
@@ -252,7 +252,7 @@ impl Raft {
                 let mut message = Message::new(MessageKind::Prop, *leader);
                 message.from = from;
                 message.entries = entries;
-                // Another member's proposal stays as it came: that member does not count on a bound.
+                // Another member's proposal stays unbound: that member does not rely on a binding.
                 if from == NO_MEMBER {
                     message.log_term = self.binding_term().unwrap_or_default();
                 }
@@ -263,8 +263,8 @@ impl Raft {
         }
     }
 
-    /// A read, answered here when leading, otherwise handed on.
-    pub(crate) fn ask(&mut self, request: ReadRequest) -> Result<(), ProposeError> {
+    /// A read, answered here when leading, otherwise forwarded.
+    pub(crate) fn route_read(&mut self, request: ReadRequest) -> Result<(), ProposeError> {
         match &self.state {
             State::Leader(_) => self.lead_read(request).map_err(ProposeError::Dropped),
             State::Follower { leader } if *leader != NO_MEMBER => {
@@ -288,8 +288,8 @@ fn first_data(entries: Vec<Entry>) -> Bytes {
     entries.into_iter().next().map(|entry| entry.data).unwrap_or_default()
 }
 
-/// Entries follow `(index, log_term)` without a hole, with terms that never fall and never pass the leader's.
-fn has_sound_entries(message: &Message) -> bool {
+/// Entries follow `(index, log_term)` without a gap, with terms that never decrease or exceed the leader's.
+fn has_valid_entries(message: &Message) -> bool {
     let mut index: Index = message.index;
     let mut term = message.log_term;
     for entry in &message.entries {
@@ -302,12 +302,12 @@ fn has_sound_entries(message: &Message) -> bool {
     term <= message.term
 }
 
-fn has_sound_snapshot(message: &Message) -> bool {
+fn has_valid_snapshot(message: &Message) -> bool {
     let Some(snapshot) = &message.snapshot else {
         return false;
     };
     let meta = &snapshot.meta;
     (1..=NUMBER_MAX).contains(&meta.index)
         && (1..=message.term).contains(&meta.term)
-        && Voters::is_sound(&meta.conf_state)
+        && Voters::is_valid(&meta.conf_state)
 }

@@ -5,9 +5,10 @@
 //!             │ ◀── held here, in order, without holes ─────────────────────▶
 //! ```
 //!
-//! `taken` is what has been given to the Log to write, `durable` what the Log holds *and no write under way can change*.
-//! When entries are replaced, the caller must cut the claims of writes under way too (see `writes`): a late "done" for the
-//! replaced entries must not make their successors durable. The tail knows nothing of commit; `Raft` guards that.
+//! Entries up to `taken` have been passed to the Log. Entries up to `durable` are on disk, *and no write in flight can
+//! change them*. When entries are replaced, the caller must also cut the claims of writes in flight (see `writes`), so
+//! that a late acknowledgement does not mark the new entries as durable. `Raft`, not the tail, protects committed
+//! entries.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -29,7 +30,7 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// A tail read back from disk. The entries must follow `before` without a hole and with terms that never fall.
+    /// A tail read back from disk. The entries must follow `before` without a gap and with terms that never decrease.
     pub(crate) fn new(before: (Index, Term), entries: Vec<Entry>) -> Tail {
         let last = before.0 + entries.len() as u64;
         let mut tail = Tail::empty(before);
@@ -92,8 +93,8 @@ impl Tail {
     pub(crate) fn extend(&mut self, entries: impl IntoIterator<Item = Entry>) {
         let mut last_term = self.last_term();
         for entry in entries {
-            assert_eq!(entry.index, self.last_index() + 1, "log entries must follow each other without a hole");
-            assert!(entry.term >= last_term, "terms never fall along a log: {} after {last_term}", entry.term);
+            assert_eq!(entry.index, self.last_index() + 1, "log entries must follow each other without a gap");
+            assert!(entry.term >= last_term, "terms never decrease along a log: {} after {last_term}", entry.term);
             last_term = entry.term;
             self.bytes += entry.data.len();
             if entry.kind.is_change() {
@@ -117,7 +118,7 @@ impl Tail {
         self.durable = self.durable.min(from - 1);
     }
 
-    /// Forgets everything and starts anew after a snapshot. What is durable afterwards stays at most `keep_durable`.
+    /// Discards all entries and restarts after a snapshot. The durable index is limited to `keep_durable`.
     pub(crate) fn restart(&mut self, before: (Index, Term), keep_durable: Index) {
         let durable = self.durable.min(keep_durable);
         *self = Tail::empty(before);
@@ -169,12 +170,12 @@ impl Tail {
         self.entries.range(start..=end).cloned().collect()
     }
 
-    /// Whether something waits to be given to the Log.
+    /// Whether some entries have not been passed to the Log yet.
     pub(crate) fn has_untaken(&self) -> bool {
         self.taken < self.last_index()
     }
 
-    /// What the Log must write next; from now on it counts as given.
+    /// Returns the entries that the Log must write next, and marks them as taken.
     pub(crate) fn take(&mut self) -> Vec<Entry> {
         let entries = self.slice(self.taken + 1..=self.last_index());
         self.taken = self.last_index();
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn truncating_takes_durability_back() {
+    fn truncating_lowers_the_durable_index() {
         let mut tail = tail(&[1, 1, 1]);
         tail.truncate(2);
         tail.extend([entry(2, 2), entry(3, 2)]);

@@ -1,4 +1,4 @@
-//! Who belongs to the cluster, and how a change makes a new configuration out of the old one.
+//! Cluster configurations and their changes.
 //!
 //! ```text
 //!   voters {1,2,3} ──simple──▶ voters {1,2,3,4}
@@ -6,8 +6,8 @@
 //!        └─enter─▶ joint: incoming {1,2,4} + outgoing {1,2,3} ─leave─▶ voters {1,2,4}
 //! ```
 //!
-//! In a joint configuration every decision needs both majorities. A change is computed on values: either the whole new
-//! configuration comes out, or an error and nothing has changed. Nothing here knows progress, roles or addresses.
+//! In a joint configuration every decision needs both majorities. A change returns a new configuration or an error, and
+//! leaves the old one untouched. This module is independent of progress, roles and addresses.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub enum ChangeKind {
     AddVoter = 0,
     /// Leaves.
     Remove = 1,
-    /// Says something new about itself; the configuration stays as it is.
+    /// Changes its attributes. The configuration stays the same.
     Update = 2,
     /// Becomes a learner; a voter is demoted.
     AddLearner = 3,
@@ -73,7 +73,7 @@ impl TryFrom<i32> for Transition {
 pub struct ConfChange {
     /// How it takes effect.
     pub transition: Transition,
-    /// What happens to whom, in order. Member 0 stands for nobody and is passed over.
+    /// The single changes, in order. Those for member 0 are skipped.
     pub changes: Vec<(ChangeKind, MemberId)>,
 }
 
@@ -94,7 +94,7 @@ impl ConfChange {
     }
 }
 
-/// Why no configuration can come out of a change. etcd panics at these.
+/// Why a change is invalid. etcd panics in these cases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ChangeError {
     /// A configuration without voters could never change again.
@@ -114,7 +114,7 @@ impl std::fmt::Display for ChangeError {
 
 impl std::error::Error for ChangeError {}
 
-/// A configuration. All lists are sorted and free of repetition.
+/// A configuration. All lists are sorted and free of duplicates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Voters {
     incoming: Vec<MemberId>,
@@ -139,12 +139,12 @@ impl Voters {
         }
     }
 
-    /// Whether somebody's lists can be a configuration at all: what [`Voters::from_state`] and all changes after it rely on.
-    pub(crate) fn is_sound(state: &ConfState) -> bool {
+    /// Whether `state` is a valid configuration. [`Voters::from_state`] and all later changes rely on this.
+    pub(crate) fn is_valid(state: &ConfState) -> bool {
         let voters = Voters::from_state(state);
         let mut ids =
             voters.incoming.iter().chain(&voters.outgoing).chain(&voters.learners).chain(&voters.learners_next);
-        !voters.incoming.is_empty() && ids.all(|id| *id != crate::NO_MEMBER) && voters.fault().is_none()
+        !voters.incoming.is_empty() && ids.all(|id| *id != crate::NO_MEMBER) && voters.violation().is_none()
     }
 
     pub(crate) fn state(&self) -> ConfState {
@@ -157,7 +157,7 @@ impl Voters {
         }
     }
 
-    /// Both majorities hold it. `None` when there are no voters at all.
+    /// The highest index that both majorities hold. `None` without voters.
     pub(crate) fn quorum_index(&self, held: impl Fn(MemberId) -> Index) -> Option<Index> {
         let incoming = majority_index(&self.incoming, &held);
         let outgoing = majority_index(&self.outgoing, &held);
@@ -291,10 +291,10 @@ impl Voters {
     }
 
     fn check(&self) {
-        assert_eq!(self.fault(), None, "{self:?}");
+        assert_eq!(self.violation(), None, "{self:?}");
     }
 
-    fn fault(&self) -> Option<&'static str> {
+    fn violation(&self) -> Option<&'static str> {
         if self.learners.iter().any(|id| self.is_voter(*id)) {
             return Some("a member is a voter and a learner at once");
         }
@@ -344,7 +344,7 @@ mod tests {
         assert_eq!(one, voters(&[1]));
         let learner = simple(&one, AddLearner, 2);
         assert_eq!(learner.learner_ids(), [2]);
-        assert_eq!(simple(&learner, Update, 2), learner, "an update changes no standing");
+        assert_eq!(simple(&learner, Update, 2), learner, "an update does not promote");
         let promoted = simple(&learner, AddVoter, 2);
         assert_eq!(promoted, voters(&[1, 2]));
         let demoted = simple(&promoted, AddLearner, 2);
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn standing() {
+    fn voter_queries() {
         let start = voters(&[1, 2]);
         assert_eq!(simple(&start, AddVoter, 2), start);
         assert_eq!(Voters::default().quorum_index(|_| 1), None);

@@ -1,4 +1,4 @@
-//! Writes under way, and what must not be said before they are done.
+//! Writes in flight, and the messages that are held until they complete.
 //!
 //! ```text
 //!    take: append 7 ─▶ Log      held: ack, vote grant ──┐ waits for append 7
@@ -6,16 +6,16 @@
 //!    appended(7) ◀─ Log ────────────────────────────────┴─▶ messages
 //! ```
 //!
-//! Every append claims "afterwards the log is durable up to here". When a newer leader replaces entries, the claims of the
-//! appends still under way are cut as well: otherwise a late "done" for replaced entries would make their successors (or,
-//! replaced twice, their very doubles) count as durable while a write under way is going to change them again. etcd reaches
-//! the same by dropping answers from before a term change.
+//! Every append has a claim: the index up to which the log is durable once it completes. When a newer leader replaces
+//! entries, the claims of appends in flight are cut. Otherwise a late acknowledgement would mark the new entries as
+//! durable while a write in flight is still going to change them. This applies even if a second replacement restores
+//! identical entries. etcd achieves the same by dropping acknowledgements from before a term change.
 
 use std::collections::VecDeque;
 
 use crate::{AppendMark, HardState, Index, Message, Term};
 
-/// What waits for a write.
+/// Output that is held until a write completes.
 #[derive(Debug, Default)]
 pub(crate) struct Held {
     pub(crate) messages: Vec<Message>,
@@ -35,7 +35,7 @@ impl Held {
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct InFlight {
     sequence: u64,
     /// How far the log is durable after it, as far as nothing written later changes that.
     claim: Index,
@@ -43,7 +43,7 @@ struct UnderWay {
     held: Held,
 }
 
-/// What has become true with an acknowledgement.
+/// The result of an acknowledgement from the Log.
 #[derive(Debug, Default)]
 pub(crate) struct Done {
     pub(crate) durable: Index,
@@ -53,18 +53,18 @@ pub(crate) struct Done {
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Writes {
-    under_way: VecDeque<UnderWay>,
+    in_flight: VecDeque<InFlight>,
     sequence: u64,
     acknowledged: u64,
-    /// The hard state as the Log was told last.
-    pub(crate) told: HardState,
-    /// Said since the last append.
+    /// The hard state last passed to the Log.
+    pub(crate) submitted: HardState,
+    /// Output that is not attached to an append yet.
     pub(crate) held: Held,
 }
 
 impl Writes {
-    pub(crate) fn new(told: HardState) -> Writes {
-        Writes { under_way: VecDeque::new(), sequence: 0, acknowledged: 0, told, held: Held::default() }
+    pub(crate) fn new(submitted: HardState) -> Writes {
+        Writes { in_flight: VecDeque::new(), sequence: 0, acknowledged: 0, submitted, held: Held::default() }
     }
 
     /// Begins an append after which the log ends at `(index, term)`; all that is held waits for it.
@@ -74,19 +74,19 @@ impl Writes {
             true => std::mem::take(&mut self.held),
             false => Held::default(),
         };
-        self.under_way.push_back(UnderWay { sequence: self.sequence, claim: index, must_sync, held });
+        self.in_flight.push_back(InFlight { sequence: self.sequence, claim: index, must_sync, held });
         AppendMark { sequence: self.sequence, index, term }
     }
 
-    /// Whether what is held could go out now, no write that matters being under way.
+    /// Whether no synced write is in flight, so that held output can be released.
     pub(crate) fn is_clear(&self) -> bool {
-        self.under_way.iter().all(|write| !write.must_sync)
+        self.in_flight.iter().all(|write| !write.must_sync)
     }
 
-    /// Nothing new is to be written: what is held waits for the newest write that matters, or for nothing.
+    /// Attaches held output to the newest synced write in flight. Returns it if there is none.
     pub(crate) fn settle(&mut self) -> Held {
         let held = std::mem::take(&mut self.held);
-        match self.under_way.iter_mut().rev().find(|write| write.must_sync) {
+        match self.in_flight.iter_mut().rev().find(|write| write.must_sync) {
             Some(write) => {
                 write.held.absorb(held);
                 Held::default()
@@ -95,9 +95,9 @@ impl Writes {
         }
     }
 
-    /// Entries from `from` on are replaced or gone: no write under way may claim them any more.
+    /// Entries from `from` on are replaced or gone: no write in flight may claim them any more.
     pub(crate) fn cut_claims(&mut self, from: Index) {
-        for write in &mut self.under_way {
+        for write in &mut self.in_flight {
             write.claim = write.claim.min(from - 1);
         }
     }
@@ -106,7 +106,7 @@ impl Writes {
     pub(crate) fn done(&mut self, sequence: u64) -> Done {
         assert!(sequence <= self.sequence, "the Log acknowledges append {sequence}, which was never given to it");
         let mut done = Done::default();
-        while let Some(write) = self.under_way.pop_front_if(|write| write.sequence <= sequence) {
+        while let Some(write) = self.in_flight.pop_front_if(|write| write.sequence <= sequence) {
             done.durable = done.durable.max(write.claim);
             done.held.absorb(write.held);
         }
@@ -119,7 +119,7 @@ impl Writes {
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.under_way.len()
+        self.in_flight.len()
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_wait_for_their_write() {
+    fn responses_wait_for_their_write() {
         let mut writes = Writes::new(HardState::default());
         hold(&mut writes, 1);
         writes.begin(1, 1, true);

@@ -1,4 +1,4 @@
-//! Stories of members coming and going.
+//! Membership changes.
 
 mod cluster;
 
@@ -40,7 +40,7 @@ fn a_learner_joins_catches_up_and_is_promoted() {
 }
 
 #[test]
-fn an_update_changes_nobodys_standing() {
+fn an_update_does_not_change_the_configuration() {
     let mut cluster = Cluster::new(3);
     cluster.add_empty(4);
     cluster.elect(1);
@@ -83,19 +83,19 @@ fn a_new_leader_first_applies_what_it_has() {
 }
 
 #[test]
-fn two_changes_handed_on_together_are_one_change() {
+fn only_the_first_of_two_forwarded_changes_is_accepted() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let change = |id| Entry { kind: EntryKind::ConfChange, data: encode(&simple(AddLearner, id)), ..Entry::default() };
-    let mut handed_on = message(MessageKind::Prop, 2, 1, 0);
-    handed_on.entries = vec![change(4), change(5)];
-    cluster.on(1, |raft| raft.step(handed_on)).unwrap();
+    let mut forwarded = message(MessageKind::Prop, 2, 1, 0);
+    forwarded.entries = vec![change(4), change(5)];
+    cluster.on(1, |raft| raft.step(forwarded)).unwrap();
     cluster.settle();
     assert_eq!(cluster.status(1).learners, [4]);
 }
 
 #[test]
-fn a_removed_member_counts_no_more() {
+fn a_removed_member_does_not_count_towards_the_quorum() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.change(1, &simple(Remove, 3));
@@ -109,7 +109,7 @@ fn a_removed_member_counts_no_more() {
 }
 
 #[test]
-fn a_smaller_quorum_commits_what_waited() {
+fn a_smaller_quorum_commits_pending_entries() {
     let mut cluster = Cluster::new(2);
     cluster.elect(1);
     cluster.member(1).hold_store = true;
@@ -125,14 +125,14 @@ fn a_smaller_quorum_commits_what_waited() {
 }
 
 #[test]
-fn a_leader_that_removes_itself_finishes_and_takes_nothing_new() {
+fn a_leader_that_removes_itself_commits_the_change_and_rejects_proposals() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.change(1, &simple(Remove, 1));
     cluster.settle();
     let removed = Err(ProposeError::Dropped(DropReason::Removed));
     assert_eq!(cluster.propose(1, "a"), removed);
-    assert_eq!(cluster.status(2).voters, [2, 3], "the others have heard of it");
+    assert_eq!(cluster.status(2).voters, [2, 3], "the others have applied the change");
     cluster.isolate(1);
     cluster.run(40);
     assert!(matches!(cluster.leader(), Some(2 | 3)));
@@ -232,7 +232,7 @@ fn refused_and_impossible_changes_leave_everything_as_it_is() {
 }
 
 #[test]
-fn a_new_member_has_one_election_timeout_to_speak() {
+fn a_new_member_has_one_election_timeout_to_respond() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);
     cluster.run(9);
@@ -262,7 +262,7 @@ fn a_cluster_grows_from_one() {
 }
 
 #[test]
-#[should_panic(expected = "must be made known before")]
+#[should_panic(expected = "must be passed to `apply_change` before")]
 fn applying_past_an_unannounced_change_is_noticed() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);

@@ -1,4 +1,4 @@
-//! Stories of elections: who may win, who must not disturb, and when a vote may be spoken.
+//! Elections: eligibility, protection against disruption, and durability of votes.
 
 mod cluster;
 
@@ -11,7 +11,7 @@ fn at_term(term: Term) -> HardState {
 }
 
 #[test]
-fn time_brings_a_leader() {
+fn a_leader_is_elected_after_a_timeout() {
     let mut cluster = Cluster::new(3);
     assert_eq!(cluster.leader(), None);
     cluster.run(25);
@@ -33,7 +33,7 @@ fn a_single_member_leads_alone() {
 }
 
 #[test]
-fn patience_is_drawn_between_one_and_two_timeouts() {
+fn the_election_limit_is_between_one_and_two_timeouts() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
         let conf_state = ConfState { voters: vec![1, 2], ..ConfState::default() };
@@ -51,10 +51,10 @@ fn patience_is_drawn_between_one_and_two_timeouts() {
 }
 
 #[test]
-fn who_cannot_campaign_notices_that_its_leader_is_silent() {
+fn a_non_voter_detects_a_silent_leader() {
     let heartbeat = Message { from: 2, term: 3, ..Message::new(Heartbeat, 1) };
-    let learns = ConfState { voters: vec![2], learners: vec![1], ..ConfState::default() };
-    for conf_state in [ConfState::default(), learns] {
+    let as_learner = ConfState { voters: vec![2], learners: vec![1], ..ConfState::default() };
+    for conf_state in [ConfState::default(), as_learner] {
         let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
         let mut raft = Raft::new(config(1), Restored { snapshot, ..Restored::default() });
         (0..30).for_each(|_| raft.tick());
@@ -62,7 +62,7 @@ fn who_cannot_campaign_notices_that_its_leader_is_silent() {
         for _ in 0..2 {
             raft.step(heartbeat.clone()).unwrap();
             (0..19).for_each(|_| raft.tick());
-            assert!(!raft.leader_is_silent(), "a voter might wait so long");
+            assert!(!raft.leader_is_silent(), "still within the election timeout");
             raft.tick();
             assert!(raft.leader_is_silent());
             assert_eq!(raft.leader_id(), 2);
@@ -71,13 +71,13 @@ fn who_cannot_campaign_notices_that_its_leader_is_silent() {
 }
 
 #[test]
-fn with_pre_vote_a_lonely_member_disturbs_nobody() {
+fn with_pre_vote_an_isolated_member_causes_no_election() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let term = cluster.status(1).term;
     cluster.isolate(3);
     cluster.run(100);
-    assert_eq!(cluster.status(3).term, term, "asking does not raise the term");
+    assert_eq!(cluster.status(3).term, term, "a pre-vote does not raise the term");
     assert_eq!(cluster.status(3).role, Role::PreCandidate);
     cluster.heal();
     cluster.run(30);
@@ -114,7 +114,7 @@ fn a_leader_without_a_quorum_steps_down() {
 }
 
 #[test]
-fn without_check_quorum_it_does_not() {
+fn without_check_quorum_an_isolated_leader_stays() {
     let mut cluster = Cluster::with(3, |config| config.check_quorum = false);
     cluster.elect(1);
     cluster.isolate(1);
@@ -123,9 +123,9 @@ fn without_check_quorum_it_does_not() {
 }
 
 #[test]
-fn whoever_hears_a_leader_ignores_requests_unless_the_leader_wants_them() {
+fn the_leader_lease_blocks_votes_except_for_a_transfer() {
     for kind in [Vote, PreVote] {
-        let mut raft = lone(1, 3, at_term(2), &[1, 2]);
+        let mut raft = standalone(1, 3, at_term(2), &[1, 2]);
         raft.step(message(Heartbeat, 2, 1, 2)).unwrap();
         take_all(&mut raft);
         let mut request = message(kind, 3, 1, 9);
@@ -136,11 +136,11 @@ fn whoever_hears_a_leader_ignores_requests_unless_the_leader_wants_them() {
         assert_eq!(raft.status().term, 2);
         request.context = CAMPAIGN_TRANSFER.into();
         raft.step(request.clone()).unwrap();
-        let answers = take_all(&mut raft);
-        assert_eq!(answers.len(), 1);
-        assert!(!answers[0].reject);
+        let responses = take_all(&mut raft);
+        assert_eq!(responses.len(), 1);
+        assert!(!responses[0].reject);
         // After an election timeout of silence the lease is over.
-        let mut raft = lone(1, 3, at_term(2), &[1, 2]);
+        let mut raft = standalone(1, 3, at_term(2), &[1, 2]);
         raft.step(message(Heartbeat, 2, 1, 2)).unwrap();
         take_all(&mut raft);
         for _ in 0..10 {
@@ -154,12 +154,12 @@ fn whoever_hears_a_leader_ignores_requests_unless_the_leader_wants_them() {
 }
 
 #[test]
-fn answers_to_requests_carry_the_right_term() {
-    let mut raft = lone(1, 3, at_term(5), &[1, 5]);
+fn responses_carry_the_right_term() {
+    let mut raft = standalone(1, 3, at_term(5), &[1, 5]);
     // An old pre-vote is rejected with our term, so that the other may catch up.
     raft.step(message(PreVote, 2, 1, 3)).unwrap();
-    let answer = take_all(&mut raft).remove(0);
-    assert_eq!((answer.kind, answer.term, answer.reject), (PreVoteResp, 5, true));
+    let response = take_all(&mut raft).remove(0);
+    assert_eq!((response.kind, response.term, response.reject), (PreVoteResp, 5, true));
     // An old vote request is ignored.
     raft.step(message(Vote, 2, 1, 3)).unwrap();
     assert_eq!(take_all(&mut raft), []);
@@ -167,61 +167,61 @@ fn answers_to_requests_carry_the_right_term() {
     let mut request = message(PreVote, 2, 1, 7);
     (request.index, request.log_term) = (2, 5);
     raft.step(request.clone()).unwrap();
-    let answer = take_all(&mut raft).remove(0);
-    assert_eq!((answer.term, answer.reject, raft.status().term, raft.status().vote), (7, false, 5, 0));
+    let response = take_all(&mut raft).remove(0);
+    assert_eq!((response.term, response.reject, raft.status().term, raft.status().vote), (7, false, 5, 0));
     // With a shorter log it is rejected, with our term.
     request.index = 1;
     raft.step(request).unwrap();
-    let answer = take_all(&mut raft).remove(0);
-    assert_eq!((answer.term, answer.reject), (5, true));
-    // A leader of an old term is told ours.
+    let response = take_all(&mut raft).remove(0);
+    assert_eq!((response.term, response.reject), (5, true));
+    // A leader of an old term receives the current term.
     raft.step(message(Heartbeat, 3, 1, 4)).unwrap();
-    let answer = take_all(&mut raft).remove(0);
-    assert_eq!((answer.kind, answer.term, answer.index, answer.reject), (AppResp, 5, 0, false));
+    let response = take_all(&mut raft).remove(0);
+    assert_eq!((response.kind, response.term, response.index, response.reject), (AppResp, 5, 0, false));
 }
 
 #[test]
 fn one_vote_a_term_and_only_for_a_complete_log() {
     let request = |from, log_term, index| Message { log_term, index, ..message(Vote, from, 1, 6) };
-    let mut raft = lone(1, 3, at_term(5), &[1, 5]);
-    let mut ask = |from, log_term, index| {
+    let mut raft = standalone(1, 3, at_term(5), &[1, 5]);
+    let mut is_granted = |from, log_term, index| {
         raft.step(request(from, log_term, index)).unwrap();
-        let answer = take_all(&mut raft).remove(0);
-        assert_eq!((answer.kind, answer.term), (VoteResp, 6));
-        !answer.reject
+        let response = take_all(&mut raft).remove(0);
+        assert_eq!((response.kind, response.term), (VoteResp, 6));
+        !response.reject
     };
-    assert!(!ask(2, 4, 100), "an older last term");
-    assert!(!ask(2, 5, 1), "a shorter log");
-    assert!(ask(2, 5, 2));
-    assert!(!ask(3, 9, 9), "the vote is given");
-    assert!(ask(2, 5, 2), "the same answer to the same member");
+    assert!(!is_granted(2, 4, 100), "an older last term");
+    assert!(!is_granted(2, 5, 1), "a shorter log");
+    assert!(is_granted(2, 5, 2));
+    assert!(!is_granted(3, 9, 9), "the vote is given");
+    assert!(is_granted(2, 5, 2), "the same answer to the same member");
 }
 
 #[test]
-fn a_vote_is_spoken_when_it_is_durable() {
+fn a_vote_is_sent_when_it_is_durable() {
     let mut cluster = Cluster::new(3);
     cluster.member(1).hold_log = true;
     cluster.on(1, Raft::campaign);
     cluster.settle();
-    said(&mut cluster);
+    take_transcript(&mut cluster);
     assert_eq!(cluster.status(1).role, Role::Candidate, "the pre-vote is won without any write");
-    assert!(cluster.network.is_empty(), "nobody is asked before the own vote is durable");
+    assert!(cluster.network.is_empty(), "no request is sent before the candidate's vote is durable");
     cluster.member(2).hold_log = true;
     cluster.member(3).hold_log = true;
-    cluster.write_and_tell(1);
+    cluster.write_and_ack(1);
     assert_eq!(cluster.network.len(), 2);
     cluster.deliver(0);
     cluster.deliver(0);
     assert_eq!(cluster.status(2).vote, 1);
     assert!(cluster.network.is_empty(), "a grant waits for its write");
-    cluster.write_and_tell(2);
+    cluster.write_and_ack(2);
     assert_eq!(cluster.network.len(), 1);
     cluster.deliver(0);
     assert_eq!(cluster.status(1).role, Role::Leader);
 }
 
 #[test]
-fn a_candidate_that_crashed_before_its_vote_was_durable_has_asked_nobody() {
+fn a_crash_before_the_own_vote_is_durable_sends_no_vote_requests() {
     let mut cluster = Cluster::new(3);
     cluster.member(1).hold_log = true;
     cluster.on(1, Raft::campaign);
@@ -239,28 +239,28 @@ fn a_late_own_vote_counts_for_its_own_term_only() {
     cluster.on(1, Raft::campaign);
     cluster.on(1, Raft::campaign);
     assert_eq!(cluster.status(1).term, 3);
-    cluster.write_and_tell(1);
+    cluster.write_and_ack(1);
     assert_eq!(cluster.status(1).role, Role::Candidate, "the vote of term 2 is durable, that of term 3 is not");
-    cluster.write_and_tell(1);
+    cluster.write_and_ack(1);
     assert_eq!(cluster.status(1).role, Role::Leader);
 }
 
 #[test]
-fn a_lost_election_ends_in_following() {
-    let mut raft = lone(1, 3, at_term(1), &[1]);
+fn a_candidate_that_loses_becomes_a_follower() {
+    let mut raft = standalone(1, 3, at_term(1), &[1]);
     raft.campaign();
     take_all(&mut raft);
     for from in [2, 3] {
-        let mut answer = message(PreVoteResp, from, 1, 1);
-        answer.reject = true;
-        raft.step(answer).unwrap();
+        let mut response = message(PreVoteResp, from, 1, 1);
+        response.reject = true;
+        raft.step(response).unwrap();
     }
     assert_eq!((raft.status().role, raft.status().term), (Role::Follower, 1));
 }
 
 #[test]
-fn only_answers_to_the_present_campaign_count() {
-    let mut raft = lone(1, 5, at_term(1), &[1]);
+fn only_responses_to_the_current_campaign_count() {
+    let mut raft = standalone(1, 5, at_term(1), &[1]);
     raft.campaign();
     for from in [2, 3] {
         raft.step(message(PreVoteResp, from, 1, 2)).unwrap();
@@ -279,8 +279,8 @@ fn only_answers_to_the_present_campaign_count() {
 }
 
 #[test]
-fn a_candidate_follows_whoever_leads_its_term() {
-    let mut raft = lone(1, 3, at_term(1), &[1]);
+fn a_candidate_follows_the_leader_of_its_term() {
+    let mut raft = standalone(1, 3, at_term(1), &[1]);
     raft.campaign();
     raft.step(message(PreVoteResp, 2, 1, 2)).unwrap();
     take_all(&mut raft);
@@ -291,8 +291,8 @@ fn a_candidate_follows_whoever_leads_its_term() {
 }
 
 #[test]
-fn who_must_not_campaign() {
-    // Nobody knows a configuration yet.
+fn non_voters_do_not_campaign() {
+    // No configuration yet.
     let mut raft = Raft::new(config(1), Restored::default());
     raft.campaign();
     assert_eq!(raft.status().role, Role::Follower);
@@ -316,7 +316,7 @@ fn who_must_not_campaign() {
 }
 
 #[test]
-fn nobody_campaigns_over_a_change_that_is_committed_and_not_applied() {
+fn an_unapplied_committed_change_prevents_a_campaign() {
     let mut cluster = Cluster::new(3);
     cluster.add_empty(4);
     cluster.elect(1);
@@ -338,7 +338,7 @@ fn nobody_campaigns_over_a_change_that_is_committed_and_not_applied() {
 }
 
 #[test]
-fn a_forgotten_leader_makes_room_for_another() {
+fn forgetting_the_leader_allows_an_election() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.on(2, Raft::forget_leader);

@@ -1,4 +1,4 @@
-//! Stories of linearizable reads: an answer proves that the one who gave it led after the question.
+//! Linearizable reads: a response proves that its sender was the leader after the request.
 
 mod cluster;
 
@@ -27,7 +27,7 @@ fn leader_and_followers_read_what_is_committed() {
 }
 
 #[test]
-fn one_heartbeat_round_serves_all_that_wait() {
+fn one_heartbeat_round_serves_all_waiting_reads() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.settle();
@@ -39,8 +39,8 @@ fn one_heartbeat_round_serves_all_that_wait() {
     raft.take(&mut out);
     assert_eq!(out.messages.len(), 2);
     assert!(out.messages.iter().all(|m| m.kind == Heartbeat && m.context[..] == 100u64.to_le_bytes()));
-    let answer = Message { context: out.messages[0].context.clone(), ..message(HeartbeatResp, 2, 1, 2) };
-    raft.step(answer).unwrap();
+    let response = Message { context: out.messages[0].context.clone(), ..message(HeartbeatResp, 2, 1, 2) };
+    raft.step(response).unwrap();
     let mut out = Output::default();
     raft.take(&mut out);
     assert_eq!(out.reads.len(), 100);
@@ -86,8 +86,8 @@ fn a_late_answer_never_confirms_a_newer_read() {
     // The old leader is asked again, then the late answers come (twice).
     let second = cluster.read(1).unwrap();
     cluster.network.clear();
-    for answer in late.iter().chain(&late) {
-        cluster.on(1, |raft| raft.step(answer.clone())).unwrap();
+    for response in late.iter().chain(&late) {
+        cluster.on(1, |raft| raft.step(response.clone())).unwrap();
     }
     assert!(answered(&cluster, 1, &first).is_some(), "the first read was asked before the change of leader");
     assert_eq!(answered(&cluster, 1, &second), None);
@@ -95,7 +95,7 @@ fn a_late_answer_never_confirms_a_newer_read() {
 
 #[test]
 fn answers_of_another_term_confirm_nothing() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     let lead = |raft: &mut Raft, term| {
         raft.campaign();
         raft.step(message(PreVoteResp, 2, 1, term)).unwrap();
@@ -114,7 +114,7 @@ fn answers_of_another_term_confirm_nothing() {
     take_all(&mut raft);
     lead(&mut raft, 4);
     raft.read(Bytes::from_static(b"two")).unwrap();
-    assert_eq!(take_all(&mut raft)[0].context, context, "positions begin anew in each leadership");
+    assert_eq!(take_all(&mut raft)[0].context, context, "positions restart in each leadership");
     raft.step(Message { context: context.clone(), ..message(HeartbeatResp, 2, 1, 2) }).unwrap();
     let mut out = Output::default();
     raft.take(&mut out);
@@ -140,7 +140,7 @@ fn a_new_leader_holds_reads_until_it_knows_what_is_committed() {
         // Only the election's writes are let through.
         for id in [2, 3] {
             if cluster.status(2).role != Role::Leader {
-                cluster.write_and_tell(id);
+                cluster.write_and_ack(id);
             }
         }
         cluster.settle();
@@ -163,11 +163,11 @@ fn a_single_voter_answers_alone_but_not_before_its_first_commit() {
     let mut cluster = Cluster::new(1);
     cluster.member(1).hold_log = true;
     cluster.on(1, Raft::campaign);
-    cluster.write_and_tell(1);
+    cluster.write_and_ack(1);
     assert_eq!(cluster.status(1).role, Role::Leader);
     let early = cluster.read(1).unwrap();
     cluster.settle();
-    // The commit on disk may be older than what was shown before a crash.
+    // The commit index on disk may be lower than what clients saw before a crash.
     assert_eq!(answered(&cluster, 1, &early), None);
     cluster.member(1).hold_log = false;
     cluster.settle();
@@ -232,13 +232,13 @@ fn a_context_is_used_once() {
 }
 
 #[test]
-fn reads_handed_on_from_other_members_look_like_etcds() {
+fn forwarded_reads_use_etcds_format() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let context = cluster.read(2).unwrap();
-    let asked = cluster.network[0].clone();
-    assert_eq!((asked.kind, asked.from, asked.to, asked.term), (ReadIndex, 2, 1, 0));
-    assert_eq!(asked.entries[0].data, context);
+    let request = cluster.network[0].clone();
+    assert_eq!((request.kind, request.from, request.to, request.term), (ReadIndex, 2, 1, 0));
+    assert_eq!(request.entries[0].data, context);
     cluster.deliver(0);
     let beat = cluster.network[0].clone();
     assert_eq!((beat.kind, &beat.context[..]), (Heartbeat, &1u64.to_le_bytes()[..]));

@@ -1,4 +1,4 @@
-//! Stories of entries on their way: order, limits, differing logs, and when something is committed.
+//! Replication: order, limits, diverging logs and commit rules.
 
 mod cluster;
 
@@ -7,7 +7,7 @@ use cluster::*;
 use raft::MessageKind::*;
 use raft::*;
 
-/// Member 1 of `size`, leading term 2 after a log with these terms; its peers have said nothing yet.
+/// Member 1 of `size`, newly elected after a log with these terms. Its peers have acknowledged nothing yet.
 fn leading(size: u64, terms: &[Term], adjust: impl Fn(&mut Config)) -> Raft {
     let mut config = Config { pre_vote: false, ..config(1) };
     adjust(&mut config);
@@ -35,13 +35,13 @@ fn data(text: &'static str) -> Vec<Bytes> {
 }
 
 #[test]
-fn everyone_applies_the_same_in_the_same_order() {
+fn all_members_apply_the_same_entries_in_order() {
     let mut cluster = Cluster::new(3);
     cluster.elect(2);
     for word in ["a", "b", "c"] {
         cluster.propose(2, word).unwrap();
     }
-    // A follower hands proposals on to the leader.
+    // A follower forwards proposals to the leader.
     cluster.propose(3, "d").unwrap();
     cluster.settle();
     for id in cluster.ids() {
@@ -60,7 +60,7 @@ fn without_a_leader_nothing_is_proposed() {
 fn a_replication_round_in_messages() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
-    said(&mut cluster);
+    take_transcript(&mut cluster);
     cluster.propose(1, "a").unwrap();
     cluster.settle();
     let expected = [
@@ -73,11 +73,11 @@ fn a_replication_round_in_messages() {
         "2->1 AppResp term=2 log=0/5",
         "3->1 AppResp term=2 log=0/5",
     ];
-    assert_eq!(said(&mut cluster), expected);
+    assert_eq!(take_transcript(&mut cluster), expected);
 }
 
 #[test]
-fn what_was_proposed_between_two_outputs_travels_together() {
+fn proposals_between_two_outputs_are_batched() {
     let mut raft = leading(3, &[1], |_| {});
     take_all(&mut raft);
     raft.step(ack(2, 2, 2)).unwrap();
@@ -114,7 +114,7 @@ fn messages_are_bounded_in_bytes_and_number() {
     // An acknowledgement in the middle of the second message frees the first.
     raft.step(ack(2, 2, 5)).unwrap();
     assert_eq!(to_two(take_all(&mut raft)), [2]);
-    // All of it lost: a heartbeat's answer lets one empty message through, whose answer will tell.
+    // If all are lost, a heartbeat response allows one empty append, whose response shows the peer's position.
     raft.step(message(HeartbeatResp, 2, 1, 2)).unwrap();
     assert_eq!(to_two(take_all(&mut raft)), [0]);
 }
@@ -146,20 +146,20 @@ fn a_probe_is_sent_once_a_heartbeat() {
     assert_eq!((again[0].to, again[0].index, again[0].entries.len()), (2, 1, 2));
 }
 
-/// Lets a leader and a follower with these logs talk until they agree. Returns how many append messages it took.
+/// Replicates until these logs agree. Returns the number of append messages.
 fn rounds_to_agree(leader: &[Term], follower: &[Term]) -> usize {
     let mut raft = leading(3, leader, |_| {});
     let mut message = take_all(&mut raft).into_iter().find(|m| m.to == 2).unwrap();
     assert_eq!(message.index, leader.len() as u64);
     let hard_state = HardState { term: *follower.last().unwrap(), ..HardState::default() };
-    let mut follower = lone(2, 3, hard_state, follower);
+    let mut follower = standalone(2, 3, hard_state, follower);
     let mut rounds = 0;
     while rounds < 10 {
         rounds += 1;
         follower.step(message).unwrap();
-        let answer = take_all(&mut follower).into_iter().find(|m| m.kind == AppResp).unwrap();
-        let done = !answer.reject;
-        raft.step(answer).unwrap();
+        let response = take_all(&mut follower).into_iter().find(|m| m.kind == AppResp).unwrap();
+        let done = !response.reject;
+        raft.step(response).unwrap();
         if done {
             break;
         }
@@ -173,7 +173,7 @@ fn rounds_to_agree(leader: &[Term], follower: &[Term]) -> usize {
 
 /// The examples of etcd's `stepLeader`.
 #[test]
-fn differing_logs_meet_in_few_probes() {
+fn diverging_logs_converge_in_few_probes() {
     assert_eq!(rounds_to_agree(&[1, 3, 3, 3, 3, 3, 3, 3, 7], &[1, 3, 3, 4, 4, 5, 5, 5, 6]), 3, "the follower skips");
     assert_eq!(rounds_to_agree(&[1, 3, 3, 3, 5, 5, 5, 5, 5], &[1, 1, 1, 1, 2, 2]), 2, "the leader skips");
     assert_eq!(rounds_to_agree(&[1, 1, 1, 1, 1, 1, 1, 1], &[1, 1]), 2, "a log that is only short");
@@ -223,11 +223,11 @@ fn only_entries_of_the_leaders_own_term_are_counted() {
 }
 
 #[test]
-fn a_follower_commits_what_it_surely_shares() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1, 1]);
+fn a_follower_commits_only_matched_entries() {
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1, 1]);
     let probe = Message { index: 1, log_term: 1, commit: 3, ..message(App, 2, 1, 1) };
     raft.step(probe).unwrap();
-    assert_eq!(raft.status().commit, 1, "entries 2 and 3 may be others than the leader's");
+    assert_eq!(raft.status().commit, 1, "entries 2 and 3 may differ from the leader's");
     raft.step(Message { commit: 2, ..message(Heartbeat, 2, 1, 1) }).unwrap();
     assert_eq!(raft.status().commit, 2);
     raft.step(Message { commit: 1, ..message(Heartbeat, 2, 1, 1) }).unwrap();
@@ -235,7 +235,7 @@ fn a_follower_commits_what_it_surely_shares() {
 }
 
 #[test]
-fn heartbeats_tell_of_the_commit_no_more_than_the_peer_has() {
+fn heartbeats_limit_the_commit_to_the_matched_index() {
     let mut raft = leading(3, &[1], |_| {});
     take_all(&mut raft);
     raft.step(ack(2, 2, 2)).unwrap();
@@ -248,7 +248,7 @@ fn heartbeats_tell_of_the_commit_no_more_than_the_peer_has() {
 }
 
 #[test]
-fn too_much_uncommitted_is_turned_back() {
+fn uncommitted_bytes_are_bounded() {
     let mut raft = leading(3, &[1], |config| config.uncommitted_bytes_max = 10);
     take_all(&mut raft);
     raft.propose(data("more than the limit passes when nothing waits")).unwrap();
@@ -305,7 +305,7 @@ fn messages_that_contradict_themselves_are_refused() {
 }
 
 #[test]
-fn learners_receive_everything_and_count_for_nothing() {
+fn learners_receive_entries_but_do_not_count_towards_the_quorum() {
     let mut cluster = Cluster::new(3);
     cluster.add_empty(4);
     cluster.elect(1);

@@ -1,4 +1,4 @@
-//! Stories of members that lag behind the log's beginning.
+//! Snapshots for members that need compacted entries.
 
 mod cluster;
 
@@ -36,10 +36,10 @@ fn a_member_left_behind_gets_a_snapshot_and_then_the_rest() {
     cluster.propose(1, "after").unwrap();
     cluster.settle();
     cluster.heal();
-    said(&mut cluster);
+    take_transcript(&mut cluster);
     cluster.run(2);
-    let words = said(&mut cluster);
-    assert_eq!(words.iter().filter(|line| line.contains(" Snap ")).count(), 1);
+    let lines = take_transcript(&mut cluster);
+    assert_eq!(lines.iter().filter(|line| line.contains(" Snap ")).count(), 1);
     assert_eq!(cluster.commands(3), ["0", "1", "2", "3", "4", "after"]);
     assert_eq!(cluster.status(1).peers[&3].stream, Stream::Replicate);
     assert_eq!(cluster.status(3).first, cluster.status(1).applied + 1, "its log begins after the snapshot");
@@ -61,7 +61,7 @@ fn nothing_else_is_sent_while_a_snapshot_is_under_way() {
     cluster.propose(1, "more").unwrap();
     cluster.run(5);
     assert!(cluster.commands(3).is_empty());
-    // The driver says that it failed; another is sent after a heartbeat, not before.
+    // The driver reports a failure. The next snapshot is sent only after a heartbeat.
     cluster.on(1, |raft| raft.report_snapshot(3, false));
     assert!(cluster.network.is_empty());
     assert_eq!(cluster.status(1).peers[&3].stream, Stream::Probe);
@@ -70,7 +70,7 @@ fn nothing_else_is_sent_while_a_snapshot_is_under_way() {
 }
 
 #[test]
-fn after_a_snapshot_was_sent_the_leader_probes_behind_it() {
+fn the_leader_probes_after_the_snapshot_index() {
     let mut cluster = left_behind(5);
     cluster.cut.remove(&(3, 1));
     cluster.cut.remove(&(1, 3));
@@ -85,20 +85,20 @@ fn after_a_snapshot_was_sent_the_leader_probes_behind_it() {
 }
 
 #[test]
-fn whoever_is_silent_gets_no_snapshot() {
+fn an_inactive_peer_gets_no_snapshot() {
     let mut cluster = left_behind(3);
     cluster.run(25);
-    // What was sent ahead is lost, so that the leader would have to begin anew, behind the log's beginning.
+    // The messages in flight are lost, so the leader would have to resend compacted entries.
     cluster.on(1, |raft| raft.report_unreachable(3));
-    said(&mut cluster);
+    take_transcript(&mut cluster);
     cluster.propose(1, "a").unwrap();
     cluster.run(5);
-    assert!(said(&mut cluster).iter().all(|line| !line.contains(" Snap ")));
+    assert!(take_transcript(&mut cluster).iter().all(|line| !line.contains(" Snap ")));
 }
 
 #[test]
 fn a_snapshot_is_installed_when_its_position_is_durable() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1]);
     raft.step(snap(2, snapshot(10, 2, &[1, 2, 3]))).unwrap();
     let status = raft.status();
     assert_eq!((status.commit, status.last, status.first, status.durable), (10, 10, 11, 0));
@@ -108,7 +108,7 @@ fn a_snapshot_is_installed_when_its_position_is_durable() {
     let append = out.appends.pop().unwrap();
     assert_eq!(append.snapshot.as_ref().unwrap().index, 10);
     assert!(append.must_sync && append.entries.is_empty());
-    // Entries behind the snapshot may come before it is installed, but are not shown before.
+    // Later entries may arrive before the snapshot is installed, but are not applied before it.
     let more =
         Message { index: 10, log_term: 2, entries: vec![entry(11, 2, "a")], commit: 11, ..message(App, 2, 1, 2) };
     raft.step(more).unwrap();
@@ -117,7 +117,7 @@ fn a_snapshot_is_installed_when_its_position_is_durable() {
     assert!(out.restore.is_none() && out.committed.is_empty());
     let second = out.appends.pop().unwrap();
     raft.campaign();
-    assert_eq!(raft.status().role, Role::Follower, "not before the Store is there");
+    assert_eq!(raft.status().role, Role::Follower, "no campaign before the snapshot is installed");
     raft.appended(append.mark);
     let mut out = Output::default();
     raft.take(&mut out);
@@ -135,27 +135,27 @@ fn a_snapshot_is_installed_when_its_position_is_durable() {
 
 #[test]
 fn entries_that_match_make_a_snapshot_needless() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1, 1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1, 1]);
     raft.step(snap(1, snapshot(2, 1, &[1, 2, 3]))).unwrap();
-    let answer = take_all(&mut raft).remove(0);
-    assert_eq!((answer.kind, answer.index), (AppResp, 2));
+    let response = take_all(&mut raft).remove(0);
+    assert_eq!((response.kind, response.index), (AppResp, 2));
     assert_eq!((raft.status().commit, raft.status().last, raft.status().first), (2, 3, 1));
 }
 
 #[test]
 fn old_and_foreign_snapshots_are_answered_with_the_commit() {
-    let mut raft = lone(1, 3, HardState { term: 1, vote: 0, commit: 2 }, &[1, 1, 1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, vote: 0, commit: 2 }, &[1, 1, 1]);
     for ignored in [snapshot(1, 1, &[1, 2, 3]), snapshot(9, 1, &[2, 3])] {
         raft.step(snap(1, ignored)).unwrap();
-        let answer = take_all(&mut raft).remove(0);
-        assert_eq!((answer.kind, answer.index, answer.reject), (AppResp, 2, false));
+        let response = take_all(&mut raft).remove(0);
+        assert_eq!((response.kind, response.index, response.reject), (AppResp, 2, false));
         assert_eq!(raft.status().last, 3);
     }
 }
 
 #[test]
-fn a_snapshot_replaces_a_log_that_went_another_way() {
-    let mut raft = lone(1, 3, HardState { term: 2, vote: 0, commit: 1 }, &[1, 2, 2, 2]);
+fn a_snapshot_replaces_a_diverged_log() {
+    let mut raft = standalone(1, 3, HardState { term: 2, vote: 0, commit: 1 }, &[1, 2, 2, 2]);
     take_all(&mut raft);
     raft.step(snap(3, snapshot(3, 3, &[1, 2, 4]))).unwrap();
     assert_eq!(raft.conf_state().voters, [1, 2, 4], "the configuration counts at once");
@@ -173,7 +173,7 @@ fn a_snapshot_replaces_a_log_that_went_another_way() {
 /// etcd issue 18055: two snapshots shortly after each other.
 #[test]
 fn a_second_snapshot_overtakes_the_first() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     raft.step(snap(1, snapshot(10, 1, &[1, 2, 3]))).unwrap();
     let mut first = Output::default();
     raft.take(&mut first);
@@ -193,8 +193,8 @@ fn a_second_snapshot_overtakes_the_first() {
 }
 
 #[test]
-fn a_write_from_before_a_snapshot_makes_nothing_durable_behind_it() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+fn a_write_from_before_a_snapshot_makes_nothing_durable() {
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     let entries = (2..=12).map(|index| entry(index, 1, "old")).collect();
     raft.step(Message { index: 1, log_term: 1, entries, ..message(App, 2, 1, 1) }).unwrap();
     let mut before = Output::default();
@@ -223,9 +223,9 @@ fn changes_from_before_a_snapshot_do_not_touch_its_configuration() {
     cluster.compact(1, applied);
     cluster.heal();
     cluster.run(2);
-    assert!(cluster.status(3).learners.is_empty(), "the snapshot says so");
+    assert!(cluster.status(3).learners.is_empty(), "the snapshot's configuration applies");
     cluster.apply(3);
-    assert!(cluster.status(3).learners.is_empty(), "and an older change, applied later, says nothing");
+    assert!(cluster.status(3).learners.is_empty(), "an older change has no effect");
     cluster.member(3).hold_store = false;
     cluster.run(2);
     assert_eq!(cluster.members[&3].raft.conf_state(), cluster.members[&1].raft.conf_state());

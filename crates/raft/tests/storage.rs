@@ -1,4 +1,4 @@
-//! Stories of slow disks: what counts before it is durable, what does not, and what survives a crash.
+//! Slow disks: what must wait for durability, and what survives a crash.
 
 mod cluster;
 
@@ -12,7 +12,7 @@ fn take(raft: &mut Raft) -> Output {
     out
 }
 
-/// A follower of term `term` that hears these entries after `(index, log_term)`.
+/// An append message for member 1 with these entries after `(index, log_term)`.
 fn append(from: MemberId, term: Term, index: Index, log_term: Term, entries: Vec<Entry>) -> Message {
     Message { index, log_term, entries, ..message(App, from, 1, term) }
 }
@@ -28,7 +28,7 @@ fn the_leader_sends_and_writes_at_once() {
 }
 
 #[test]
-fn a_quorum_of_others_commits_but_nobody_shows_what_its_own_disk_lacks() {
+fn followers_can_commit_an_entry_but_the_leader_applies_it_only_when_durable() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.member(1).hold_log = true;
@@ -60,13 +60,13 @@ fn the_leaders_own_copy_counts_when_it_is_durable() {
 
 #[test]
 fn acknowledgements_wait_for_the_write_that_holds_their_entries() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     raft.step(append(2, 1, 1, 1, vec![entry(2, 1, "a")])).unwrap();
     let first = take(&mut raft);
     assert!(first.messages.is_empty() && first.appends[0].must_sync);
     raft.step(append(2, 1, 2, 1, vec![entry(3, 1, "b")])).unwrap();
     let second = take(&mut raft);
-    // The same entries again: nothing to write, but still nothing to say before the write under way is done.
+    // Duplicate entries need no write, but their acknowledgement still waits for the write in flight.
     raft.step(append(2, 1, 2, 1, vec![entry(3, 1, "b")])).unwrap();
     assert!(!raft.has_work() || take(&mut raft).is_empty());
     raft.appended(first.appends[0].mark);
@@ -75,14 +75,14 @@ fn acknowledgements_wait_for_the_write_that_holds_their_entries() {
     raft.appended(second.appends[0].mark);
     let messages = take(&mut raft).messages;
     assert_eq!(messages.iter().map(|m| m.index).collect::<Vec<_>>(), [3, 3]);
-    // With no write under way an answer leaves at once.
+    // With no write in flight an answer leaves at once.
     raft.step(append(2, 1, 2, 1, vec![])).unwrap();
     assert_eq!(take(&mut raft).messages.len(), 1);
 }
 
 #[test]
 fn marks_may_be_skipped_repeated_and_late() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     let mut marks = Vec::new();
     for index in 2..6 {
         raft.step(append(2, 1, index - 1, 1, vec![entry(index, 1, "a")])).unwrap();
@@ -101,15 +101,15 @@ fn marks_may_be_skipped_repeated_and_late() {
 #[test]
 #[should_panic(expected = "never given")]
 fn a_mark_that_was_never_given_is_noticed() {
-    let mut raft = lone(1, 3, HardState::default(), &[]);
+    let mut raft = standalone(1, 3, HardState::default(), &[]);
     raft.appended(AppendMark { sequence: 1, index: 0, term: 0 });
 }
 
-/// The ABA story of etcd's raft: the same entries written, overwritten and written again, while all three writes are
-/// under way. The first "done" must not make them durable, for the second write will still remove them.
+/// The ABA problem of etcd's raft: entries are written, overwritten and written again, with all three writes in flight.
+/// The first acknowledgement must not make them durable, because the second write will remove them.
 #[test]
 fn entries_replaced_and_brought_back_are_durable_only_after_the_last_write() {
-    let mut raft = lone(1, 5, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 5, HardState { term: 1, ..HardState::default() }, &[1]);
     let ours = vec![entry(2, 1, "a"), entry(3, 1, "b")];
     raft.step(append(2, 1, 1, 1, ours.clone())).unwrap();
     let first = take(&mut raft).appends[0].mark;
@@ -119,7 +119,7 @@ fn entries_replaced_and_brought_back_are_durable_only_after_the_last_write() {
     let again = Message { commit: 3, ..append(2, 3, 1, 1, ours) };
     raft.step(again).unwrap();
     let out = take(&mut raft);
-    assert_eq!(out.committed.last().map(|e| e.index), Some(1), "what a write under way may remove is not shown");
+    assert_eq!(out.committed.last().map(|e| e.index), Some(1), "entries that a write may remove are not applied");
     let third = out.appends[0].mark;
     assert_eq!(raft.term_of(3), Some(1));
     raft.appended(first);
@@ -134,7 +134,7 @@ fn entries_replaced_and_brought_back_are_durable_only_after_the_last_write() {
 
 #[test]
 fn a_commit_alone_is_written_without_sync_and_holds_nothing_back() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1]);
     let beat = Message { commit: 2, ..message(Heartbeat, 2, 1, 1) };
     raft.step(beat).unwrap();
     raft.step(append(2, 1, 2, 1, vec![])).unwrap();
@@ -176,7 +176,7 @@ fn a_crash_keeps_what_was_acknowledged() {
 }
 
 #[test]
-fn a_restart_takes_the_highest_of_what_the_disk_says() {
+fn a_restart_uses_the_highest_commit_and_term_on_disk() {
     // The commit was not synced, but the Store has applied: it was committed.
     let hard_state = HardState { term: 2, vote: 3, commit: 1 };
     let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
@@ -190,7 +190,7 @@ fn a_restart_takes_the_highest_of_what_the_disk_says() {
     let out = take(&mut raft);
     assert!(out.committed.is_empty());
     assert_eq!(out.appends[0].hard_state, Some(HardState { term: 2, vote: 3, commit: 6 }));
-    // The write of term 2 was torn: entries are there, the hard state is not. No vote of term 2 can have been spoken.
+    // The write of term 2 was torn: entries are there, the hard state is not. No vote of term 2 can have been sent.
     let torn = Restored { hard_state: HardState { term: 1, vote: 2, commit: 4 }, ..restored };
     let raft = Raft::new(config(1), torn);
     assert_eq!((raft.status().term, raft.status().vote), (2, 0));
@@ -198,20 +198,20 @@ fn a_restart_takes_the_highest_of_what_the_disk_says() {
 
 #[test]
 #[should_panic(expected = "committed up to 9, but the log ends at 1")]
-fn a_lost_log_is_noticed_at_birth() {
-    lone(1, 3, HardState { term: 1, vote: 0, commit: 9 }, &[1]);
+fn a_lost_log_is_noticed_at_startup() {
+    standalone(1, 3, HardState { term: 1, vote: 0, commit: 9 }, &[1]);
 }
 
-/// A leader that counts on entries which are not here: perhaps this disk has lost them. Nothing of it is followed, and until
-/// they are back this member decides nothing.
+/// A commit index beyond the log suggests that the disk has lost entries. The message is refused, and the member
+/// neither votes nor campaigns until it has them again.
 #[test]
 fn a_lost_log_is_noticed_by_the_leaders_commit() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     let lost = Contradiction::CommitBeyondLog { commit: 3, last: 1 };
     let heartbeat = Message { commit: 3, ..message(Heartbeat, 2, 1, 1) };
     assert_eq!(raft.step(heartbeat.clone()), Err(Refused::Contradiction(lost)));
-    let words = Refused::Contradiction(lost).to_string();
-    assert!(words.contains("the log ends at 1: was it lost or damaged?"), "{words}");
+    let error = Refused::Contradiction(lost).to_string();
+    assert!(error.contains("the log ends at 1: was it lost or damaged?"), "{error}");
     assert_eq!((raft.status().commit, raft.status().leader), (0, 0));
     for _ in 0..50 {
         raft.tick();
@@ -221,7 +221,7 @@ fn a_lost_log_is_noticed_by_the_leaders_commit() {
     take_all(&mut raft);
     raft.step(Message { log_term: 1, index: 1, ..message(Vote, 3, 1, 2) }).unwrap();
     assert!(take_all(&mut raft).pop().unwrap().reject, "it does not vote");
-    // The entries come back, and with them the trust.
+    // The member receives the entries again.
     raft.step(append(3, 3, 1, 1, vec![entry(2, 1, "x"), entry(3, 1, "x")])).unwrap();
     take_all(&mut raft);
     raft.step(Message { commit: 3, ..message(Heartbeat, 3, 1, 3) }).unwrap();
@@ -238,8 +238,8 @@ fn a_lost_log_is_noticed_by_the_leaders_commit() {
 }
 
 #[test]
-fn a_stranger_cannot_raise_that_doubt() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+fn a_commit_from_an_unknown_member_does_not_block_campaigns() {
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     assert!(raft.step(Message { commit: 3, ..message(Heartbeat, 9, 1, 1) }).is_err());
     raft.campaign();
     assert_eq!(raft.status().role, Role::PreCandidate);
@@ -247,7 +247,7 @@ fn a_stranger_cannot_raise_that_doubt() {
 
 #[test]
 fn a_committed_entry_is_never_replaced() {
-    let mut raft = lone(1, 3, HardState { term: 1, vote: 0, commit: 3 }, &[1, 1, 1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, vote: 0, commit: 3 }, &[1, 1, 1]);
     let replaced = |index| Err(Refused::Contradiction(Contradiction::CommittedReplaced { index, commit: 3 }));
     let fork = append(2, 6, 1, 1, vec![entry(2, 6, "x"), entry(3, 6, "y"), entry(4, 6, "z")]);
     assert_eq!(raft.step(fork), replaced(2));
@@ -260,30 +260,34 @@ fn a_committed_entry_is_never_replaced() {
     assert_eq!(raft.step(snapshot(3, 6)), replaced(3));
     assert_eq!((raft.status().term, raft.status().last), (1, 3), "nothing has changed");
     assert!(take_all(&mut raft).is_empty());
-    let mut later = lone(1, 3, HardState { term: 5, vote: 0, commit: 2 }, &[1, 5]);
+    let mut later = standalone(1, 3, HardState { term: 5, vote: 0, commit: 2 }, &[1, 5]);
     let falls = Contradiction::CommittedReplaced { index: 9, commit: 2 };
-    assert_eq!(later.step(snapshot(9, 4)), Err(Refused::Contradiction(falls)), "terms never fall along a log");
-    // What is said twice is answered with what is committed, as ever.
+    assert_eq!(later.step(snapshot(9, 4)), Err(Refused::Contradiction(falls)), "terms never decrease along a log");
+    // A duplicate append is still answered with the commit index.
     raft.step(append(2, 6, 1, 1, vec![entry(2, 1, "x")])).unwrap();
-    let answer = take_all(&mut raft).pop().unwrap();
-    assert_eq!((answer.kind, answer.index, answer.reject), (AppResp, 3, false), "the answer is what is committed");
+    let response = take_all(&mut raft).pop().unwrap();
+    assert_eq!(
+        (response.kind, response.index, response.reject),
+        (AppResp, 3, false),
+        "the answer is what is committed"
+    );
 }
 
 #[test]
 fn a_second_leader_in_a_term_is_refused() {
-    let mut raft = lone(1, 3, HardState { term: 2, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 2, ..HardState::default() }, &[1]);
     raft.step(message(Heartbeat, 2, 1, 2)).unwrap();
     let two = Contradiction::TwoLeaders { known: 2, term: 2 };
     assert_eq!(raft.step(append(3, 2, 1, 1, vec![])), Err(Refused::Contradiction(two)));
     assert_eq!(raft.status().leader, 2);
     raft.step(message(Heartbeat, 3, 1, 3)).unwrap();
-    assert_eq!(raft.status().leader, 3, "a later term is another matter");
+    assert_eq!(raft.status().leader, 3, "a later term may have another leader");
 }
 
-/// A configuration that could not come out of any change would break the next one.
+/// An invalid configuration would break the next change.
 #[test]
 fn a_snapshot_with_an_impossible_configuration_is_refused() {
-    let mut raft = lone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     let good = ConfState { voters: vec![1, 2, 3], learners: vec![4], ..ConfState::default() };
     let with = |change: fn(&mut ConfState)| {
         let mut conf_state = good.clone();

@@ -1,4 +1,4 @@
-//! Stories of leadership being handed over.
+//! Leadership transfers.
 
 mod cluster;
 
@@ -8,26 +8,26 @@ use raft::*;
 const TRANSFERRING: Result<(), ProposeError> = Err(ProposeError::Dropped(DropReason::Transferring));
 
 #[test]
-fn a_member_that_has_everything_takes_over_at_once() {
+fn an_up_to_date_member_takes_over_at_once() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
-    said(&mut cluster);
+    take_transcript(&mut cluster);
     cluster.on(1, |raft| raft.transfer_leader(3));
     cluster.settle();
     assert_eq!(cluster.leader(), Some(3));
     assert_eq!(cluster.status(1).leader, 3);
-    let words = said(&mut cluster);
-    assert_eq!(words[0], "1->3 TimeoutNow term=2 log=0/0");
-    assert!(words.iter().all(|line| !line.contains("PreVote")), "no need to ask first");
+    let lines = take_transcript(&mut cluster);
+    assert_eq!(lines[0], "1->3 TimeoutNow term=2 log=0/0");
+    assert!(lines.iter().all(|line| !line.contains("PreVote")), "a transfer skips the pre-vote");
 }
 
 #[test]
-fn a_follower_asks_its_leader() {
+fn a_follower_forwards_the_request() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.on(2, |raft| raft.transfer_leader(3));
-    let asked = cluster.network[0].clone();
-    assert_eq!((asked.kind, asked.from, asked.to), (MessageKind::TransferLeader, 3, 1));
+    let request = cluster.network[0].clone();
+    assert_eq!((request.kind, request.from, request.to), (MessageKind::TransferLeader, 3, 1));
     cluster.settle();
     assert_eq!(cluster.leader(), Some(3));
 }
@@ -63,21 +63,21 @@ fn a_transfer_has_one_election_timeout() {
 }
 
 #[test]
-fn who_cannot_take_over() {
+fn invalid_transferees_are_ignored() {
     let mut cluster = Cluster::new(3);
     cluster.add_empty(4);
     cluster.elect(1);
     cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 4));
     cluster.settle();
-    for nobody in [1, 4, 9] {
-        cluster.on(1, |raft| raft.transfer_leader(nobody));
-        assert_eq!(cluster.status(1).transferee, 0, "{nobody} is a learner, a stranger or the leader itself");
+    for target in [1, 4, 9] {
+        cluster.on(1, |raft| raft.transfer_leader(target));
+        assert_eq!(cluster.status(1).transferee, 0, "{target} is a learner, unknown or the leader itself");
     }
     assert_eq!(cluster.propose(1, "a"), Ok(()));
 }
 
 #[test]
-fn the_last_wish_counts() {
+fn the_last_request_wins() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -85,14 +85,14 @@ fn the_last_wish_counts() {
     cluster.on(1, |raft| raft.transfer_leader(2));
     cluster.settle();
     assert_eq!(cluster.leader(), Some(2));
-    // Asking for the leader itself calls it off.
+    // A transfer to the leader itself cancels the pending one.
     cluster.on(2, |raft| raft.transfer_leader(3));
     cluster.on(2, |raft| raft.transfer_leader(2));
     assert_eq!(cluster.status(2).transferee, 0);
 }
 
 #[test]
-fn removing_the_one_who_shall_lead_ends_the_transfer() {
+fn removing_the_transferee_ends_the_transfer() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.isolate(3);

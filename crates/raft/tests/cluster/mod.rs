@@ -1,7 +1,7 @@
-//! A cluster in memory: members with disks and state machines, a network, and the promises of raft checked at every step.
+//! An in-memory cluster with disks, state machines and a network. Raft's invariants are checked at every step.
 //!
-//! Nothing happens by itself: tests (or a seeded scheduler) decide which message arrives, which write is done, which entry
-//! is applied and who crashes. Everything a member says is checked against what its disk holds at that moment.
+//! The test, or a seeded scheduler, drives every delivery, write, apply and crash. Each outgoing message is checked
+//! against the sender's disk.
 
 #![allow(dead_code)] // Every test file uses its part.
 
@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use raft::*;
 
-/// What a member finds again after a crash.
+/// The state that survives a crash.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     pub hard_state: HardState,
-    /// The position before the first entry. What the Store needs to begin there is kept beside it.
+    /// The position before the first entry. `conf_state` is the configuration at that position.
     pub before: (Index, Term),
     pub conf_state: ConfState,
     pub entries: Vec<Entry>,
@@ -81,13 +81,13 @@ pub struct Member {
     pub reads: Vec<ReadReady>,
     pub soft: SoftState,
     pub incarnation: u64,
-    /// Writes stay in `waiting` until told otherwise.
+    /// Keeps `settle` from completing writes.
     pub hold_log: bool,
     pub hold_store: bool,
 }
 
 impl Member {
-    /// The Store becomes what the cluster was at `index`.
+    /// Sets the Store to the committed state at `index`.
     fn install(&mut self, committed: &BTreeMap<Index, (Term, Bytes)>, index: Index, conf_state: ConfState) {
         for (index, (term, data)) in committed.range(..=index) {
             let entry = Entry { kind: EntryKind::Normal, term: *term, index: *index, data: data.clone() };
@@ -110,7 +110,7 @@ pub struct Cluster {
     leaders: BTreeMap<Term, (MemberId, u64)>,
     reads: BTreeMap<Bytes, Index>,
     next_context: u64,
-    /// Every message that was ever sent, in words; for transcripts.
+    /// A line for every message sent.
     pub transcript: Vec<String>,
 }
 
@@ -144,7 +144,7 @@ impl Cluster {
         cluster
     }
 
-    /// A member that knows nothing.
+    /// Adds a member with an empty disk.
     pub fn add_empty(&mut self, id: MemberId) {
         self.add(config(id), Disk::default());
         self.pump(id);
@@ -185,7 +185,7 @@ impl Cluster {
         self.members[&id].raft.status()
     }
 
-    /// Does something to a raft and takes what comes out.
+    /// Calls `act` on a member's raft and processes its output.
     pub fn on<T>(&mut self, id: MemberId, act: impl FnOnce(&mut Raft) -> T) -> T {
         let result = act(&mut self.member(id).raft);
         self.pump(id);
@@ -203,7 +203,7 @@ impl Cluster {
         let _ = self.on(id, |raft| raft.propose_change(kind, encode(change)));
     }
 
-    /// Starts a read whose answer must not be older than anything any member has shown so far.
+    /// Starts a read, which must cover every entry that any member has passed to its Store.
     pub fn read(&mut self, id: MemberId) -> Result<Bytes, ProposeError> {
         self.next_context += 1;
         let context = Bytes::copy_from_slice(&self.next_context.to_be_bytes());
@@ -224,7 +224,7 @@ impl Cluster {
         member.raft.take(&mut out);
         assert!(!member.raft.has_work(), "take leaves nothing behind");
         for message in &out.messages {
-            check_promise(member, message);
+            check_durable(member, message);
             self.transcript.push(describe(message));
         }
         for append in &out.appends {
@@ -249,9 +249,9 @@ impl Cluster {
                 member.disk.last() >= entry.index && member.disk.term(entry.index) == Some(entry.term),
                 "not on disk"
             );
-            let shown = (entry.term, entry.data.clone());
-            let known = self.committed.entry(entry.index).or_insert_with(|| shown.clone());
-            assert_eq!(*known, shown, "two members commit different entries at {}", entry.index);
+            let content = (entry.term, entry.data.clone());
+            let known = self.committed.entry(entry.index).or_insert_with(|| content.clone());
+            assert_eq!(*known, content, "two members commit different entries at {}", entry.index);
             member.to_apply.push_back(Work::Entry(entry));
         }
         for read in out.reads {
@@ -274,7 +274,7 @@ impl Cluster {
         self.network.extend(out.messages);
     }
 
-    /// Writes the next append to disk without telling raft.
+    /// Writes the next append to disk without notifying raft.
     pub fn write(&mut self, id: MemberId) -> Option<AppendMark> {
         let member = self.member(id);
         let append = member.waiting.pop_front()?;
@@ -282,8 +282,8 @@ impl Cluster {
         Some(append.mark)
     }
 
-    /// Writes the next append and tells raft.
-    pub fn write_and_tell(&mut self, id: MemberId) -> bool {
+    /// Writes the next append and notifies raft.
+    pub fn write_and_ack(&mut self, id: MemberId) -> bool {
         let Some(mark) = self.write(id) else {
             return false;
         };
@@ -325,13 +325,13 @@ impl Cluster {
         let _ = self.on(to, |raft| raft.step(message));
     }
 
-    /// Lets everything happen that does not need time to pass.
+    /// Runs all pending writes, applies and deliveries, without ticking.
     pub fn settle(&mut self) {
         for _ in 0..100_000 {
             let mut busy = false;
             for id in self.ids() {
                 self.pump(id);
-                while !self.members[&id].hold_log && self.write_and_tell(id) {
+                while !self.members[&id].hold_log && self.write_and_ack(id) {
                     busy = true;
                 }
                 while !self.members[&id].hold_store && self.apply(id) {
@@ -346,7 +346,7 @@ impl Cluster {
                 return;
             }
         }
-        panic!("the cluster does not come to rest");
+        panic!("the cluster does not quiesce");
     }
 
     pub fn tick(&mut self) {
@@ -386,8 +386,8 @@ impl Cluster {
         self.cut.clear();
     }
 
-    /// The process ends and starts again. `kept` of the writes under way have reached the disk, and the Store has what it
-    /// had at `applied` or before.
+    /// Restarts a member. `kept` of the writes in flight reach the disk, and the Store falls back to `applied` or
+    /// earlier.
     pub fn crash(&mut self, id: MemberId, kept: usize, applied: Index) {
         for _ in 0..kept {
             self.write(id);
@@ -429,8 +429,8 @@ impl Cluster {
     }
 }
 
-/// What the cluster has said since the last call.
-pub fn said(cluster: &mut Cluster) -> Vec<String> {
+/// The messages sent since the last call.
+pub fn take_transcript(cluster: &mut Cluster) -> Vec<String> {
     std::mem::take(&mut cluster.transcript)
 }
 
@@ -444,7 +444,7 @@ pub fn entry(index: Index, term: Term, data: &str) -> Entry {
 }
 
 /// One member of voters `1..=size` with this log, everything before it applied and nothing else known.
-pub fn lone(id: MemberId, size: u64, hard_state: HardState, terms: &[Term]) -> Raft {
+pub fn standalone(id: MemberId, size: u64, hard_state: HardState, terms: &[Term]) -> Raft {
     let conf_state = ConfState { voters: (1..=size).collect(), ..ConfState::default() };
     let entries = terms.iter().zip(1..).map(|(term, index)| entry(index, *term, "x")).collect();
     let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
@@ -484,8 +484,8 @@ pub fn index_of(work: &Work) -> Index {
     }
 }
 
-/// What a message promises must be on disk when it leaves.
-fn check_promise(member: &Member, message: &Message) {
+/// Votes and acknowledgements must be durable when they are sent.
+fn check_durable(member: &Member, message: &Message) {
     let disk = &member.disk;
     match message.kind {
         MessageKind::Vote => {
@@ -529,7 +529,7 @@ pub fn decode(bytes: &[u8]) -> ConfChange {
     }
 }
 
-/// One line a message, in etcd's order of facts.
+/// Formats a message as one line, with the fields in etcd's order.
 pub fn describe(message: &Message) -> String {
     let Message { kind, from, to, term, log_term, index, commit, .. } = message;
     let mut line = format!("{from}->{to} {kind:?} term={term} log={log_term}/{index}");
