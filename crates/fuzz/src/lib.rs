@@ -5,12 +5,14 @@
 //! (`fuzz/` holds the programs); `tests/corpus.rs` runs all of them in every
 //! check, over the stored corpus, the seeds, and mutations of both.
 
+mod framing;
 mod log;
 mod mutator;
 mod peers;
 mod requests;
 mod services;
 mod snapshot;
+mod store_fixture;
 mod store_log;
 mod streams;
 
@@ -36,7 +38,7 @@ pub const ALL: [Target; 10] = [
     Target { name: "snapshot", run: snapshot::image, seeds: snapshot::seeds },
     Target { name: "peer_stream", run: streams::peer, seeds: streams::peer_seeds },
     Target { name: "entries", run: requests::entries, seeds: requests::entry_seeds },
-    Target { name: "services", run: services::calls, seeds: services::seeds },
+    Target { name: "services", run: services::run_input, seeds: services::seeds },
     Target { name: "peer_requests", run: peers::peer_requests, seeds: peers::seeds },
     Target { name: "flags", run: streams::flags, seeds: streams::flag_seeds },
 ];
@@ -48,39 +50,4 @@ pub const ALL: [Target; 10] = [
 pub fn target(name: &str) -> Target {
     let found = ALL.into_iter().find(|target| target.name == name);
     found.unwrap_or_else(|| panic!("no target is called {name}"))
-}
-
-/// Splits an input into pieces, each prefixed with a big-endian 16-bit length. A length beyond the end takes the rest.
-fn pieces(mut bytes: &[u8]) -> Vec<&[u8]> {
-    let mut pieces = Vec::new();
-    while let Some((length, rest)) = bytes.split_first_chunk::<2>() {
-        let (piece, after) = rest.split_at(usize::from(u16::from_be_bytes(*length)).min(rest.len()));
-        pieces.push(piece);
-        bytes = after;
-    }
-    pieces
-}
-
-/// The inverse of [`pieces`]. Overlong pieces are truncated.
-fn join<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for piece in pieces {
-        let piece = &piece[..piece.len().min(usize::from(u16::MAX))];
-        bytes.extend_from_slice(&(piece.len() as u16).to_be_bytes());
-        bytes.extend_from_slice(piece);
-    }
-    bytes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pieces_round_trip() {
-        let whole = [&b"one"[..], b"", b"three"];
-        assert_eq!(pieces(&join(whole)), whole);
-        assert_eq!(pieces(&[0, 9, 7]), [&[7][..]]);
-        assert!(pieces(&[1]).is_empty());
-    }
 }

@@ -73,7 +73,7 @@ pub(crate) fn bodies(disk: &SimDisk, path: &str) -> Vec<Vec<u8>> {
 pub(crate) fn rewrite(disk: &SimDisk, path: &str, header: SegmentHeader, frames: &[u8]) {
     disk.remove(path).expect("the file exists");
     let mut writer = SegmentWriter::create(disk, path, header).expect("the disk has no faults");
-    for piece in crate::pieces(frames) {
+    for piece in crate::framing::pieces(frames) {
         let Some((kind, body)) = piece.split_first() else { continue };
         // Kind 0 is reserved for the writer.
         writer.append(&[((*kind).max(1), &[body])]).expect("the disk has no faults");
@@ -124,5 +124,5 @@ pub fn frames(bytes: &[u8]) {
 pub fn frame_seeds() -> Vec<Vec<u8>> {
     let (disk, path) = valid_log();
     let bodies = bodies(&disk, &path);
-    vec![crate::join(bodies.iter().map(Vec::as_slice))]
+    vec![crate::framing::join(bodies.iter().map(Vec::as_slice))]
 }

@@ -2,76 +2,26 @@
 //! Nothing may panic, hang, or allocate memory for a length that is only announced. Errors have a message. Raft
 //! survives all delivered messages, and a complete snapshot is installed or refused.
 
+mod entry_point;
 mod raft_node;
 mod requests;
 mod responses;
 mod seeds;
 mod stub;
+mod timeout;
 
 pub use seeds::seeds;
 
+use entry_point::{ENTRY_POINTS, EntryPoint};
 use std::cell::Cell;
-use std::future::Future;
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-/// Anything slower counts as a hang.
-const TIMEOUT: Duration = Duration::from_secs(15);
 /// Limit on the growth of the peak address space during one input. Threads and other targets use some.
 const ADDRESS_SPACE_MAX: u64 = 8 << 30;
 /// The name of the runtime's threads.
 const THREAD_NAME: &str = "peers";
-
-/// How an input is used. Its first byte selects this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EntryPoint {
-    /// All bytes of a connection to the peer port.
-    Connection,
-    /// The body of a valid request: method and path.
-    Request(&'static str, &'static str),
-    /// All bytes of the response to this request.
-    Response(PeerRequest),
-    /// The body of a valid response.
-    Body(PeerRequest),
-}
-
-/// A request from this member to a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerRequest {
-    KeepAlive,
-    TimeToLive,
-    Chain,
-    Cluster,
-    Probe,
-    Snapshot,
-    Appends,
-    Messages,
-}
-
-/// Add new ones at the end: the stored corpus depends on the order.
-const ENTRY_POINTS: [EntryPoint; 19] = [
-    EntryPoint::Connection,
-    EntryPoint::Request("POST", "/raft"),
-    EntryPoint::Request("POST", "/raft/snapshot"),
-    EntryPoint::Request("GET", "/members/hashkv"),
-    EntryPoint::Request("POST", "/leases"),
-    EntryPoint::Request("POST", "/leases/internal"),
-    EntryPoint::Response(PeerRequest::KeepAlive),
-    EntryPoint::Response(PeerRequest::TimeToLive),
-    EntryPoint::Response(PeerRequest::Chain),
-    EntryPoint::Response(PeerRequest::Cluster),
-    EntryPoint::Response(PeerRequest::Probe),
-    EntryPoint::Response(PeerRequest::Snapshot),
-    EntryPoint::Response(PeerRequest::Appends),
-    EntryPoint::Response(PeerRequest::Messages),
-    EntryPoint::Body(PeerRequest::KeepAlive),
-    EntryPoint::Body(PeerRequest::TimeToLive),
-    EntryPoint::Body(PeerRequest::Chain),
-    EntryPoint::Body(PeerRequest::Cluster),
-    EntryPoint::Body(PeerRequest::Probe),
-];
 
 thread_local! {
     static RUNTIME: Runtime = Builder::new_current_thread()
@@ -109,11 +59,6 @@ async fn feed(entry_point: EntryPoint, bytes: &[u8]) {
     }
 }
 
-/// Panics if `work` hangs.
-async fn with_timeout<T>(what: &str, work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TIMEOUT, work).await.unwrap_or_else(|_| panic!("{what} hangs"))
-}
-
 fn count_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -133,11 +78,6 @@ fn address_space() -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix("VmPeak:"));
     let kilobytes = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
     kilobytes.unwrap_or(0) * 1_024
-}
-
-/// The input byte that selects an entry point.
-fn number(entry_point: EntryPoint) -> u8 {
-    ENTRY_POINTS.iter().position(|other| *other == entry_point).expect("a listed entry point") as u8
 }
 
 #[cfg(test)]

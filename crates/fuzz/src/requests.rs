@@ -1,6 +1,6 @@
 //! Entries of the replicated log. For any content, all members either apply the entry or report a fault.
 
-use crate::store_log::{empty, read_all};
+use crate::store_fixture::{empty, read_all};
 use bytes::Bytes;
 use disk::SimDisk;
 use prost::Message;
@@ -66,7 +66,7 @@ fn apply_kind(store: &mut Store<SimDisk>, kind: EntryKind, data: &Bytes) -> Resu
 /// compute responses.
 pub fn entries(bytes: &[u8]) {
     let ((_, mut first), (_, mut second)) = (empty(), empty());
-    for piece in crate::pieces(bytes) {
+    for piece in crate::framing::pieces(bytes) {
         let Some((kind, data)) = piece.split_first() else { continue };
         let kind = [EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2][usize::from(*kind) % 3];
         let data = Bytes::copy_from_slice(data);
@@ -87,7 +87,7 @@ pub fn entries(bytes: &[u8]) {
 /// The valid requests, together and one by one.
 pub fn entry_seeds() -> Vec<Vec<u8>> {
     let pieces: Vec<Vec<u8>> = valid_requests().iter().map(|data| [&[0], &data[..]].concat()).collect();
-    let mut seeds = vec![crate::join(pieces.iter().map(Vec::as_slice))];
-    seeds.extend(pieces.iter().map(|piece| crate::join([piece.as_slice()])));
+    let mut seeds = vec![crate::framing::join(pieces.iter().map(Vec::as_slice))];
+    seeds.extend(pieces.iter().map(|piece| crate::framing::join([piece.as_slice()])));
     seeds
 }

@@ -5,6 +5,7 @@ mod call;
 mod member;
 mod seeds;
 
+pub use member::run_input;
 pub use seeds::seeds;
 
 use call::{Call, Client};
@@ -22,11 +23,6 @@ const CONTINUE: u8 = 0x80;
 /// The status codes that a single member may return.
 const CODES: [&str; 10] = ["0", "2", "3", "5", "8", "9", "11", "12", "13", "15"];
 
-/// Each piece is the number of a method ([`METHODS`]) and a message.
-pub fn calls(bytes: &[u8]) {
-    member::run_input(bytes);
-}
-
 /// The method of a piece's first byte.
 fn method(number: u8) -> &'static Method {
     &METHODS[usize::from(number & !CONTINUE) % METHODS.len()]
@@ -43,7 +39,7 @@ async fn feed(client: &mut Client, bytes: &[u8]) {
     let created: pb::WatchResponse = all.next().await;
     assert!(created.created && !created.canceled, "{created:?}");
     let mut open: BTreeMap<&str, Vec<Call>> = BTreeMap::new();
-    for piece in crate::pieces(bytes).into_iter().take(CALLS_MAX) {
+    for piece in crate::framing::pieces(bytes).into_iter().take(CALLS_MAX) {
         let Some((&first, message)) = piece.split_first() else { continue };
         let method = method(first);
         let begun = open.entry(method.path).or_default();

@@ -3,7 +3,7 @@
 //! An input is the length of the metadata (four bytes, little endian), the metadata, and the image.
 
 use crate::requests::{apply, valid_requests};
-use crate::store_log::{empty, read_all};
+use crate::store_fixture::{empty, read_all};
 use bolt::Image;
 
 /// Limit on the pairs that are read from a bucket.

@@ -2,21 +2,9 @@
 
 use crate::log::{bodies, newest, read, replace, rewrite};
 use crate::requests::{apply, valid_requests};
-use disk::{Disk, LogKind, SegmentHeader, SimDisk, SimFaults};
-use store::{Settings, Store};
-
-const DIR: &str = "store";
-
-pub(crate) fn settings() -> Settings {
-    Settings { member_id: 1, cluster_id: 2, segment_bytes: 64 << 10, resident_bytes: 4 << 10, ..Settings::default() }
-}
-
-/// An empty store on a disk of its own.
-pub(crate) fn empty() -> (SimDisk, Store<SimDisk>) {
-    let disk = SimDisk::new(1, SimFaults::default());
-    let store = Store::create(disk.clone(), DIR, settings()).expect("cannot create the store");
-    (disk, store)
-}
+use crate::store_fixture::{DIR, empty, read_all, settings};
+use disk::{LogKind, SegmentHeader, SimDisk};
+use store::Store;
 
 /// A disk with a valid store, and the path of its newest segment.
 fn valid_store() -> (SimDisk, String) {
@@ -28,23 +16,6 @@ fn valid_store() -> (SimDisk, String) {
     drop(store);
     let path = newest(&disk, DIR);
     (disk, path)
-}
-
-/// Reads the whole store. Errors are allowed, panics are not.
-pub(crate) fn read_all<D: Disk>(store: &Store<D>) {
-    let view = store.view();
-    let everything = proto::etcdserverpb::RangeRequest {
-        key: vec![0].into(),
-        range_end: vec![0].into(),
-        limit: 1_000,
-        ..Default::default()
-    };
-    let first = view.compacted().max(1);
-    for revision in [0, first, first.saturating_add(1), view.revision()] {
-        let request = proto::etcdserverpb::RangeRequest { revision, ..everything.clone() };
-        let _ = view.range(&request);
-    }
-    let _ = view.hash_kv(0);
 }
 
 /// If the store opens, reads and writes must not panic, and it must reopen after a sync.
@@ -92,5 +63,5 @@ pub fn frames(bytes: &[u8]) {
 pub fn frame_seeds() -> Vec<Vec<u8>> {
     let (disk, path) = valid_store();
     let bodies = bodies(&disk, &path);
-    vec![crate::join(bodies.iter().map(Vec::as_slice))]
+    vec![crate::framing::join(bodies.iter().map(Vec::as_slice))]
 }

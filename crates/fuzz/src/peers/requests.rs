@@ -1,7 +1,8 @@
 //! Sends arbitrary bytes to the peer port and checks the responses.
 
+use super::raft_node;
 use super::stub::{self, Received, Stub};
-use super::{raft_node, with_timeout};
+use super::timeout::with_timeout;
 use std::future::pending;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;

@@ -1,7 +1,9 @@
 //! Sends this member's requests to a loopback listener that responds with arbitrary bytes.
 
+use super::entry_point::PeerRequest;
+use super::raft_node;
 use super::stub::{self, CLUSTER, OTHERS, Stub};
-use super::{PeerRequest, raft_node, with_timeout};
+use super::timeout::{TIMEOUT, with_timeout};
 use etcd::ask;
 use etcd::dial::Dialer;
 use raft::{Message, MessageKind, Snapshot};
@@ -45,7 +47,7 @@ impl PeerRequest {
 /// Sends the request and responds to it with `bytes`.
 pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has ports");
-    let url = format!("the listener is bound", listener.local_addr().expect("it has one"));
+    let url = format!("http://{}", listener.local_addr().expect("the listener is bound"));
     let stub = Stub::new();
     let server = respond(&listener, request, bytes);
     let peers = stub::peers(&stub, Some(&url), request.is_repeated().then_some(REPEAT_INTERVAL));
@@ -54,11 +56,11 @@ pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
             PeerRequest::KeepAlive => drop(peers.lease_keep_alive(OTHERS[0], 7).await),
             PeerRequest::TimeToLive => drop(peers.lease_time_to_live(OTHERS[0], 7, true).await),
             PeerRequest::Chain => {
-                let reports = peers.chains(super::TIMEOUT).await;
+                let reports = peers.chains(TIMEOUT).await;
                 assert!(reports.len() <= 1, "there is only one peer");
             }
             PeerRequest::Cluster => {
-                if let Ok(cluster) = ask::cluster(&Dialer::default(), &url, super::TIMEOUT).await {
+                if let Ok(cluster) = ask::cluster(&Dialer::default(), &url, TIMEOUT).await {
                     let _ = cluster.has_run(stub::ME);
                 }
             }

@@ -1,7 +1,8 @@
 //! Valid requests and responses. The corpus adds recordings of Quorate and etcd 3.5.1.
 
+use super::entry_point::{ENTRY_POINTS, EntryPoint, PeerRequest, number};
+use super::requests;
 use super::stub::{CLUSTER, ME, OTHERS};
-use super::{ENTRY_POINTS, EntryPoint, PeerRequest, number, requests};
 use prost::Message as _;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,

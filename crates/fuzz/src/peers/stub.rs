@@ -1,5 +1,6 @@
 //! A stub of the member behind the peer port. It returns fixed responses and records what it receives.
 
+use super::timeout::with_timeout;
 use bytes::Bytes;
 use etcd::peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
@@ -52,7 +53,7 @@ impl Stub {
     /// Waits until no snapshot is in progress, then takes what was received.
     pub async fn received(&self) -> Received {
         let mut open = self.open.subscribe();
-        super::with_timeout("receiving", open.wait_for(|open| *open == 0)).await.expect("the sender is alive");
+        with_timeout("receiving", open.wait_for(|open| *open == 0)).await.expect("the sender is alive");
         std::mem::take(&mut *self.lock())
     }
 }

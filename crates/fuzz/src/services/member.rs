@@ -23,7 +23,8 @@ struct Member {
     thread: Option<JoinHandle<()>>,
 }
 
-/// Runs one input. Panics if an invariant is violated.
+/// Runs one input, whose pieces are each the number of a method ([`proto::methods::METHODS`]) and a message.
+/// Panics if an invariant is violated.
 pub fn run_input(bytes: &[u8]) {
     MEMBER.with(|member| {
         let inputs = member.inputs.as_ref().expect("it lives as long as its thread");

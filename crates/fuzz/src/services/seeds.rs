@@ -1,7 +1,7 @@
 //! Valid calls: each method alone, and sequences in which calls depend on earlier ones.
 
 use super::{CONTINUE, number};
-use crate::join;
+use crate::framing::join;
 use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb as pb;
