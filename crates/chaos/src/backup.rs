@@ -19,10 +19,9 @@ mod restored;
 pub use operator::{Backups, Operator};
 pub use restored::check;
 
-use crate::history::{ALL, Nanos};
+use crate::history::Nanos;
 use expected::Expected;
 use fastrand::Rng;
-use proto::etcdserverpb::RangeRequest;
 use std::path::PathBuf;
 
 /// Only one in this many rounds takes backups, because restoring them is slow.
@@ -48,11 +47,6 @@ pub struct Image {
 /// Whether the round with this seed takes backups.
 pub fn are_taken(seed: u64) -> bool {
     Rng::with_seed(seed).u8(0..ONE_IN) == 0
-}
-
-/// A request for all keys at a revision.
-fn all_at(revision: i64) -> RangeRequest {
-    RangeRequest { key: ALL.to_vec().into(), range_end: ALL.to_vec().into(), revision, ..RangeRequest::default() }
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 //! adds an offset that it reads from a file on every call. The monotonic clock is unchanged.
 
 use crate::effect::EffectCounter;
-use crate::setup::find_library;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,11 +14,6 @@ pub struct Clock {
     moved: u32,
     /// The counter of the latest fault.
     effects: Option<EffectCounter>,
-}
-
-/// The thread-safe libfaketime, if it is installed.
-pub fn library() -> Option<PathBuf> {
-    find_library("faketime/libfaketimeMT.so.1")
 }
 
 impl Clock {

@@ -3,8 +3,7 @@
 //! Plans run as tasks, because their requests wait for a leader. Actions on processes are queued for the thread that
 //! injects faults. A plan reads the member list before each request, and retries until the change appears there.
 
-use crate::network;
-use crate::setup::Setup;
+use crate::endpoints::{PEER_PORTS, peer_url};
 use client::Client;
 use proto::etcdserverpb::{Member, MemberListRequest};
 use std::sync::Arc;
@@ -16,16 +15,29 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A plan is abandoned after this. The round then reports the unfinished change.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(180);
-/// Each member listens on both ports. Updates of its peer URL alternate between them.
-pub const PEER_PORTS: [u16; 2] = [2380, 2381];
 
-type Action = Box<dyn FnOnce(&mut Setup) + Send>;
+/// A step of a plan that acts on the process of the node with this number.
+pub enum Action {
+    /// Kills the process and deletes its data.
+    LoseData(usize),
+    /// Starts the process with this `--initial-cluster`.
+    Join(usize, String),
+    /// Marks the join as finished, so that a later exit is unexpected.
+    EndJoin(usize),
+}
+
+/// A message from a plan.
+enum Event {
+    /// An action, and the channel that reports its completion.
+    Action(Action, oneshot::Sender<()>),
+    PlanFinished,
+}
 
 /// The pending plans and their queued actions.
 pub struct Membership {
     members: usize,
-    actions: mpsc::UnboundedReceiver<Action>,
-    sender: mpsc::UnboundedSender<Action>,
+    events: mpsc::UnboundedReceiver<Event>,
+    sender: mpsc::UnboundedSender<Event>,
     /// Held by the running plan.
     turn: Arc<Mutex<()>>,
     plans: u32,
@@ -35,19 +47,14 @@ pub struct Membership {
 pub struct Operator {
     members: usize,
     client: Client,
-    actions: mpsc::UnboundedSender<Action>,
-}
-
-/// The URL of a node for other members.
-pub fn peer_url(node: usize, members: usize, port: u16) -> String {
-    format!("http://{}:{port}", network::address(node, members))
+    events: mpsc::UnboundedSender<Event>,
 }
 
 impl Membership {
     /// For a cluster of this size.
     pub fn new(members: usize) -> Membership {
-        let (sender, actions) = mpsc::unbounded_channel();
-        Membership { members, actions, sender, turn: Arc::default(), plans: 0 }
+        let (sender, events) = mpsc::unbounded_channel();
+        Membership { members, events, sender, turn: Arc::default(), plans: 0 }
     }
 
     /// Whether a plan is under way or waits for its turn: processes may be down, or members missing, because of it.
@@ -55,15 +62,21 @@ impl Membership {
         self.plans > 0
     }
 
-    /// The next queued action.
-    pub fn next(&mut self) -> Option<Action> {
-        self.actions.try_recv().ok()
+    /// The next queued action, and the channel that reports its completion.
+    pub fn next(&mut self) -> Option<(Action, oneshot::Sender<()>)> {
+        loop {
+            match self.events.try_recv().ok()? {
+                Event::Action(action, done) => return Some((action, done)),
+                Event::PlanFinished => self.plans -= 1,
+            }
+        }
     }
 
     /// An operator whose requests go to these members.
     pub fn operator(&self, endpoints: &[usize]) -> Operator {
-        let client = crate::load::client(endpoints, self.members, REQUEST_TIMEOUT).expect("members have endpoints");
-        Operator { members: self.members, client, actions: self.sender.clone() }
+        let client =
+            crate::endpoints::client(endpoints, self.members, REQUEST_TIMEOUT).expect("members have endpoints");
+        Operator { members: self.members, client, events: self.sender.clone() }
     }
 
     /// Runs a plan after the earlier ones.
@@ -74,7 +87,7 @@ impl Membership {
             let _turn = turn.lock().await;
             if tokio::time::timeout(PLAN_TIMEOUT, plan).await.is_ok() {
                 // The receiver is dropped only at the end of the round.
-                let _ = sender.send(Box::new(|setup| setup.membership.plans -= 1));
+                let _ = sender.send(Event::PlanFinished);
             }
         });
     }
@@ -82,12 +95,9 @@ impl Membership {
 
 impl Operator {
     /// Queues an action and waits until it has run.
-    pub async fn on_setup(&self, action: impl FnOnce(&mut Setup) + Send + 'static) {
+    pub async fn perform(&self, action: Action) {
         let (done, is_done) = oneshot::channel();
-        let _ = self.actions.send(Box::new(move |setup| {
-            action(setup);
-            let _ = done.send(());
-        }));
+        let _ = self.events.send(Event::Action(action, done));
         // An error means that the round is over.
         let _ = is_done.await;
     }

@@ -1,8 +1,9 @@
 //! Quiescence after the faults: within a timeout, all members must serve again, agree, and deliver all events.
 
+use crate::endpoints::client;
 use crate::findings::Findings;
 use crate::history::{ALL, Outcome, Request};
-use crate::load::{Load, client};
+use crate::load::Load;
 use crate::membership;
 use crate::recorder::Recorder;
 use crate::setup::Setup;

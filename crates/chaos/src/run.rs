@@ -2,8 +2,9 @@
 
 mod leaders;
 
-use crate::Arguments;
+use crate::arguments::Arguments;
 use crate::backup;
+use crate::capabilities::{Capabilities, capabilities};
 use crate::check::{self, Verdict};
 use crate::faults::{KINDS, Kind};
 use crate::findings::{Findings, TimedOut};
@@ -13,7 +14,7 @@ use crate::load::Load;
 use crate::member::Member;
 use crate::quiesce::{self, Checkers};
 use crate::schedule;
-use crate::setup::{Capabilities, Setup, capabilities};
+use crate::setup::Setup;
 use anyhow::{Context, Result};
 use sim::model::Model;
 use std::collections::BTreeMap;
@@ -354,7 +355,7 @@ async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
     let count = setup.members.len();
     let deadline = Instant::now() + START_TIMEOUT;
     for number in 0..count {
-        let client = crate::load::client(&[number], count, Duration::from_secs(1))?;
+        let client = crate::endpoints::client(&[number], count, Duration::from_secs(1))?;
         while client.range(proto::etcdserverpb::RangeRequest { key: "r".into(), ..Default::default() }).await.is_err() {
             setup.supervise()?;
             let message = || {

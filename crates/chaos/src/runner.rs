@@ -5,9 +5,9 @@
 //! closes its stdin. Only the directory remains. It is named after the parent's pid, and the next run removes it if
 //! that process is gone.
 
-use crate::Arguments;
+use crate::arguments::Arguments;
+use crate::capabilities::{capabilities, is_installed};
 use crate::findings::INCONCLUSIVE;
-use crate::setup::{capabilities, is_installed};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};

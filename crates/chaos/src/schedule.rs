@@ -3,8 +3,8 @@
 //! The schedule depends only on the seed, the length and the machine's capabilities. The reaction of real processes is
 //! not reproducible.
 
+use crate::capabilities::Capabilities;
 use crate::faults::{KINDS, Kind, Needs};
-use crate::setup::Capabilities;
 use fastrand::Rng;
 use std::time::Duration;
 

@@ -1,15 +1,17 @@
 //! The test setup that faults act on: the members and the network between them.
 
-use crate::clock::{self, Clock};
+use crate::capabilities::Capabilities;
+use crate::clock::Clock;
 use crate::disk::Disk;
+use crate::endpoints::{PEER_PORTS, endpoint, peer_url};
 use crate::isolation::Isolation;
 use crate::member::Member;
-use crate::membership::{Membership, PEER_PORTS, peer_url};
+use crate::membership::{Action, Membership};
 use crate::netns::{self, Netns};
-use crate::network::{self, Network};
+use crate::network::Network;
 use anyhow::{Context, Result};
 use fastrand::Rng;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -24,19 +26,6 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The most unexpected exits that are recorded.
 const VIOLATIONS_MAX: usize = 20;
-
-/// What this machine can do.
-#[derive(Clone, Debug, Default)]
-pub struct Capabilities {
-    /// Loop devices with a file system that can be shut down.
-    pub power: bool,
-    /// The library that moves wall clocks.
-    pub clock: Option<PathBuf>,
-    /// A library that disables syncs, for `--guard`.
-    pub no_sync: Option<PathBuf>,
-    /// Whether membership changes are enabled.
-    pub operators: bool,
-}
 
 /// The cluster under test and its network.
 pub struct Setup {
@@ -58,11 +47,6 @@ pub struct Setup {
     pub expected_exits: Vec<String>,
     /// Runs the asynchronous parts of faults.
     pub runtime: tokio::runtime::Handle,
-}
-
-/// The client endpoint of a member.
-pub fn endpoint(number: usize, members: usize) -> String {
-    format!("{}:2379", network::address(number, members))
 }
 
 impl Setup {
@@ -144,7 +128,7 @@ impl Setup {
     pub fn query_leader(&self) -> Option<usize> {
         let mut requests = JoinSet::new();
         for number in 0..self.members.len() {
-            let client = crate::load::client(&[number], self.members.len(), STATUS_TIMEOUT).ok()?;
+            let client = crate::endpoints::client(&[number], self.members.len(), STATUS_TIMEOUT).ok()?;
             requests.spawn_on(async move { (number, client.status().await) }, &self.runtime);
         }
         let responses = self.runtime.block_on(requests.join_all());
@@ -179,7 +163,7 @@ impl Setup {
     }
 
     /// A member, or the spare one, is killed, and its data is deleted. It stays down until it joins.
-    pub fn lose_data(&mut self, number: usize) {
+    fn lose_data(&mut self, number: usize) {
         let member = self.or_spare(number);
         member.end_join();
         member.hold_down();
@@ -188,7 +172,7 @@ impl Setup {
     }
 
     /// Starts a member with an empty directory, to join the others.
-    pub fn join(&mut self, number: usize, cluster: &str) {
+    fn join(&mut self, number: usize, cluster: &str) {
         let member = self.or_spare(number);
         member.begin_join(cluster);
         let started = member.release();
@@ -201,8 +185,14 @@ impl Setup {
 
     /// Runs the queued actions of membership plans. Records exits and restarts those members.
     pub fn supervise(&mut self) -> Result<()> {
-        while let Some(action) = self.membership.next() {
-            action(self);
+        while let Some((action, done)) = self.membership.next() {
+            match action {
+                Action::LoseData(number) => self.lose_data(number),
+                Action::Join(number, cluster) => self.join(number, &cluster),
+                Action::EndJoin(number) => self.members[number].end_join(),
+            }
+            // The plan may have timed out.
+            let _ = done.send(());
         }
         for member in self.members.iter_mut().chain([&mut self.spare]) {
             match member.exited() {
@@ -221,41 +211,4 @@ impl Setup {
             self.violations.push(format!("harness error: {error:#}"));
         }
     }
-}
-
-/// Detects the machine's capabilities, and describes the missing ones. `operators` enables membership changes.
-pub fn capabilities(operators: bool) -> (Capabilities, Vec<String>) {
-    let mut skipped = Vec::new();
-    let mut skip = |what: &str, package: &str| skipped.push(format!("{what}: {package} is missing"));
-    let loops = Path::new("/dev/loop-control").exists() && rustix::process::geteuid().is_root();
-    let power = loops && is_installed("mkfs.ext4") && is_installed("xfs_io");
-    if !loops {
-        skip("loss of power", "a loop device (and root)");
-    } else if !power {
-        skip("loss of power", "mkfs.ext4 (package e2fsprogs) or xfs_io (package xfsprogs)");
-    }
-    let clock = clock::library();
-    if clock.is_none() {
-        skip("jumps of wall clocks", "libfaketime (package faketime)");
-    }
-    (Capabilities { power, clock, no_sync: find_library("libeatmydata.so"), operators }, skipped)
-}
-
-/// The library directories of Debian and other distributions.
-const LIBRARIES: [&str; 4] = ["/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu", "/usr/lib64", "/usr/lib"];
-
-/// Finds a library in `LD_LIBRARY_PATH` or the system directories.
-pub fn find_library(name: &str) -> Option<PathBuf> {
-    let configured = std::env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
-    let directories = std::env::split_paths(&configured).chain(LIBRARIES.iter().map(PathBuf::from));
-    directories
-        .filter(|directory| directory.is_absolute())
-        .map(|directory| directory.join(name))
-        .find(|path| path.is_file())
-}
-
-/// Whether a program of this name is in `PATH`.
-pub fn is_installed(tool: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(tool).is_file())
 }

@@ -1,8 +1,8 @@
 //! Reads the cluster's keys at the revision of a snapshot.
 
-use super::all_at;
+use crate::history::ALL;
 use client::Client;
-use proto::etcdserverpb::HashKvResponse;
+use proto::etcdserverpb::{HashKvResponse, RangeRequest};
 use proto::mvccpb::KeyValue;
 
 /// All keys at one revision, and their hash.
@@ -24,4 +24,9 @@ pub async fn expected(members: &[Client], sender: usize, revision: i64) -> Optio
         }
     }
     None
+}
+
+/// A request for all keys at a revision.
+pub fn all_at(revision: i64) -> RangeRequest {
+    RangeRequest { key: ALL.to_vec().into(), range_end: ALL.to_vec().into(), revision, ..RangeRequest::default() }
 }

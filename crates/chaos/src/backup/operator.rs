@@ -58,7 +58,7 @@ impl Operator {
     ) -> Result<Operator> {
         let directory = directory.join("backups");
         fs::create_dir_all(&directory)?;
-        let members = (0..members).map(|member| crate::load::client(&[member], members, REQUEST_TIMEOUT));
+        let members = (0..members).map(|member| crate::endpoints::client(&[member], members, REQUEST_TIMEOUT));
         let members = members.collect::<Result<Vec<_>>>()?;
         let saver = Saver {
             program: program.to_owned(),

@@ -4,6 +4,7 @@ mod changed;
 mod content;
 
 use super::etcdutl::{Restore, restore};
+use super::expected::all_at;
 use super::{Backups, Image};
 use crate::findings::Findings;
 use crate::history::Nanos;
@@ -97,7 +98,7 @@ fn run(setup: &mut Setup, program: &Path, trials: &[Trial], model: &Model, findi
         }
     }
     for (trial, member) in trials.iter().zip(&mut setup.members).filter(|(_, member)| member.is_running()) {
-        let client = crate::load::client(&[member.number], count, REQUEST_TIMEOUT)?;
+        let client = crate::endpoints::client(&[member.number], count, REQUEST_TIMEOUT)?;
         let checked = setup.runtime.block_on(async {
             let serves = wait_until_serving(member, &client, &trial.name(), findings).await;
             if serves { Some(content::check(&client, trial.image, trial.bump, model).await) } else { None }
@@ -155,7 +156,7 @@ fn start(member: &mut Member, program: &Path, trial: &Trial) -> Result<()> {
 /// Waits until the member serves. Otherwise adds the reason to `findings`.
 async fn wait_until_serving(member: &mut Member, client: &Client, name: &str, findings: &mut Findings) -> bool {
     let deadline = Instant::now() + START_TIMEOUT;
-    while let Err(error) = client.range(super::all_at(0)).await {
+    while let Err(error) = client.range(all_at(0)).await {
         if let Some(Ok(message) | Err(message)) = member.exited() {
             findings.violations.push(format!("{name} does not start: {message}"));
             return false;

@@ -1,6 +1,6 @@
 //! Disks that are full or lose their power, and wall clocks that jump.
 
-use super::{Fault, FollowUps, leader, then};
+use super::fault::{Fault, FollowUps, leader, then};
 use crate::setup::Setup;
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Membership changes, which overlap with other faults but run one at a time. Each completed change counts as an
 //! effect.
 
-use super::{Fault, FollowUps};
+use super::fault::{Fault, FollowUps};
+use crate::membership::Action;
 use crate::setup::Setup;
 
 /// A member loses all its data, and a new one takes its place: the old one is removed, the new one is added as a learner,
@@ -15,12 +16,12 @@ pub fn replace(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let operator = setup.membership.operator(&others);
     setup.plan(async move {
         operator.wait_for_leader().await;
-        operator.on_setup(move |setup| setup.lose_data(victim)).await;
+        operator.perform(Action::LoseData(victim)).await;
         operator.remove(victim).await;
         let cluster = operator.add(victim).await;
-        operator.on_setup(move |setup| setup.join(victim, &cluster)).await;
+        operator.perform(Action::Join(victim, cluster)).await;
         operator.promote(victim).await;
-        operator.on_setup(move |setup| setup.members[victim].end_join()).await;
+        operator.perform(Action::EndJoin(victim)).await;
         effects.add(1);
     });
     FollowUps::new()
@@ -32,10 +33,10 @@ pub fn grow(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let operator = setup.membership.operator(&(0..spare).collect::<Vec<_>>());
     setup.plan(async move {
         let cluster = operator.add(spare).await;
-        operator.on_setup(move |setup| setup.join(spare, &cluster)).await;
+        operator.perform(Action::Join(spare, cluster)).await;
         operator.promote(spare).await;
         tokio::time::sleep(duration).await;
-        operator.on_setup(move |setup| setup.lose_data(spare)).await;
+        operator.perform(Action::LoseData(spare)).await;
         operator.remove(spare).await;
         effects.add(1);
     });

@@ -1,15 +1,15 @@
 //! The table of fault kinds. The submodules implement them, grouped by target.
 
 mod disk;
+mod fault;
 mod members;
 mod network;
 mod operator;
 mod process;
 
-use crate::effect::EffectCounter;
+pub use fault::{Fault, FollowUps};
+
 use crate::setup::Setup;
-use fastrand::Rng;
-use std::time::Duration;
 
 /// What a kind needs beyond namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,21 +22,6 @@ pub enum Needs {
     Clock,
     /// Membership changes are enabled.
     Operators,
-}
-
-/// Follow-up actions, with their delays from the start of the fault. The last one ends the fault.
-pub type FollowUps = Vec<(Duration, Box<dyn FnOnce(&mut Setup) + Send>)>;
-
-/// One instance of a fault.
-pub struct Fault {
-    /// Chooses the targets and other parameters.
-    pub rng: Rng,
-    /// How long the fault lasts.
-    pub duration: Duration,
-    /// Counts its observed effects.
-    pub effects: EffectCounter,
-    /// The targeted leader, if any.
-    pub leader: Option<usize>,
 }
 
 /// One kind of fault.
@@ -101,26 +86,3 @@ pub const KINDS: [Kind; 35] = [
     needing(Needs::Operators, "peer URL updated", members::move_port),
     needing(Needs::Operators, "two members updated at once", members::two_at_once),
 ];
-
-/// A single follow-up action.
-fn then(after: Duration, action: impl FnOnce(&mut Setup) + Send + 'static) -> FollowUps {
-    vec![(after, Box::new(action))]
-}
-
-/// The current leader. If no member claims to lead, returns the last known leader, and the fault's effects are not
-/// counted.
-fn leader(setup: &Setup, fault: &mut Fault) -> usize {
-    fault.leader = setup.query_leader();
-    fault.leader.unwrap_or_else(|| {
-        fault.effects = EffectCounter::default();
-        setup.leader()
-    })
-}
-
-/// Marks `leader` as isolated until the last follow-up action, which notifies the clients of that member.
-fn mark_isolated(setup: &Setup, leader: usize, mut follow_ups: FollowUps) -> FollowUps {
-    setup.isolation.set(leader, true);
-    let last = follow_ups.iter().map(|(after, _)| *after).max().unwrap_or_default();
-    follow_ups.extend(then(last, move |setup| setup.isolation.set(leader, false)));
-    follow_ups
-}

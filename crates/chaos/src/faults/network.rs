@@ -1,6 +1,6 @@
 //! Network faults: cut, slow, lossy and flapping links. Each dropped, delayed or duplicated packet counts as an effect.
 
-use super::{Fault, FollowUps, leader, mark_isolated, then};
+use super::fault::{Fault, FollowUps, leader, mark_isolated, then};
 use crate::effect::EffectCounter;
 use crate::network::{Action, Rule};
 use crate::setup::Setup;

@@ -1,7 +1,8 @@
 //! Operator actions during other faults.
 
-use super::{Fault, FollowUps, leader};
-use crate::setup::{Setup, endpoint};
+use super::fault::{Fault, FollowUps, leader};
+use crate::endpoints::endpoint;
+use crate::setup::Setup;
 use client::{Client, Config};
 use std::time::Duration;
 

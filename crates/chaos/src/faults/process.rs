@@ -1,6 +1,6 @@
 //! Kills and stops processes. Each process that was running counts as an effect.
 
-use super::{Fault, FollowUps, leader, mark_isolated, then};
+use super::fault::{Fault, FollowUps, leader, mark_isolated, then};
 use crate::effect::EffectCounter;
 use crate::setup::Setup;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Clients that grant leases, renew them for a while, and then revoke them or let them expire.
 
-use super::writers::send;
+use super::request::send;
 use crate::history::{Outcome, Request, Response};
 use crate::recorder::Recorder;
 use client::Client;

@@ -2,22 +2,23 @@
 
 mod idle_clients;
 mod leases;
+mod request;
 mod watches;
 mod writers;
 
-use crate::history::Outcome;
+use crate::endpoints::client;
 use crate::recorder::Recorder;
-use crate::setup::{Setup, endpoint};
+use crate::setup::Setup;
 use anyhow::{Context, Result, bail};
-use client::{Client, Code, Config, Error};
+use client::Client;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
+pub use request::send;
 pub use watches::replay_history;
-pub use writers::send;
 
 /// Includes the retries of the client library.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,14 +45,6 @@ pub struct Load {
     pub recorder: Arc<Recorder>,
     requesters: JoinSet<()>,
     watchers: JoinSet<()>,
-}
-
-/// A client of these members.
-pub fn client(which: &[usize], members: usize, timeout: Duration) -> Result<Client> {
-    let mut config = Config::to(which.iter().map(|&number| endpoint(number, members)));
-    config.timeout = Some(timeout);
-    config.connect_timeout = Duration::from_secs(1);
-    Ok(Client::new(config)?)
 }
 
 impl Load {
@@ -143,25 +136,6 @@ impl Drop for Load {
     }
 }
 
-/// Classifies an error: the request had no effect, or its outcome is unknown.
-pub fn error_outcome(error: &Error) -> Outcome {
-    /// Errors that a member returns without changing anything.
-    const WITHOUT_EFFECT: [&str; 6] = [
-        "etcdserver: requested lease not found",
-        "etcdserver: mvcc: database space exceeded",
-        "etcdserver: too many requests",
-        "etcdserver: mvcc: required revision has been compacted",
-        "etcdserver: mvcc: required revision is a future revision",
-        "etcdserver: lease already exists",
-    ];
-    let refused = WITHOUT_EFFECT.iter().any(|message| error.says(message));
-    match error.code() {
-        _ if refused => Outcome::Refused(error.to_string()),
-        Some(Code::InvalidArgument) | None => Outcome::Refused(error.to_string()),
-        _ => Outcome::Unknown(error.to_string()),
-    }
-}
-
 /// Compacts what all witnesses have seen.
 async fn compact(client: Client, recorder: Arc<Recorder>) {
     loop {
@@ -197,22 +171,5 @@ async fn track_leader(members: Vec<Client>, leader: Arc<AtomicUsize>, recorder: 
             leader.store(number, Ordering::Relaxed);
         }
         recorder.pause(LEADER_POLL_INTERVAL).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use client::Status;
-
-    #[test]
-    fn refusals_are_distinguished_from_unknown_outcomes() {
-        let classify = |code, message: &str| error_outcome(&Error::Status(Status::new(code, message)));
-        let refused = classify(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
-        assert!(matches!(refused, Outcome::Refused(_)));
-        assert!(matches!(classify(Code::NotFound, "etcdserver: requested lease not found"), Outcome::Refused(_)));
-        assert!(matches!(classify(Code::Unavailable, "etcdserver: request timed out"), Outcome::Unknown(_)));
-        assert!(matches!(classify(Code::Unavailable, "etcdserver: leader changed"), Outcome::Unknown(_)));
-        assert!(matches!(error_outcome(&Error::Deadline { troubles: Vec::new() }), Outcome::Unknown(_)));
     }
 }

@@ -1,6 +1,6 @@
 //! Clients that contend for a few keys. Every value is unique within a round, so it identifies its request.
 
-use super::error_outcome;
+use super::request::send;
 use crate::history::{Outcome, Request, Response};
 use crate::recorder::Recorder;
 use bytes::Bytes;
@@ -41,22 +41,6 @@ pub async fn write(number: usize, client: Client, recorder: Arc<Recorder>, seed:
         recorder.record_op(number, begin, request, outcome);
         recorder.pause(Duration::from_millis(writer.rng.u64(0..PAUSE_MAX_MS))).await;
     }
-}
-
-/// Sends a request and returns its outcome.
-pub async fn send(client: &Client, request: &Request) -> Outcome {
-    let response = match request {
-        Request::Put(request) => client.put(request.clone()).await.map(Response::Put),
-        Request::Delete(request) => client.delete(request.clone()).await.map(Response::Delete),
-        Request::Txn(request) => client.txn(request.clone()).await.map(Response::Txn),
-        Request::Range(request) => client.range(request.clone()).await.map(Response::Range),
-        Request::Grant(request) => client.lease_grant(*request).await.map(Response::Grant),
-        Request::Revoke(id) => {
-            client.lease_revoke(*id).await.map(|response| Response::Revoke(response.header.unwrap_or_default()))
-        }
-        Request::Renew(id) => client.lease_keep_alive_once(*id).await.map(Response::Renew),
-    };
-    response.map_or_else(|error| error_outcome(&error), Outcome::Answered)
 }
 
 impl Writer {

@@ -1,7 +1,8 @@
 //! Deliberately corrupted snapshots. Restoring them must fail, or the comparison must find the difference.
 
+use crate::backup::Image;
 use crate::backup::download::HASH_BYTES;
-use crate::backup::{Image, all_at};
+use crate::backup::expected::all_at;
 use anyhow::{Context, Result};
 use prost::Message;
 use sha2::{Digest, Sha256};

@@ -1,7 +1,8 @@
 //! What one restored member holds, compared with the history and with the cluster.
 
+use crate::backup::Image;
 use crate::backup::compare::differences;
-use crate::backup::{Image, all_at};
+use crate::backup::expected::all_at;
 use client::{Client, Result};
 use proto::etcdserverpb::{CompactionRequest, HashKvResponse, MemberListRequest};
 use proto::mvccpb::KeyValue;

@@ -1,0 +1,65 @@
+//! The command line.
+
+use crate::faults;
+use clap::Parser;
+use std::path::PathBuf;
+
+/// The options of a run.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "chaos", about = "Real processes of etcd under real faults", disable_version_flag = true)]
+pub struct Arguments {
+    /// The program under test
+    #[arg(long)]
+    pub etcd: PathBuf,
+    /// Directory for the logs, and for the data and history of failed rounds
+    #[arg(long)]
+    pub directory: PathBuf,
+    /// Seed of the fault schedule
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// How long all rounds together take, in minutes
+    #[arg(long, default_value_t = 2)]
+    pub minutes: u64,
+    /// Cluster size, 3 or 5; alternates by default
+    #[arg(long, value_parser = three_or_five)]
+    pub members: Option<u64>,
+    /// A kind of fault that must have an effect in each round; may be repeated
+    #[arg(long, value_name = "KIND", value_parser = fault_kind)]
+    pub demand: Vec<String>,
+    /// Only verify that the checks detect lost writes, by a power loss with syncs disabled
+    #[arg(long)]
+    pub guard: bool,
+    /// Only kill, stop or isolate this many leaders in turn; no request through the other members may fail
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["guard", "demand"])]
+    pub leaders: Option<u32>,
+    /// Disables membership changes
+    #[arg(long)]
+    pub same_members: bool,
+    /// Takes and restores backups in each round; otherwise the seed decides in which
+    #[arg(long)]
+    pub backups: bool,
+    /// Prints each fault when it starts
+    #[arg(long)]
+    pub tell: bool,
+    /// Also keeps logs, data and history of rounds that pass
+    #[arg(long)]
+    pub keep: bool,
+    /// Runs one round of this many seconds in the current namespaces
+    #[arg(long, hide = true)]
+    pub inside: Option<u64>,
+}
+
+/// Parses the cluster size.
+fn three_or_five(text: &str) -> Result<u64, String> {
+    match text {
+        "3" => Ok(3),
+        "5" => Ok(5),
+        _ => Err("the cluster size must be 3 or 5".to_owned()),
+    }
+}
+
+/// Parses the name of a fault kind.
+fn fault_kind(text: &str) -> Result<String, String> {
+    let known = faults::KINDS.iter().any(|kind| kind.name == text);
+    if known { Ok(text.to_owned()) } else { Err("unknown kind of fault".to_owned()) }
+}
