@@ -1,9 +1,6 @@
 //! Known differences that are excluded from the comparison, by etcd release. Each is listed in COMPAT.md.
 
-use crate::grammar;
 use crate::release::Release;
-use crate::request::Request;
-use crate::response::Response;
 
 /// A difference with a reason.
 #[derive(Debug)]
@@ -117,30 +114,6 @@ pub const EXCLUDED: [Excluded; 17] = [
     PROGRESS_UNSYNCED,
     TXN_REFUSAL_ORDER,
 ];
-
-const INVALID_SORT: &str = "etcdserver: invalid sort option";
-/// Errors of txn operations at apply time.
-const REFUSED_OPS: [&str; 4] = [
-    "etcdserver: requested lease not found",
-    "etcdserver: key not found",
-    "etcdserver: mvcc: required revision is a future revision",
-    "etcdserver: mvcc: required revision has been compacted",
-];
-
-/// Whether an exclusion explains the difference between these responses. The other exclusions are applied when requests
-/// are generated or responses normalised.
-pub fn is_excluded(release: Release, request: &Request, real: &Response, ours: &Response) -> bool {
-    match (request, real, ours) {
-        (Request::Range(asked), _, Response::Refused { message, .. }) => {
-            SORT_OPTION.applies_to(release) && message == INVALID_SORT && !grammar::is_known_order(asked.sort_order)
-        }
-        (Request::Txn(_), Response::Refused { message: real, .. }, Response::Refused { message: ours, .. }) => {
-            let known = |message: &String| REFUSED_OPS.contains(&message.as_str());
-            TXN_REFUSAL_ORDER.applies_to(release) && known(real) && known(ours)
-        }
-        _ => false,
-    }
-}
 
 #[cfg(test)]
 mod tests {

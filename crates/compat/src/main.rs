@@ -14,6 +14,7 @@ mod request;
 mod response;
 mod run;
 mod side;
+mod timeout;
 mod watch;
 
 use anyhow::Result;

@@ -1,7 +1,8 @@
 //! Normalises responses for comparison. Ids, terms and the documented exclusions are removed. Everything else must be
 //! equal.
 
-use crate::excluded::{HASH_REVISION, KEYS_ONLY_LEASE};
+use crate::excluded::{HASH_REVISION, KEYS_ONLY_LEASE, SORT_OPTION, TXN_REFUSAL_ORDER};
+use crate::release::Release;
 use crate::request::{Request, Symbols};
 use proto::etcdserverpb::response_op::Response as Op;
 use proto::etcdserverpb::{
@@ -183,6 +184,36 @@ fn watch(symbols: &Symbols, response: &mut WatchResponse) {
     for event in &mut response.events {
         event.kv.iter_mut().chain(&mut event.prev_kv).for_each(|one| kv(symbols, one));
     }
+}
+
+const INVALID_SORT: &str = "etcdserver: invalid sort option";
+
+/// Errors of txn operations at apply time.
+const REFUSED_OPS: [&str; 4] = [
+    "etcdserver: requested lease not found",
+    "etcdserver: key not found",
+    "etcdserver: mvcc: required revision is a future revision",
+    "etcdserver: mvcc: required revision has been compacted",
+];
+
+/// Whether an exclusion explains the difference between these responses. The other exclusions are applied when requests
+/// are generated or responses normalised.
+pub fn is_excluded(release: Release, request: &Request, real: &Response, ours: &Response) -> bool {
+    match (request, real, ours) {
+        (Request::Range(asked), _, Response::Refused { message, .. }) => {
+            SORT_OPTION.applies_to(release) && message == INVALID_SORT && !is_known_order(asked.sort_order)
+        }
+        (Request::Txn(_), Response::Refused { message: real, .. }, Response::Refused { message: ours, .. }) => {
+            let known = |message: &String| REFUSED_OPS.contains(&message.as_str());
+            TXN_REFUSAL_ORDER.applies_to(release) && known(real) && known(ours)
+        }
+        _ => false,
+    }
+}
+
+/// Whether a range's order is one of the three.
+fn is_known_order(order: i32) -> bool {
+    (0..3).contains(&order)
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use crate::excluded::HASH_AT_COMPACTED;
 use crate::lane::{Kind, Lane};
 use crate::request::{Request, Step};
 use crate::response::Response;
-use crate::side::{Side, TIMED_OUT};
+use crate::side::Side;
+use crate::timeout::TIMED_OUT;
 use anyhow::Result;
 use futures_util::future::{join, join_all};
 use std::path::Path;
@@ -188,7 +189,7 @@ impl Pair {
         }
         left.normalise(&self.real.symbols, request);
         right.normalise(&self.ours.symbols, request);
-        if left != right && !crate::excluded::is_excluded(self.lane.release, &for_ours, &left, &right) {
+        if left != right && !crate::response::is_excluded(self.lane.release, &for_ours, &left, &right) {
             let sent = crate::diff::short(&for_ours);
             return Err((format!("request: {sent}\n{}", crate::diff::difference(&left, &right)), ()));
         }

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, Programs};
 use crate::lane::Limits;
 use crate::request::{Request, Symbols};
 use crate::response::Response;
+use crate::timeout::{TIMED_OUT, TIMEOUT, with_timeout};
 use crate::watch::{Streams, replay};
 use anyhow::{Context, Result, bail};
 use futures_util::stream;
@@ -17,10 +18,6 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
-/// Timeout of every call and wait.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
-/// Marks the messages of all timeouts.
-pub const TIMED_OUT: &str = "waited in vain";
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One side.
@@ -49,20 +46,6 @@ where
         grpc.unary(request, path, ProstCodec::default()).await.map(tonic::Response::into_inner)
     })
     .await
-}
-
-/// Limits a call, even if the server ignores its deadline.
-pub async fn with_timeout<T>(
-    path: &str,
-    call: impl Future<Output = Result<T, tonic::Status>>,
-) -> Result<T, tonic::Status> {
-    let began = Instant::now();
-    let response = tokio::time::timeout(TIMEOUT + TIMEOUT / 10, call).await;
-    match response {
-        // Only the elapsed time distinguishes our deadline from a timeout within the server.
-        Ok(response) if response.is_ok() || began.elapsed() < TIMEOUT => response,
-        _ => Err(tonic::Status::deadline_exceeded(format!("{TIMED_OUT} for an answer of {path}"))),
-    }
 }
 
 /// A range as a stream, merged as clients merge it. How it is cut into parts is

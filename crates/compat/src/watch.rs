@@ -4,7 +4,7 @@
 //! to create and cancel requests. An additional watcher of all keys provides the full event log, from which the
 //! expected events of the others follow. [`Watched::take`] checks the rules for batches.
 
-use crate::side::{TIMED_OUT, with_timeout};
+use crate::timeout::{TIMED_OUT, with_timeout};
 use futures_util::stream;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};

@@ -1,11 +1,17 @@
 //! Ranges, puts and deletes.
 
-use super::Grammar;
+use super::{Grammar, sweep};
 use crate::excluded::SORT_OPTION;
 use crate::request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
 impl Grammar {
+    /// The next combination of range options.
+    pub(super) fn sweep(&mut self) -> RangeRequest {
+        self.swept += 1;
+        sweep::combination(self.swept - 1)
+    }
+
     pub(super) fn range(&mut self) -> RangeRequest {
         let mut range = RangeRequest {
             key: self.key(),

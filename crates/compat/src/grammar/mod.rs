@@ -187,11 +187,6 @@ impl Grammar {
     }
 }
 
-/// Whether a range's order is one of the three.
-pub fn is_known_order(order: i32) -> bool {
-    (0..3).contains(&order)
-}
-
 /// The simplest read.
 fn simple_range() -> proto::etcdserverpb::RangeRequest {
     proto::etcdserverpb::RangeRequest { key: Bytes::from_static(KEYS[0]), ..Default::default() }

@@ -1,7 +1,6 @@
 //! Enumerates every combination of a range's options. The lanes of a run start at different offsets, so that together
 //! they cover all.
 
-use super::Grammar;
 use crate::request;
 use bytes::Bytes;
 use proto::etcdserverpb::RangeRequest;
@@ -23,7 +22,8 @@ pub(super) fn first(seed: u64) -> usize {
     (seed as usize).wrapping_mul(PER_LANE) % COMBINATIONS
 }
 
-fn combination(number: usize) -> RangeRequest {
+/// The range request with this number.
+pub(super) fn combination(number: usize) -> RangeRequest {
     let mut rest = number * STRIDE % COMBINATIONS;
     let mut one_of = |count: usize| {
         let choice = rest % count;
@@ -54,17 +54,10 @@ fn combination(number: usize) -> RangeRequest {
     range
 }
 
-impl Grammar {
-    /// The next combination.
-    pub(super) fn sweep(&mut self) -> RangeRequest {
-        self.swept += 1;
-        combination(self.swept - 1)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::grammar::Grammar;
     use crate::lane::Lane;
     use crate::release::Release;
     use std::collections::HashSet;
