@@ -3,6 +3,7 @@
 //! CI runs `check`, which never changes a tracked file. `fix` does. This crate depends on no other crate of the
 //! project.
 
+mod arguments;
 mod build;
 mod chaos;
 mod check;
@@ -21,101 +22,8 @@ mod tests;
 mod tidy;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
-
-#[derive(Parser)]
-#[command(name = "cargo x", about = "The project's own commands", disable_version_flag = true)]
-struct Arguments {
-    #[command(subcommand)]
-    task: Task,
-}
-
-#[derive(Subcommand)]
-enum Task {
-    /// Runs all checks: format, lints, structure, tests, comparison with etcd, simulation, fault injection,
-    /// documentation
-    Check {
-        /// Run only the steps whose name contains this
-        #[arg(long)]
-        only: Option<String>,
-    },
-    /// Formats the code and fixes simple lints
-    Fix,
-    /// Checks crate dependencies, import cycles, file sizes and references in the docs
-    Tidy,
-    /// Simulated clusters: one seed (replayed with its trace), or many
-    Sim {
-        /// The seed to replay
-        seed: Option<u64>,
-        /// How many seeds to run, from 0 on
-        #[arg(long)]
-        seeds: Option<u64>,
-        /// Run until this many minutes have passed
-        #[arg(long)]
-        minutes: Option<u64>,
-        /// Cluster size; by default the seed determines it
-        #[arg(long, requires = "seeds")]
-        members: Option<u64>,
-        /// Corrupt or lose the disks of any number of members; requires correct responses or a safe halt
-        #[arg(long, conflicts_with_all = ["minutes", "members"])]
-        beyond: bool,
-    },
-    /// The same load against this cluster and the real etcd, alternating
-    Bench {
-        /// Arguments for the bench program; see `cargo x bench -- --help`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        rest: Vec<String>,
-    },
-    /// Compares with the real etcd, and runs programs written for it
-    Compat {
-        /// The seed of the differential suite to replay
-        #[arg(long)]
-        seed: Option<u64>,
-        /// Run the differential suite until this many minutes have passed
-        #[arg(long)]
-        minutes: Option<u64>,
-        /// Compare with one release of etcd only
-        #[arg(long)]
-        release: Option<compat::Release>,
-        /// Only the third-party clients: all, or those whose name contains this
-        #[arg(long, num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["seed", "minutes", "release"])]
-        clients: Option<String>,
-    },
-    /// Runs all parsers of external input under libFuzzer
-    Fuzz {
-        /// How long all targets run together
-        #[arg(long, default_value_t = 8)]
-        minutes: u64,
-        /// Only the targets whose name contains this
-        only: Option<String>,
-    },
-    /// Injects faults into real processes in their own namespaces, and checks their guarantees
-    Chaos {
-        /// How long all rounds together take
-        #[arg(long)]
-        minutes: Option<u64>,
-        /// The seed of the first round's schedule
-        #[arg(long)]
-        seed: Option<u64>,
-        /// Cluster size, 3 or 5; alternates by default
-        #[arg(long, value_parser = three_or_five)]
-        members: Option<u64>,
-        /// Only kill, stop or isolate this many leaders in turn; no request through other members may fail
-        #[arg(long, value_name = "COUNT")]
-        leaders: Option<u64>,
-    },
-    /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
-    RealEtcd,
-}
-
-/// Parses the cluster size for `chaos`.
-fn three_or_five(text: &str) -> Result<u64, String> {
-    match text {
-        "3" => Ok(3),
-        "5" => Ok(5),
-        _ => Err("the cluster size must be 3 or 5".to_owned()),
-    }
-}
+use arguments::{Arguments, Task};
+use clap::Parser;
 
 fn main() -> Result<()> {
     match Arguments::parse().task {

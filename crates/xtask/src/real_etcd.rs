@@ -4,14 +4,10 @@
 
 mod built;
 mod distro;
+mod programs;
 
-use anyhow::{Context, Result, bail};
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-
-/// The programs of a release.
-const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+use anyhow::Result;
+use std::path::PathBuf;
 
 /// The directory with etcd 3.5.1. It is fetched once.
 pub fn fetch_3_5() -> Result<PathBuf> {
@@ -23,21 +19,4 @@ pub fn fetch_3_5() -> Result<PathBuf> {
 /// Without a suitable `go`, prints that `skipped` is skipped and returns None. With `CI=true` that is an error.
 pub fn build_3_7(skipped: &str) -> Result<Option<PathBuf>> {
     built::build(skipped)
-}
-
-fn is_complete(bin: &Path) -> bool {
-    PROGRAMS.iter().all(|name| bin.join(name).is_file())
-}
-
-/// Copies a program into `bin`. The final rename prevents a partial copy from being used.
-fn install(from: &Path, bin: &Path, name: &str) -> Result<()> {
-    if !from.is_file() {
-        bail!("cannot find {name} at {}", from.display());
-    }
-    fs::create_dir_all(bin)?;
-    let part = bin.join(format!("{name}.part"));
-    fs::copy(from, &part).with_context(|| format!("cannot copy {}", from.display()))?;
-    fs::set_permissions(&part, fs::Permissions::from_mode(0o755))?;
-    fs::rename(&part, bin.join(name))?;
-    Ok(())
 }

@@ -1,6 +1,7 @@
 //! Checks crate dependencies, import cycles, file sizes and references in the docs.
 
-use crate::{Arguments, imports, pages, rules, shell};
+use crate::arguments::Arguments;
+use crate::{imports, pages, rules, shell};
 use anyhow::{Context, Result, bail};
 use clap::CommandFactory;
 use serde_json::Value;

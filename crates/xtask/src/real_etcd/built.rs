@@ -1,6 +1,6 @@
 //! etcd 3.7.4, built from the modules that `compat/etcd-3.7` names.
 
-use super::{PROGRAMS, install, is_complete};
+use super::programs::{PROGRAMS, install, is_complete};
 use crate::{go, shell};
 use anyhow::{Context, Result};
 use std::fs;
