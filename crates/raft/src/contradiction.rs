@@ -9,67 +9,7 @@
 //! could help to elect a leader that lacks committed entries.
 
 use crate::role::State;
-use crate::{Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
-
-/// Why no correct member can have sent a message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Contradiction {
-    /// A second leader in one term.
-    TwoLeaders {
-        /// The known leader of that term, possibly this member.
-        known: MemberId,
-        /// The term.
-        term: Term,
-    },
-    /// A heartbeat commits an entry beyond the local log.
-    CommitBeyondLog {
-        /// The commit index in the heartbeat.
-        commit: Index,
-        /// The end of the log.
-        last: Index,
-    },
-    /// An entry or snapshot conflicts with a committed entry.
-    CommittedReplaced {
-        /// The conflicting index.
-        index: Index,
-        /// The local commit index.
-        commit: Index,
-    },
-    /// An acknowledgement of more than this leader has.
-    AckBeyondLog {
-        /// The acknowledged index.
-        index: Index,
-        /// The end of the log.
-        last: Index,
-    },
-    /// A read response from a member that is not the leader.
-    NotTheLeader {
-        /// The known leader.
-        known: MemberId,
-    },
-}
-
-impl std::fmt::Display for Contradiction {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Contradiction::TwoLeaders { known, term } => {
-                write!(f, "its sender claims to lead in term {term}, but {known:x} leads in that term")
-            }
-            Contradiction::CommitBeyondLog { commit, last } => write!(
-                f,
-                "it says that {commit} is committed here, but the log ends at {last}: was it lost or damaged? \
-                 If it was, this member must be removed and added again"
-            ),
-            Contradiction::CommittedReplaced { index, commit } => {
-                write!(f, "it has another entry at {index}, but everything up to {commit} is committed here")
-            }
-            Contradiction::AckBeyondLog { index, last } => {
-                write!(f, "it acknowledges {index}, but this leader's log ends at {last}")
-            }
-            Contradiction::NotTheLeader { known } => write!(f, "it answers a read, but {known:x} leads"),
-        }
-    }
-}
+use crate::{Contradiction, Message, MessageKind, NO_MEMBER, Raft};
 
 impl Raft {
     /// Checks a well-formed message against the local state. Changes nothing but `suspected_loss`.

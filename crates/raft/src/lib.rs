@@ -35,6 +35,7 @@
 mod change;
 mod contradiction;
 mod election;
+mod error;
 mod follower;
 mod message;
 mod output;
@@ -53,7 +54,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-pub use contradiction::Contradiction;
+pub use error::{Contradiction, DropReason, ProposeError, Refused};
 pub use message::{
     CAMPAIGN_TRANSFER, ConfState, Entry, EntryKind, HardState, Index, MemberId, Message, MessageKind, NO_MEMBER,
     Snapshot, SnapshotMeta, Term, UnknownNumber,
@@ -63,7 +64,6 @@ pub use progress::Stream;
 pub use read::READS_WAITING_MAX;
 pub use role::Role;
 pub use status::{PeerStatus, Status};
-pub use step::{DropReason, ProposeError, Refused};
 pub use voters::{ChangeError, ChangeKind, ConfChange, Transition};
 
 use read::{Contexts, ReadRequest};

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::contradiction::Contradiction;
+use crate::error::{DropReason, ProposeError, Refused};
 use crate::message::CAMPAIGN_TRANSFER;
 use crate::read::ReadRequest;
 use crate::role::State;
@@ -14,79 +14,6 @@ use crate::{Entry, EntryKind, Index, MemberId, Message, MessageKind, NO_MEMBER, 
 
 /// Real terms and indexes never reach this. Accepting higher ones could lead to an overflow.
 const NUMBER_MAX: u64 = 1 << 62;
-
-/// Why a message was refused. It had no effect.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Refused {
-    /// The kind is only used inside a member.
-    LocalOnly,
-    /// A response, proposal or read from a member outside the configuration.
-    UnknownPeer,
-    /// The receiver is another member, or the sender is missing or is this member.
-    BadAddress,
-    /// The fields contradict each other.
-    Malformed,
-    /// No correct member can have sent it to this one.
-    Contradiction(Contradiction),
-    /// A forwarded proposal or read cannot be accepted.
-    Proposal(ProposeError),
-}
-
-impl std::fmt::Display for Refused {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Refused::LocalOnly => f.write_str("a message of this kind never comes from a peer"),
-            Refused::UnknownPeer => {
-                f.write_str("a response, a proposal or a read from a member that is not in the configuration")
-            }
-            Refused::BadAddress => f.write_str("the message's sender or receiver is wrong"),
-            Refused::Malformed => f.write_str("the message contradicts itself"),
-            Refused::Contradiction(what) => write!(f, "the message violates the protocol: {what}"),
-            Refused::Proposal(error) => write!(f, "a proposal forwarded by a peer: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for Refused {}
-
-/// Why a proposal or read cannot be accepted now.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ProposeError {
-    /// No leader is known in this term.
-    NoLeader,
-    /// The request was dropped.
-    Dropped(DropReason),
-}
-
-/// Why a request was dropped.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DropReason {
-    /// Too many bytes wait to be committed and applied.
-    TooMuchUncommitted,
-    /// Leadership is being handed to another member.
-    Transferring,
-    /// This member still leads but is no longer a voter.
-    Removed,
-    /// Too many reads wait for a quorum.
-    TooManyReads,
-    /// The proposal is bound to a term in which this member does not lead.
-    OtherTerm,
-}
-
-impl std::fmt::Display for ProposeError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            ProposeError::NoLeader => "no leader is known",
-            ProposeError::Dropped(DropReason::TooMuchUncommitted) => "too much uncommitted data",
-            ProposeError::Dropped(DropReason::Transferring) => "leadership is being transferred",
-            ProposeError::Dropped(DropReason::Removed) => "the leader is no longer a voter",
-            ProposeError::Dropped(DropReason::TooManyReads) => "too many reads are waiting",
-            ProposeError::Dropped(DropReason::OtherTerm) => "the proposal is bound to the leader of another term",
-        })
-    }
-}
-
-impl std::error::Error for ProposeError {}
 
 /// What to do with a message after the term check.
 enum Verdict {
