@@ -4,14 +4,10 @@
 
 mod built;
 mod distro;
+mod programs;
 
-use anyhow::{Context, Result, bail};
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-
-/// The programs of a release.
-const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+use anyhow::Result;
+use std::path::PathBuf;
 
 /// The directory with etcd 3.5.1. It is fetched once.
 pub fn fetch_3_5() -> Result<PathBuf> {
@@ -20,26 +16,7 @@ pub fn fetch_3_5() -> Result<PathBuf> {
 
 /// The directory with etcd 3.7.4. It is built once, which takes a minute.
 ///
-/// None where there is no `go` for it: then `left_out` names what cannot run without
-/// it. With `CI=true` that is an error.
-pub fn build_3_7(left_out: &str) -> Result<Option<PathBuf>> {
-    built::build(left_out)
-}
-
-fn is_whole(bin: &Path) -> bool {
-    PROGRAMS.iter().all(|name| bin.join(name).is_file())
-}
-
-/// Copies a program to its place. A rename after the copy: a broken copy is
-/// never taken for whole.
-fn place(from: &Path, bin: &Path, name: &str) -> Result<()> {
-    if !from.is_file() {
-        bail!("{name} is not where it should be: {}", from.display());
-    }
-    fs::create_dir_all(bin)?;
-    let part = bin.join(format!("{name}.part"));
-    fs::copy(from, &part).with_context(|| format!("cannot copy {}", from.display()))?;
-    fs::set_permissions(&part, fs::Permissions::from_mode(0o755))?;
-    fs::rename(&part, bin.join(name))?;
-    Ok(())
+/// Without a suitable `go`, prints that `skipped` is skipped and returns None. With `CI=true` that is an error.
+pub fn build_3_7(skipped: &str) -> Result<Option<PathBuf>> {
+    built::build(skipped)
 }

@@ -1,0 +1,225 @@
+//! The parent process, which runs each round in its own namespaces.
+//!
+//! For a round, `unshare` starts this program as the first process of new PID, network and mount namespaces. They are
+//! anonymous, and the kernel kills all their processes when the first one exits. The round also exits when the parent
+//! closes its stdin. Only the directory remains. It is named after the parent's pid, and the next run removes it if
+//! that process is gone.
+
+use crate::arguments::Arguments;
+use crate::capabilities::{capabilities, is_installed};
+use crate::findings::INCONCLUSIVE;
+use anyhow::{Context, Result, bail};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::time::SystemTime;
+
+/// Limits a round, because its history must fit into memory.
+const ROUND_MAX_MINUTES: u64 = 5;
+
+/// Exit codes of a round, beside [`INCONCLUSIVE`].
+const SUCCESS: u8 = 0;
+const FAILURE: u8 = 1;
+
+/// What every round needs.
+const TOOLS: [(&str, &str); 5] = [
+    ("unshare", "util-linux"),
+    ("nsenter", "util-linux"),
+    ("mount", "util-linux"),
+    ("ip", "iproute2"),
+    ("env", "coreutils"),
+];
+
+/// Runs rounds until one fails, and returns its exit code.
+pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
+    let strict = std::env::var("CI").is_ok_and(|value| value == "true");
+    let (capabilities, mut skipped) = capabilities(!arguments.same_members);
+    if arguments.guard && (!capabilities.power || capabilities.no_sync.is_none()) {
+        skipped.push(
+            "the guard: libeatmydata.so (package libeatmydata1) or a disk that can lose power is missing".to_owned(),
+        );
+    }
+    for reason in &skipped {
+        println!("skipped: {reason}");
+    }
+    let impossible = unsupported_reason();
+    if let Some(why) = &impossible {
+        println!("skipped all rounds: {why}");
+    }
+    if strict && (impossible.is_some() || !skipped.is_empty()) {
+        bail!("with CI=true nothing may be skipped");
+    }
+    if impossible.is_some() || (arguments.guard && !skipped.is_empty()) {
+        return Ok(ExitCode::SUCCESS);
+    }
+    remove_leftovers(&arguments.directory)?;
+    let own = arguments.directory.join(std::process::id().to_string());
+    fs::create_dir_all(&own).with_context(|| format!("cannot create {}", own.display()))?;
+    let first = arguments.seed.unwrap_or_else(seed);
+    let ends_by_itself = arguments.guard || arguments.leaders.is_some();
+    let lengths = if ends_by_itself { vec![0] } else { lengths(arguments) };
+    for (seed, (turn, minutes)) in (first..).zip(lengths.into_iter().enumerate()) {
+        let members = arguments.members.unwrap_or(if turn % 2 == 0 { 3 } else { 5 });
+        let repeat = format!("cargo x chaos --seed {seed} --members {members} --minutes {minutes}");
+        match (arguments.guard, arguments.leaders) {
+            (true, _) => println!("seed {seed}: {members} members; the guard"),
+            (_, Some(count)) => println!("seed {seed}: {members} members, {count} leader failures"),
+            _ => println!("seed {seed}: {members} members, {minutes} minutes; `{repeat}` repeats this schedule"),
+        }
+        let directory = own.join(format!("seed-{seed}"));
+        fs::create_dir_all(&directory)?;
+        let code = round(arguments, &directory, seed, members, minutes * 60)?;
+        let passed = code == SUCCESS;
+        if !passed || arguments.keep {
+            let name = if passed { "kept" } else { "failed" };
+            let kept = arguments.directory.join(format!("{name}-{}-{seed}", std::process::id()));
+            fs::rename(&directory, &kept)?;
+            println!("logs, data and history: {}", kept.display());
+        }
+        if !passed {
+            fs::remove_dir_all(&own)?;
+            return Ok(ExitCode::from(code));
+        }
+    }
+    fs::remove_dir_all(&own)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The lengths of the rounds in whole minutes, so that `--minutes` can repeat each. Without `--members` and `--seed`
+/// there are at least two rounds if time allows, to cover both cluster sizes.
+fn lengths(arguments: &Arguments) -> Vec<u64> {
+    let minutes = arguments.minutes.max(1);
+    let least = if arguments.members.is_some() || arguments.seed.is_some() { 1 } else { 2 };
+    let rounds = minutes.div_ceil(ROUND_MAX_MINUTES).max(least).min(minutes);
+    (0..rounds).map(|round| minutes / rounds + u64::from(round < minutes % rounds)).collect()
+}
+
+/// A seed from the clock, short enough to type.
+fn seed() -> u64 {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    now.as_millis() as u64 % 1_000_000_000
+}
+
+/// The reason why this machine cannot run rounds, if any.
+fn unsupported_reason() -> Option<String> {
+    if let Some((tool, package)) = TOOLS.iter().find(|(tool, _)| !is_installed(tool)) {
+        return Some(format!("{tool} (package {package}) is missing"));
+    }
+    if !Path::new("/dev/net/tun").exists() {
+        return Some("the kernel has no /dev/net/tun".to_owned());
+    }
+    let tried = unshare().args(["ip", "tuntap", "add", "dev", "tried", "mode", "tun"]).output();
+    match tried {
+        Ok(output) if output.status.success() => None,
+        Ok(output) => {
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            Some(format!(
+                "namespaces with a TUN device cannot be made (root, or CAP_SYS_ADMIN and CAP_NET_ADMIN): {stderr}"
+            ))
+        }
+        Err(error) => Some(format!("cannot start unshare: {error}")),
+    }
+}
+
+/// A command in new namespaces. An unprivileged user is mapped to root in them.
+fn unshare() -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--fork", "--pid", "--kill-child", "--mount", "--mount-proc", "--net"]);
+    if !rustix::process::geteuid().is_root() {
+        command.arg("--map-root-user");
+    }
+    command.arg("--");
+    command
+}
+
+fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, seconds: u64) -> Result<u8> {
+    let mut command = unshare();
+    command.arg(std::env::current_exe()?);
+    command.arg("--etcd").arg(fs::canonicalize(&arguments.etcd).context("cannot find the program under test")?);
+    command.arg("--directory").arg(fs::canonicalize(directory)?);
+    command.args(["--seed", &seed.to_string(), "--members", &members.to_string(), "--inside", &seconds.to_string()]);
+    let switches = [
+        (arguments.guard, "--guard"),
+        (arguments.same_members, "--same-members"),
+        (arguments.backups, "--backups"),
+        (arguments.tell, "--tell"),
+        (arguments.keep, "--keep"),
+    ];
+    for (given, flag) in switches {
+        if given {
+            command.arg(flag);
+        }
+    }
+    if let Some(count) = arguments.leaders {
+        command.args(["--leaders", &count.to_string()]);
+    }
+    for kind in &arguments.demand {
+        command.args(["--demand", kind]);
+    }
+    // The pipe stays open until this process exits.
+    let mut child = command.stdin(Stdio::piped()).spawn().context("cannot start unshare")?;
+    let stdin = child.stdin.take();
+    let status = child.wait()?;
+    drop(stdin);
+    Ok(match status.code() {
+        Some(0) => SUCCESS,
+        Some(code) if code == i32::from(INCONCLUSIVE) => INCONCLUSIVE,
+        _ => FAILURE,
+    })
+}
+
+/// Removes the directories of runs whose process is gone.
+fn remove_leftovers(directory: &Path) -> Result<()> {
+    let Ok(entries) = fs::read_dir(directory) else { return Ok(()) };
+    for entry in entries {
+        let path = entry?.path();
+        let pid = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.parse::<u32>().ok());
+        if pid.is_some_and(|pid| !PathBuf::from(format!("/proc/{pid}")).exists()) {
+            println!("removed the directory of a killed run: {}", path.display());
+            fs::remove_dir_all(path)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn arguments(args: &str) -> Arguments {
+        let fixed = ["chaos", "--etcd", "etcd", "--directory", "d"];
+        clap::Parser::parse_from(fixed.into_iter().chain(args.split_whitespace()))
+    }
+
+    #[test]
+    fn rounds_have_both_sizes_and_a_bound() {
+        assert_eq!(lengths(&arguments("")), [1, 1]);
+        assert_eq!(lengths(&arguments("--minutes 1")), [1]);
+        assert_eq!(lengths(&arguments("--minutes 13")), [5, 4, 4]);
+        assert_eq!(lengths(&arguments("--minutes 2 --seed 4")), [2]);
+        assert_eq!(lengths(&arguments("--minutes 4 --members 5")), [4]);
+    }
+
+    #[test]
+    fn other_cluster_sizes_are_rejected() {
+        for count in ["0", "1", "2", "4", "7", "three"] {
+            let args = ["chaos", "--etcd", "etcd", "--directory", "d", "--members", count];
+            let error = <Arguments as clap::Parser>::try_parse_from(args).unwrap_err().to_string();
+            assert!(error.contains("the cluster size must be 3 or 5"), "{error}");
+        }
+        assert_eq!(arguments("--members 3").members, Some(3));
+    }
+
+    #[test]
+    fn only_directories_of_dead_processes_are_removed() {
+        let directory = std::env::temp_dir().join(format!("chaos-leftovers-{}", std::process::id()));
+        let own = directory.join(std::process::id().to_string());
+        // No process id is as large as that.
+        let dead = directory.join("4294967295");
+        let kept = directory.join("failed-4294967295-1");
+        [&own, &dead, &kept].into_iter().for_each(|path| fs::create_dir_all(path).unwrap());
+        remove_leftovers(&directory).unwrap();
+        assert!(own.is_dir() && kept.is_dir() && !dead.exists());
+        fs::remove_dir_all(directory).unwrap();
+    }
+}
