@@ -1,27 +1,27 @@
 //! The only crate that touches files.
 //!
-//! A [`Disk`] is a small synchronous trait with two implementors: [`OsDisk`] (a directory of the operating system) and
-//! [`SimDisk`] (memory that loses, tears and rots what was not synced, by a seed). An [`Overlay`] reads files without changing
-//! them. On top of all stand the [`segment`]s, the one file format of both logs. Every byte of it is drawn in `docs/format.md`.
+//! [`Disk`] is a small synchronous trait. [`OsDisk`] implements it on a directory. [`SimDisk`] implements it in memory
+//! and injects seeded faults: lost and torn unsynced writes, and corruption. [`Overlay`] reads files without changing
+//! them. The [`segment`] format of both logs is built on this trait; `docs/format.md` specifies it.
 //!
-//! This crate must never start a thread, look at a clock, ask the operating system for chance, or know what a frame means.
+//! This crate must never start a thread, read a clock, use the system's random source, or interpret frames.
 
+mod error_path;
 mod os;
 mod overlay;
 pub mod segment;
 mod sim;
-mod told;
 
+pub use error_path::{Told, told};
 pub use os::{DirectoryLock, OsDisk, OsFile, is_same_directory};
 pub use overlay::{Overlay, OverlayFile};
 pub use segment::{Ending, Frame, LogKind, SegmentError, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
 pub use sim::{SimDisk, SimFaults, SimFile, SimStats};
-pub use told::{Told, told};
 
 use std::io;
 
-/// Whether the disk, or the owner's quota on it, has no room: what was refused may be tried again when there is. The one
-/// place that says which errors mean that.
+/// Whether the disk is full or the user's quota is exceeded. Such an operation may be retried when space is free. No
+/// other code classifies these errors.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
@@ -40,11 +40,12 @@ pub enum OpenMode {
 /// A directory tree. Paths are relative to its root, `/`-separated, without `.`, `..` or empty parts ("wal/0000.seg");
 /// the empty path names the root in [`Disk::list`] and [`Disk::sync_dir`].
 ///
-/// What is durable when: the bytes of a file after [`DiskFile::sync`]; the *name* of a created, renamed or removed file after
-/// [`Disk::sync_dir`] of the directory (of both directories, if a rename crosses); a directory when `create_dir` returns.
+/// Durability: a file's contents are durable after [`DiskFile::sync`]. A creation, rename or removal is durable after
+/// [`Disk::sync_dir`] of the directory (of both, for a rename across directories). A directory is durable when
+/// `create_dir` returns.
 ///
-/// Whatever needs room may be refused for want of it ([`is_full`]), also the creation of a file. A sync that fails is never
-/// told as that: nothing may be tried again after it.
+/// Any operation that needs space can fail with a full disk ([`is_full`]), including file creation. A failed sync is
+/// never reported that way, because it must not be retried.
 pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file of this disk.
     type File: DiskFile;
@@ -52,13 +53,14 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Opens the file at `path`. A missing file is `NotFound` (a missing directory too).
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<Self::File>;
 
-    /// Gives a file (not a directory) another name, replacing the file that had that name before.
+    /// Renames a file (not a directory), replacing any file at `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a file. Those who have it open can go on using it.
+    /// Removes a file. Open handles remain usable.
     fn remove(&self, path: &str) -> io::Result<()>;
 
-    /// The same for a file that may not be there.
+    /// Removes a file if it exists.
+    // RENAME: remove_if_exists
     fn remove_if_there(&self, path: &str) -> io::Result<()> {
         match self.remove(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -66,16 +68,16 @@ pub trait Disk: Clone + Send + Sync + 'static {
         }
     }
 
-    /// How many bytes there is room for in files below `dir`; `None` where that is not known. A quota may be narrower.
+    /// The free space for files below `dir`, in bytes; `None` if unknown. A quota may allow less.
     fn free_bytes(&self, dir: &str) -> io::Result<Option<u64>>;
 
     /// The names (not paths) of the files and directories directly in `dir`, sorted. A missing directory is `NotFound`.
     fn list(&self, dir: &str) -> io::Result<Vec<String>>;
 
-    /// Makes a directory and its parents, durably. It is no error if it exists.
+    /// Creates a directory and its parents, durably. Succeeds if it already exists.
     fn create_dir(&self, dir: &str) -> io::Result<()>;
 
-    /// Makes the names in `dir` durable.
+    /// Makes the directory entries of `dir` durable.
     fn sync_dir(&self, dir: &str) -> io::Result<()>;
 
     /// Whether there is a file or directory at `path`.
@@ -84,30 +86,30 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
 /// An open file. One owner writes; anyone may read at the same time (share it in an `Arc`).
 pub trait DiskFile: Send + Sync + 'static {
-    /// Reads from `offset` and returns how many bytes came: fewer than the buffer holds only at the end of the file.
+    /// Reads from `offset` and returns the number of bytes read. A read is short only at the end of the file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
 
     /// Writes the parts one after the other from `offset` on, in one call to the operating system. Writing beyond the
     /// end fills the gap with zeros. After an error any part of the bytes may have been written.
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()>;
 
-    /// Makes everything written durable (`fdatasync`). After an error nothing un-synced may be trusted to become durable
-    /// ever, even if a later sync says it did: the only honest answer is to stop.
+    /// Makes all writes durable (`fdatasync`). After an error, unsynced data may never become durable, even if a later
+    /// sync succeeds, so the caller must stop.
     fn sync(&self) -> io::Result<()>;
 
-    /// Sets room aside for a file of `len` bytes, so that syncs of what is written into it need not account for a longer
-    /// file each time. The new part reads as zeros. Only a help: on an error nothing is lost.
+    /// Preallocates the file to `len` bytes, so that later syncs need not update its length. The new part reads as
+    /// zeros. This is only an optimization; an error loses no data.
     fn allocate(&self, _len: u64) -> io::Result<()> {
         Ok(())
     }
 
-    /// Cuts the file to `len` bytes, or fills it up to `len` with zeros. Durable after `sync`.
+    /// Truncates or zero-extends the file to `len` bytes. Durable after `sync`.
     fn truncate(&self, len: u64) -> io::Result<()>;
 
     /// The file's length in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// Whether the file holds no byte.
+    /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }

@@ -1,7 +1,7 @@
 //! A directory of the operating system.
 //!
-//! Directories are made with mode 0700 and files with 0600, whatever the umask allows beyond that: nobody but the owner may
-//! read keys. Nothing here is clever: one call in, one system call out, errors with the path in them.
+//! Directories are created with mode 0700 and files with 0600, even if the umask allows more, so that only the owner
+//! can read keys. Methods are thin wrappers of system calls that add the path to errors.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -9,16 +9,16 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::told::named;
+use crate::error_path::named;
 use crate::{Disk, DiskFile, OpenMode, check_path};
 
 /// The files below one root directory.
 #[derive(Debug, Clone)]
 pub struct OsDisk {
     root: Arc<PathBuf>,
-    /// Directories below the root that lie elsewhere, and where.
-    elsewhere: Arc<Vec<(String, PathBuf)>>,
-    /// Syncs are made, and not only answered.
+    /// Subdirectories that are mapped to other paths.
+    mapped: Arc<Vec<(String, PathBuf)>>,
+    /// False if syncs are skipped.
     syncs: bool,
 }
 
@@ -27,7 +27,7 @@ pub struct OsDisk {
 pub struct OsFile {
     file: File,
     root: Arc<PathBuf>,
-    /// Below the root.
+    /// Relative to the root.
     path: String,
     syncs: bool,
 }
@@ -47,28 +47,28 @@ impl Drop for DirectoryLock {
 }
 
 impl OsDisk {
-    /// The disk whose root is `root`. The directory is made when missing.
+    /// Opens the disk at `root`, creating the directory if it is missing.
     pub fn new(root: impl AsRef<Path>) -> io::Result<OsDisk> {
         let root = root.as_ref().to_path_buf();
         let root = Arc::new(root);
         make_directories(&root, Some(&root))?;
-        Ok(OsDisk { root, elsewhere: Arc::default(), syncs: true })
+        Ok(OsDisk { root, mapped: Arc::default(), syncs: true })
     }
 
-    /// The same files, with nothing made durable: a loss of power may take anything.
+    /// Disables syncs. A power loss may then lose any data.
     pub fn without_sync(self) -> OsDisk {
         OsDisk { syncs: false, ..self }
     }
 
-    /// The same disk, with what is below the directory `dir` in `place` instead.
+    /// Maps the subdirectory `dir` to the path `place`.
     pub fn with_directory(mut self, dir: &str, place: PathBuf) -> OsDisk {
-        Arc::make_mut(&mut self.elsewhere).push((dir.to_owned(), place));
+        Arc::make_mut(&mut self.mapped).push((dir.to_owned(), place));
         self
     }
 
-    /// Puts a symbolic link below the root for a directory that lies elsewhere ([`OsDisk::with_directory`]), so that it is
-    /// found without being told where. Replaces another link or an empty directory. Makes no link if both paths name one
-    /// directory anyway, as with a bind mount. Durable when this returns.
+    /// Creates a symbolic link below the root to a mapped directory ([`OsDisk::with_directory`]), so that it can be
+    /// found without the mapping. Replaces another link or an empty directory. Does nothing if both paths are already
+    /// the same directory, as with a bind mount. Durable when this returns.
     pub fn link_directory(&self, dir: &str) -> io::Result<()> {
         let (link, place) = (self.root.join(dir), self.full(dir, false)?);
         let is_linked = fs::read_link(&link).is_ok_and(|target| target == place);
@@ -77,17 +77,17 @@ impl OsDisk {
         }
         let Some(parent) = link.parent() else { return Ok(()) };
         make_directories(parent, Some(&self.root))?;
-        let said = self.said(dir);
+        let with_path = self.with_path(dir);
         if link.is_dir() && !link.is_symlink() {
-            fs::remove_dir(&link).map_err(&said)?;
+            fs::remove_dir(&link).map_err(&with_path)?;
         }
         let new = link.with_extension("new");
         match fs::remove_file(&new) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(said(error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(with_path(error)),
             _ => {}
         }
-        std::os::unix::fs::symlink(&place, &new).and_then(|()| fs::rename(&new, &link)).map_err(&said)?;
-        sync_directory(parent).map_err(said)
+        std::os::unix::fs::symlink(&place, &new).and_then(|()| fs::rename(&new, &link)).map_err(&with_path)?;
+        sync_directory(parent).map_err(with_path)
     }
 
     /// The root directory.
@@ -95,38 +95,38 @@ impl OsDisk {
         &self.root
     }
 
-    /// Takes the advisory exclusive lock of a data directory (made when missing) and holds it until the answer is dropped.
+    /// Takes the advisory exclusive lock of a data directory (created if missing) until the returned guard is dropped.
     /// Another holder, in this or another process, gives `ResourceBusy`.
     pub fn lock(directory: impl AsRef<Path>) -> io::Result<DirectoryLock> {
         let path = directory.as_ref();
         let root = Arc::new(path.to_path_buf());
         make_directories(path, Some(&root))?;
-        let said = |error| named(Some(&root), "", error);
-        let directory = File::open(path).map_err(said)?;
+        let with_path = |error| named(Some(&root), "", error);
+        let directory = File::open(path).map_err(with_path)?;
         match directory.try_lock() {
             Ok(()) => Ok(DirectoryLock { directory }),
             Err(TryLockError::WouldBlock) => {
-                Err(said(io::Error::new(io::ErrorKind::ResourceBusy, "it is already in use by another process")))
+                Err(with_path(io::Error::new(io::ErrorKind::ResourceBusy, "it is already in use by another process")))
             }
-            Err(TryLockError::Error(error)) => Err(said(error)),
+            Err(TryLockError::Error(error)) => Err(with_path(error)),
         }
     }
 
     fn full(&self, path: &str, root_allowed: bool) -> io::Result<PathBuf> {
         check_path(path, root_allowed)?;
-        let elsewhere = self.elsewhere.iter().find_map(|(dir, place)| match path.strip_prefix(dir.as_str())? {
+        let mapped = self.mapped.iter().find_map(|(dir, place)| match path.strip_prefix(dir.as_str())? {
             "" => Some(place.clone()),
             below => Some(place.join(below.strip_prefix('/')?)),
         });
-        Ok(match elsewhere {
+        Ok(match mapped {
             Some(full) => full,
             None if path.is_empty() => self.root.to_path_buf(),
             None => self.root.join(path),
         })
     }
 
-    /// What names `path` in an error.
-    fn said(&self, path: &str) -> impl Fn(io::Error) -> io::Error {
+    /// Returns a function that adds `path` to an error.
+    fn with_path(&self, path: &str) -> impl Fn(io::Error) -> io::Error {
         move |error| named(Some(&self.root), path, error)
     }
 }
@@ -143,10 +143,10 @@ impl Disk for OsDisk {
             OpenMode::ReadWrite => options.write(true),
             OpenMode::Create => options.write(true).create_new(true),
         };
-        let file = options.open(&full).map_err(self.said(path))?;
-        // The operating system opens a directory for reading without a word; here a file is a file.
-        if file.metadata().map_err(self.said(path))?.is_dir() {
-            return Err(self.said(path)(io::ErrorKind::IsADirectory.into()));
+        let file = options.open(&full).map_err(self.with_path(path))?;
+        // The operating system allows opening a directory for reading; `Disk` does not.
+        if file.metadata().map_err(self.with_path(path))?.is_dir() {
+            return Err(self.with_path(path)(io::ErrorKind::IsADirectory.into()));
         }
         Ok(OsFile { file, root: self.root.clone(), path: path.to_owned(), syncs: self.syncs })
     }
@@ -154,27 +154,27 @@ impl Disk for OsDisk {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let (full, to) = (self.full(from, false)?, self.full(to, false)?);
         if full.is_dir() {
-            return Err(self.said(from)(io::ErrorKind::IsADirectory.into()));
+            return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
         }
-        fs::rename(&full, &to).map_err(self.said(from))
+        fs::rename(&full, &to).map_err(self.with_path(from))
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        fs::remove_file(self.full(path, false)?).map_err(self.said(path))
+        fs::remove_file(self.full(path, false)?).map_err(self.with_path(path))
     }
 
     fn free_bytes(&self, dir: &str) -> io::Result<Option<u64>> {
         let full = self.full(dir, true)?;
-        let told = rustix::fs::statvfs(&full).map_err(|error| self.said(dir)(error.into()))?;
-        // Some file systems do not count.
-        Ok((told.f_blocks > 0).then(|| told.f_bavail.saturating_mul(told.f_frsize)))
+        let stats = rustix::fs::statvfs(&full).map_err(|error| self.with_path(dir)(error.into()))?;
+        // Some file systems report no block counts.
+        Ok((stats.f_blocks > 0).then(|| stats.f_bavail.saturating_mul(stats.f_frsize)))
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.full(dir, true)?).map_err(self.said(dir))? {
-            let name = entry.map_err(self.said(dir))?.file_name();
-            // A name that is not UTF-8 is none of ours.
+        for entry in fs::read_dir(self.full(dir, true)?).map_err(self.with_path(dir))? {
+            let name = entry.map_err(self.with_path(dir))?.file_name();
+            // Quorate creates only UTF-8 names.
             if let Ok(name) = name.into_string() {
                 names.push(name);
             }
@@ -189,19 +189,19 @@ impl Disk for OsDisk {
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         let full = self.full(dir, true)?;
-        if self.syncs { sync_directory(&full).map_err(self.said(dir)) } else { Ok(()) }
+        if self.syncs { sync_directory(&full).map_err(self.with_path(dir)) } else { Ok(()) }
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
         match self.full(path, true)?.try_exists() {
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
-            answer => answer.map_err(self.said(path)),
+            answer => answer.map_err(self.with_path(path)),
         }
     }
 }
 
 impl OsFile {
-    fn said(&self, error: io::Error) -> io::Error {
+    fn with_path(&self, error: io::Error) -> io::Error {
         named(Some(&self.root), &self.path, error)
     }
 }
@@ -214,7 +214,7 @@ impl DiskFile for OsFile {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.said(error)),
+                Err(error) => return Err(self.with_path(error)),
             }
         }
         Ok(filled)
@@ -227,14 +227,14 @@ impl DiskFile for OsFile {
             [one] => self.file.write_all_at(one, offset),
             many => self.file.write_all_at(&many.concat(), offset),
         }
-        .map_err(|error| self.said(error))
+        .map_err(|error| self.with_path(error))
     }
 
     fn sync(&self) -> io::Result<()> {
         if !self.syncs {
             return Ok(());
         }
-        self.file.sync_data().map_err(|error| self.said(not_synced(error)))
+        self.file.sync_data().map_err(|error| self.with_path(not_synced(error)))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -243,15 +243,15 @@ impl DiskFile for OsFile {
             return Ok(());
         }
         rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), present, len - present)
-            .map_err(|error| self.said(error.into()))
+            .map_err(|error| self.with_path(error.into()))
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len).map_err(|error| self.said(error))
+        self.file.set_len(len).map_err(|error| self.with_path(error))
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata().map_err(|error| self.said(error))?.len())
+        Ok(self.file.metadata().map_err(|error| self.with_path(error))?.len())
     }
 }
 
@@ -261,8 +261,8 @@ pub fn is_same_directory(one: &Path, other: &Path) -> bool {
     matches!((inode(one), inode(other)), (Ok(one), Ok(other)) if one == other)
 }
 
-/// Makes `path` and its missing parents with mode 0700, each one durable in its parent. Errors name what lies below `root`
-/// by that, all else as it is.
+/// Creates `path` and its missing parents with mode 0700, and syncs the parent of each. Paths in errors are relative to
+/// `root` if they are below it.
 fn make_directories(path: &Path, root: Option<&Arc<PathBuf>>) -> io::Result<()> {
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());
@@ -270,7 +270,7 @@ fn make_directories(path: &Path, root: Option<&Arc<PathBuf>>) -> io::Result<()> 
     if let Some(parent) = path.parent() {
         make_directories(parent, root)?;
     }
-    let said = |path: &Path, error| {
+    let with_path = |path: &Path, error| {
         let below = root.and_then(|root| Some((root, path.strip_prefix(&**root).ok()?)));
         match below {
             Some((root, below)) => named(Some(root), &below.to_string_lossy(), error),
@@ -279,12 +279,12 @@ fn make_directories(path: &Path, root: Option<&Arc<PathBuf>>) -> io::Result<()> 
     };
     match fs::DirBuilder::new().mode(0o700).create(path) {
         Ok(()) => {}
-        // Someone else made it meanwhile.
+        // It was created concurrently.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
-        Err(error) => return Err(said(path, error)),
+        Err(error) => return Err(with_path(path, error)),
     }
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    sync_directory(parent).map_err(|error| said(parent, error))
+    sync_directory(parent).map_err(|error| with_path(parent, error))
 }
 
 fn sync_directory(path: &Path) -> io::Result<()> {
@@ -296,7 +296,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
         .map_err(not_synced)
 }
 
-/// What a sync that failed is told as: never as a full disk, which could be tried again.
+/// Converts a sync error so that it never counts as a full disk, which callers would retry.
 fn not_synced(error: io::Error) -> io::Error {
     match crate::is_full(&error) {
         true => io::Error::other(format!("cannot be synced: {error}")),
@@ -309,17 +309,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sync_that_finds_no_room_is_not_tried_again() {
+    fn a_failed_sync_is_not_reported_as_a_full_disk() {
         for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
             assert!(crate::is_full(&named(None, "member/log", kind.into())));
-            let told = named(None, "member/log", not_synced(kind.into()));
-            assert!(!crate::is_full(&told) && told.to_string().starts_with("member/log: cannot be synced: "), "{told}");
+            let error = named(None, "member/log", not_synced(kind.into()));
+            assert!(
+                !crate::is_full(&error) && error.to_string().starts_with("member/log: cannot be synced: "),
+                "{error}"
+            );
         }
         assert_eq!(not_synced(io::ErrorKind::InvalidInput.into()).kind(), io::ErrorKind::InvalidInput);
     }
 
     #[test]
-    fn a_lock_ends_although_a_child_holds_its_file() {
+    fn a_lock_is_released_although_a_child_holds_its_file() {
         let scratch = tempfile::tempdir().unwrap();
         let lock = OsDisk::lock(&scratch).unwrap();
         let inherited = lock.directory.try_clone().unwrap();
@@ -330,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_can_lie_elsewhere() {
+    fn a_directory_can_be_mapped_to_another_path() {
         let scratch = tempfile::tempdir().unwrap();
         let (root, place) = (scratch.path().join("data"), scratch.path().join("fast/log"));
         let disk = OsDisk::new(&root).unwrap().with_directory("member/log", place.clone());
@@ -346,10 +349,10 @@ mod tests {
         for place in [place, scratch.path().join("other")] {
             let disk = OsDisk::new(&root).unwrap().with_directory("member/log", place.clone());
             disk.link_directory("member/log").unwrap();
-            disk.link_directory("member/log").expect("it is there already");
+            disk.link_directory("member/log").expect("the link already exists");
             assert_eq!(fs::read_link(root.join("member/log")).unwrap(), place);
         }
-        // A link to itself would be the end of what is in it.
+        // Replacing the directory with a link to itself would lose it.
         let alias = scratch.path().join("alias");
         std::os::unix::fs::symlink(&root, &alias).unwrap();
         let disk = OsDisk::new(&root).unwrap().with_directory("member/empty", alias.join("member/empty"));

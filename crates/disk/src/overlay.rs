@@ -1,10 +1,10 @@
 //! The files of an [`OsDisk`], with changes that are kept in memory.
 //!
-//! Opening a log repairs its end, removes what is obsolete and writes again what may not be durable. Tools that only read
-//! open it through an [`Overlay`]: they see the repaired log, and the files stay as they are. They may be evidence of a
-//! fault, or lie on a file system that cannot be written.
+//! Opening a log repairs its tail, removes obsolete files and rewrites data that may not be durable. Read-only tools
+//! open it through an [`Overlay`]: they see the repaired log, and the files stay unchanged. The files may be evidence
+//! of a fault, or be on a read-only file system.
 //!
-//! Nothing new can be created here.
+//! Files and directories cannot be created.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::{Disk, DiskFile, OpenMode, OsDisk, OsFile};
 
-/// See the module.
+/// A disk that keeps all changes in memory.
 #[derive(Debug, Clone)]
 pub struct Overlay {
     disk: OsDisk,
@@ -32,10 +32,10 @@ struct Shared {
 
 #[derive(Debug)]
 struct Changes {
-    /// How much of the file still counts.
+    /// The length of the underlying file's prefix that has not been truncated.
     kept: u64,
     len: u64,
-    /// In the order in which they were made: offset and bytes.
+    /// Offset and bytes of each write, in order.
     writes: Vec<(u64, Vec<u8>)>,
 }
 
@@ -146,7 +146,7 @@ impl DiskFile for OverlayFile {
         let bytes = data.concat();
         let mut changes = self.changes();
         let mut present = vec![0; bytes.len()];
-        // Most writes of a log that is opened repeat what is there.
+        // Most writes during log recovery repeat the existing bytes.
         if self.read(&changes, offset, &mut present)? < bytes.len() || present != bytes {
             changes.len = changes.len.max(offset + bytes.len() as u64);
             changes.writes.push((offset, bytes));
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_are_seen_and_the_files_stay() {
+    fn changes_are_visible_and_the_files_stay_unchanged() {
         let scratch = tempfile::tempdir().unwrap();
         std::fs::write(scratch.path().join("a"), b"0123456789").unwrap();
         std::fs::write(scratch.path().join("b"), b"").unwrap();
@@ -195,7 +195,7 @@ mod tests {
         writer.truncate(5).unwrap();
         assert_eq!(text(&reader), "12ab");
         writer.write_at(7, &[b"x"]).unwrap();
-        assert_eq!((text(&reader).as_str(), reader.len().unwrap()), ("12ab\0\0x", 8), "what was cut does not return");
+        assert_eq!((text(&reader).as_str(), reader.len().unwrap()), ("12ab\0\0x", 8), "truncated data stays gone");
         disk.remove("b").unwrap();
         assert_eq!((disk.list("").unwrap(), disk.exists("b").unwrap()), (vec!["a".to_owned()], false));
         assert_eq!(disk.open("b", OpenMode::Read).unwrap_err().kind(), io::ErrorKind::NotFound);

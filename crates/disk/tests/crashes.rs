@@ -1,12 +1,12 @@
-//! Power is lost at every operation of a small log's life, and again at every operation of its recovery.
+//! Power is lost at every operation of a small log, and again at every operation of its recovery.
 //!
-//! What was synced is there, nothing is invented, and no crash is ever taken for corruption.
+//! Synced frames survive, no unwritten frame appears, and a crash is never mistaken for corruption.
 
 use std::io;
 
 use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentReader, SegmentWriter, SimDisk, SimFaults, SimFile, Standing};
 
-/// A log of segments, as small as one can be: what both real logs do with this crate.
+/// A minimal log of segments. It uses this crate as both real logs do.
 struct Log {
     disk: SimDisk,
     writer: SegmentWriter<SimFile>,
@@ -18,7 +18,7 @@ fn path(sequence: u64) -> String {
 }
 
 impl Log {
-    /// Opens the log, making it when there is none; returns the bodies found.
+    /// Opens the log, creating it if it is missing; returns the bodies found.
     fn open(disk: &SimDisk) -> io::Result<(Log, Vec<Vec<u8>>)> {
         disk.create_dir("log")?;
         let names = disk.list("log")?;
@@ -101,13 +101,13 @@ fn work(log: &mut Log, from: u64) -> (u64, u64, io::Result<()>) {
     (synced, begun, result)
 }
 
-/// What is found is a prefix of what was begun, and holds at least what was synced.
-fn check(found: &[Vec<u8>], synced: u64, begun: u64, story: &str) {
+/// The recovered frames are a prefix of the appended ones, and include all synced ones.
+fn check(found: &[Vec<u8>], synced: u64, begun: u64, context: &str) {
     let count = found.len() as u64;
-    assert!(count >= synced, "{story}: {synced} were synced, {count} are there");
-    assert!(count <= begun, "{story}: {begun} were begun, {count} are there");
+    assert!(count >= synced, "{context}: {synced} were synced, {count} are there");
+    assert!(count <= begun, "{context}: {begun} were begun, {count} are there");
     for (number, found) in found.iter().enumerate() {
-        assert_eq!(*found, body(number as u64), "{story}: frame {number}");
+        assert_eq!(*found, body(number as u64), "{context}: frame {number}");
     }
 }
 
@@ -121,23 +121,23 @@ fn a_crash_at_any_operation_loses_nothing_that_was_synced() {
     let (mut log, _) = Log::open(&whole).unwrap();
     work(&mut log, 0).2.unwrap();
     let operations = whole.operations();
-    assert!(operations > 25, "the story is long enough to be worth it");
+    assert!(operations > 25, "the workload has enough operations");
     let (mut torn, mut kept) = (0, 0);
     for seed in 0..40 {
         for operation in 1..=operations {
-            let story = format!("seed {seed}, power lost at operation {operation}");
+            let context = format!("seed {seed}, power lost at operation {operation}");
             let disk = SimDisk::new(seed * 1000 + operation, dies_at(operation));
             let (synced, begun) = match Log::open(&disk) {
                 Ok((mut log, _)) => {
                     let (synced, begun, result) = work(&mut log, 0);
-                    assert!(result.is_err(), "{story}");
+                    assert!(result.is_err(), "{context}");
                     (synced, begun)
                 }
                 Err(_) => (0, 0),
             };
-            assert!(disk.is_dead(), "{story}");
+            assert!(disk.is_dead(), "{context}");
             let disk = disk.restart();
-            // Recovery itself is interrupted too, as often as it takes to come through.
+            // Recovery is interrupted too, one operation later each time, until it completes.
             let mut step = 1;
             let (mut log, found) = loop {
                 disk.set_faults(dies_at(disk.operations() + step));
@@ -148,19 +148,19 @@ fn a_crash_at_any_operation_loses_nothing_that_was_synced() {
                         disk.restart();
                         step += 1;
                     }
-                    Err(error) => panic!("{story}: {error}"),
+                    Err(error) => panic!("{context}: {error}"),
                 }
             };
-            check(&found, synced, begun, &story);
-            // Life goes on, and what is found now includes what was found before.
+            check(&found, synced, begun, &context);
+            // After more writes and another crash, the frames recovered earlier still exist.
             disk.set_faults(SimFaults::default());
             let before = found.len() as u64;
             let (synced, begun, result) = work(&mut log, before);
             result.unwrap();
             let disk = disk.restart();
             let (_, found) = Log::open(&disk).unwrap();
-            check(&found, synced, begun, &story);
-            assert!(found.len() as u64 >= before, "{story}");
+            check(&found, synced, begun, &context);
+            assert!(found.len() as u64 >= before, "{context}");
             torn += disk.stats().sectors_lost;
             kept += disk.stats().sectors_kept;
         }

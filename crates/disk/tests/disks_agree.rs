@@ -1,4 +1,4 @@
-//! The simulated disk and the operating system's answer alike, as long as nothing goes wrong.
+//! Without faults, `SimDisk` and `OsDisk` return the same results.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk, SimDisk, SimFaults};
 
-/// A directory that goes away with the test.
+/// A directory that is removed when dropped.
 struct Scratch(PathBuf);
 
 impl Scratch {
@@ -24,9 +24,9 @@ impl Drop for Scratch {
 }
 
 /// A tiny generator: the same calls for both disks.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         (self.0 >> 33) % bound
@@ -37,27 +37,27 @@ fn kind<T>(result: io::Result<T>) -> Result<T, io::ErrorKind> {
     result.map_err(|error| error.kind())
 }
 
-/// Runs `steps` drawn calls and writes down every answer.
-fn diary<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
-    let mut dice = Dice(seed);
-    let mut diary = Vec::new();
+/// Runs `steps` random calls and records every result.
+fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
+    let mut rng = Rng(seed);
+    let mut trace = Vec::new();
     let mut files: Vec<D::File> = Vec::new();
     let paths = ["a", "b", "wal/0", "wal/1", "wal/deep/2", "none/3", "wal", "../x", "a//b", ""];
     for _ in 0..steps {
-        let path = paths[dice.below(paths.len() as u64) as usize];
-        let other = paths[dice.below(6) as usize];
-        let offset = dice.below(3000);
-        let size = dice.below(1500) as usize;
-        let line = match dice.below(14) {
+        let path = paths[rng.below(paths.len() as u64) as usize];
+        let other = paths[rng.below(6) as usize];
+        let offset = rng.below(3000);
+        let size = rng.below(1500) as usize;
+        let line = match rng.below(14) {
             0..=2 => {
-                let mode = [OpenMode::Read, OpenMode::ReadWrite, OpenMode::Create][dice.below(3) as usize];
+                let mode = [OpenMode::Read, OpenMode::ReadWrite, OpenMode::Create][rng.below(3) as usize];
                 let opened = disk.open(path, mode);
-                let said = kind(opened.as_ref().map(|_| ()).map_err(|e| e.kind().into()));
-                // A file opened for reading is read only; what a write to it says differs between systems.
+                let result = kind(opened.as_ref().map(|_| ()).map_err(|e| e.kind().into()));
+                // Read-only files are not kept: the error for writing to one differs between systems.
                 if let (Ok(file), true) = (opened, mode != OpenMode::Read) {
                     files.push(file);
                 }
-                format!("open {path} {mode:?}: {said:?}")
+                format!("open {path} {mode:?}: {result:?}")
             }
             3 => match disk.list(path) {
                 Ok(names) => format!("list {path}: {names:?}"),
@@ -72,35 +72,35 @@ fn diary<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
             8 => format!("rename {path} {other}: {:?}", disk.rename(path, other).is_ok()),
             _ if files.is_empty() => continue,
             step => {
-                let which = dice.below(files.len() as u64) as usize;
+                let which = rng.below(files.len() as u64) as usize;
                 let file = &files[which];
                 match step {
                     9 | 10 => {
                         let (first, second) = (vec![which as u8 + 1; size], vec![0xee; size / 2]);
-                        let said = kind(file.write_at(offset, &[&first, &second]));
-                        format!("write {which} {offset} {size}: {said:?}")
+                        let result = kind(file.write_at(offset, &[&first, &second]));
+                        format!("write {which} {offset} {size}: {result:?}")
                     }
                     11 => {
                         let mut bytes = vec![0; size];
-                        let said = kind(file.read_at(offset, &mut bytes));
-                        format!("read {which} {offset}: {said:?} {bytes:?}")
+                        let result = kind(file.read_at(offset, &mut bytes));
+                        format!("read {which} {offset}: {result:?} {bytes:?}")
                     }
                     12 => format!("truncate {which}: {:?}", kind(file.truncate(offset))),
                     _ => format!("sync {which}: {:?} {:?}", kind(file.sync()), kind(file.len())),
                 }
             }
         };
-        diary.push(line);
+        trace.push(line);
     }
-    diary
+    trace
 }
 
 #[test]
 fn both_disks_give_the_same_answers() {
     for seed in 0..15 {
         let scratch = Scratch::new(&format!("agree-{seed}"));
-        let os = diary(OsDisk::new(&scratch.0).unwrap(), seed, 300);
-        let sim = diary(SimDisk::new(seed, SimFaults::default()), seed, 300);
+        let os = trace(OsDisk::new(&scratch.0).unwrap(), seed, 300);
+        let sim = trace(SimDisk::new(seed, SimFaults::default()), seed, 300);
         for (number, (os, sim)) in os.iter().zip(&sim).enumerate() {
             assert_eq!(os, sim, "seed {seed}, call {number}");
         }
@@ -109,7 +109,7 @@ fn both_disks_give_the_same_answers() {
 }
 
 #[test]
-fn nobody_else_may_read_the_files() {
+fn only_the_owner_may_read_the_files() {
     let scratch = Scratch::new("modes");
     let disk = OsDisk::new(scratch.0.join("data")).unwrap();
     disk.create_dir("wal/deep").unwrap();
@@ -125,7 +125,7 @@ fn nobody_else_may_read_the_files() {
 }
 
 #[test]
-fn a_data_directory_belongs_to_one_at_a_time() {
+fn the_lock_of_a_data_directory_is_exclusive() {
     let scratch = Scratch::new("lock");
     let held = OsDisk::lock(&scratch.0).unwrap();
     let error = OsDisk::lock(&scratch.0).unwrap_err();
@@ -146,9 +146,9 @@ fn errors_name_the_path() {
     assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
 }
 
-/// A device takes no sync, which shows whether one was made.
+/// Syncing /dev/null fails, which shows whether a sync was attempted.
 #[test]
-fn without_sync_none_is_made() {
+fn without_sync_skips_syncs() {
     let device = OsDisk::new("/dev").unwrap();
     let refused = device.open("null", OpenMode::ReadWrite).unwrap().sync().unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::InvalidInput);

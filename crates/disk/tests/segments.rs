@@ -1,4 +1,4 @@
-//! What a segment promises, shown on a simulated disk.
+//! The guarantees of segments, tested on a simulated disk.
 
 use disk::{
     Disk, Ending, Frame, LogKind, OpenMode, SegmentError, SegmentHeader, SegmentReader, SegmentWriter, SimDisk,
@@ -10,17 +10,17 @@ const PATH: &str = "0.seg";
 
 const HEADER: SegmentHeader = SegmentHeader { kind: LogKind::WAL, sequence: 3, chain_seed: 0xfeed };
 
-fn quiet_disk() -> SimDisk {
+fn faultless_disk() -> SimDisk {
     SimDisk::new(1, SimFaults::default())
 }
 
-fn read(disk: &SimDisk, standing: Standing) -> Result<(Vec<Frame>, Ending, Tail), SegmentError> {
-    let mut reader = SegmentReader::open(disk, PATH, standing)?;
+fn read(disk: &SimDisk, position: Standing) -> Result<(Vec<Frame>, Ending, Tail), SegmentError> {
+    let mut reader = SegmentReader::open(disk, PATH, position)?;
     let mut frames = Vec::new();
     while let Some(frame) = reader.next()? {
         frames.push(frame);
     }
-    let ending = reader.ending().expect("it said it was over");
+    let ending = reader.ending().expect("the reader reached the end");
     Ok((frames, ending, reader.tail()))
 }
 
@@ -46,8 +46,8 @@ fn write_three_batches(disk: &SimDisk) -> (SegmentWriter<SimFile>, Vec<Vec<u8>>)
 }
 
 #[test]
-fn what_was_appended_is_read_with_its_kinds_and_places() {
-    let disk = quiet_disk();
+fn frames_are_read_back_with_their_kinds_and_offsets() {
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     let offsets = writer.append(&[(1, &[b"alpha"]), (9, &[b"be", b"ta"])]).unwrap();
     writer.sync().unwrap();
@@ -63,8 +63,8 @@ fn what_was_appended_is_read_with_its_kinds_and_places() {
 }
 
 #[test]
-fn a_frame_longer_than_the_read_ahead_and_its_neighbours_come_through() {
-    let disk = quiet_disk();
+fn frames_longer_than_the_read_ahead_are_read() {
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     let big: Vec<u8> = (0..1_000_000u32).map(|i| (i * 7) as u8).collect();
     for _ in 0..3 {
@@ -77,8 +77,8 @@ fn a_frame_longer_than_the_read_ahead_and_its_neighbours_come_through() {
 }
 
 #[test]
-fn space_filled_with_zeros_behind_the_last_frame_is_a_clean_end() {
-    let disk = quiet_disk();
+fn zeros_after_the_last_frame_are_a_clean_end() {
+    let disk = faultless_disk();
     let (writer, expected) = write_three_batches(&disk);
     let file = writer.file();
     disk::DiskFile::truncate(&*file, 100_000).unwrap();
@@ -88,14 +88,14 @@ fn space_filled_with_zeros_behind_the_last_frame_is_a_clean_end() {
 }
 
 #[test]
-fn every_bit_flip_is_an_error_that_names_the_file_and_a_place_before_it() {
-    let disk = quiet_disk();
+fn every_bit_flip_is_reported_with_file_and_offset() {
+    let disk = faultless_disk();
     let (writer, _) = write_three_batches(&disk);
     for offset in 0..writer.len() {
         for bit in 0..8 {
             disk.flip_bit(PATH, offset, bit).unwrap();
-            for standing in [Standing::Last, Standing::Sealed] {
-                match read(&disk, standing) {
+            for position in [Standing::Last, Standing::Sealed] {
+                match read(&disk, position) {
                     Err(SegmentError::Corrupt { file, offset: at, .. }) => {
                         assert_eq!(file, PATH);
                         assert!(at <= offset, "bit {bit} of {offset}: reported at {at}");
@@ -110,7 +110,7 @@ fn every_bit_flip_is_an_error_that_names_the_file_and_a_place_before_it() {
 
 #[test]
 fn a_bit_flip_in_space_that_was_never_written_loses_nothing() {
-    let disk = quiet_disk();
+    let disk = faultless_disk();
     let (writer, expected) = write_three_batches(&disk);
     let end = writer.len();
     disk::DiskFile::truncate(&*writer.file(), end + 3000).unwrap();
@@ -135,8 +135,8 @@ fn overwrite(disk: &SimDisk, offset: u64, data: &[u8]) {
 }
 
 #[test]
-fn lost_sectors_of_the_last_batch_are_a_torn_tail_even_when_later_ones_came_through() {
-    let disk = quiet_disk();
+fn lost_sectors_of_the_last_batch_are_a_torn_tail_even_if_later_ones_survived() {
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     writer.append(&[(1, &[b"kept"])]).unwrap();
     writer.sync().unwrap();
@@ -155,7 +155,7 @@ fn lost_sectors_of_the_last_batch_are_a_torn_tail_even_when_later_ones_came_thro
 
 #[test]
 fn lost_sectors_below_a_later_mark_are_corruption() {
-    let disk = quiet_disk();
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     writer.append(&[(1, &[&[5; 2000]])]).unwrap();
     writer.sync().unwrap();
@@ -164,13 +164,13 @@ fn lost_sectors_below_a_later_mark_are_corruption() {
     let error = read(&disk, Standing::Last).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "0.seg is corrupt at offset 32: a frame body does not match its check, and the frame at 2056 says that 2056 bytes were durable"
+        "0.seg is corrupt at offset 32: a frame body does not match its checksum, and the frame at 2056 records that 2056 bytes were durable"
     );
 }
 
 #[test]
-fn after_an_orderly_stop_even_a_lost_last_frame_is_corruption() {
-    let disk = quiet_disk();
+fn after_a_graceful_shutdown_a_lost_last_frame_is_corruption() {
+    let disk = faultless_disk();
     let (mut writer, expected) = write_three_batches(&disk);
     writer.mark_durable().unwrap();
     let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
@@ -184,8 +184,8 @@ fn after_an_orderly_stop_even_a_lost_last_frame_is_corruption() {
 }
 
 #[test]
-fn a_segment_cut_inside_a_frame_is_torn_there_and_goes_on_from_there() {
-    let disk = quiet_disk();
+fn a_segment_truncated_inside_a_frame_resumes_before_that_frame() {
+    let disk = faultless_disk();
     let (writer, expected) = write_three_batches(&disk);
     let cut = writer.len() - 2;
     disk::DiskFile::truncate(&*writer.file(), cut).unwrap();
@@ -203,14 +203,14 @@ fn a_segment_cut_inside_a_frame_is_torn_there_and_goes_on_from_there() {
 #[test]
 fn a_missing_header_is_torn_at_zero_in_the_last_segment_only() {
     for len in [0, 5, 31, 32, 4096] {
-        let disk = quiet_disk();
+        let disk = faultless_disk();
         let file = disk.open(PATH, OpenMode::Create).unwrap();
         disk::DiskFile::truncate(&file, len).unwrap();
         let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
         assert_eq!((frames.len(), ending), (0, Ending::Torn { at: 0 }));
         assert!(matches!(read(&disk, Standing::Sealed), Err(SegmentError::Corrupt { offset: 0, .. })));
     }
-    let disk = quiet_disk();
+    let disk = faultless_disk();
     disk.open(PATH, OpenMode::Create).unwrap();
     overwrite(&disk, 0, b"something else, long enough to be a header");
     let error = read(&disk, Standing::Last).unwrap_err();
@@ -218,12 +218,12 @@ fn a_missing_header_is_torn_at_zero_in_the_last_segment_only() {
 }
 
 #[test]
-fn a_segment_of_another_place_is_refused() {
-    let disk = quiet_disk();
+fn an_unexpected_segment_header_is_refused() {
+    let disk = faultless_disk();
     write_three_batches(&disk);
     let reader = SegmentReader::open(&disk, PATH, Standing::Sealed).unwrap();
     assert!(reader.expect_header(HEADER).is_ok());
-    for (expected, words) in [
+    for (expected, texts) in [
         (SegmentHeader { kind: LogKind::REVISIONS, ..HEADER }, "log kind 1 where 3"),
         (SegmentHeader { sequence: 4, ..HEADER }, "number 3 where 4"),
         (
@@ -232,13 +232,13 @@ fn a_segment_of_another_place_is_refused() {
         ),
     ] {
         let error = reader.expect_header(expected).unwrap_err().to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(texts), "{error}");
     }
 }
 
 #[test]
-fn a_full_disk_takes_nothing_and_the_writer_goes_on_when_there_is_space() {
-    let disk = quiet_disk();
+fn an_append_to_a_full_disk_is_rolled_back_and_the_writer_stays_usable() {
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     writer.append(&[(1, &[b"before"])]).unwrap();
     disk.set_faults(SimFaults { capacity_bytes: Some(2000), ..SimFaults::default() });
@@ -255,8 +255,8 @@ fn a_full_disk_takes_nothing_and_the_writer_goes_on_when_there_is_space() {
 }
 
 #[test]
-fn what_is_staged_has_its_place_and_is_written_with_what_follows() {
-    let disk = quiet_disk();
+fn staged_frames_keep_their_offsets_and_are_written_later() {
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     let before = disk.operations();
     assert_eq!(writer.stage(&[(1, &[b"alpha"])]), [32 + 24]);
@@ -267,15 +267,15 @@ fn what_is_staged_has_its_place_and_is_written_with_what_follows() {
     writer.stage(&[(1, &[b"last"])]);
     writer.sync().unwrap();
     let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
-    let words = [&b"alpha"[..], b"beta", b"gamma", b"delta", b"last"];
-    assert_eq!(bodies(&frames), words.map(<[u8]>::to_vec));
+    let texts = [&b"alpha"[..], b"beta", b"gamma", b"delta", b"last"];
+    assert_eq!(bodies(&frames), texts.map(<[u8]>::to_vec));
     assert_eq!((ending, tail.chain), (Ending::Clean, writer.chain()));
 }
 
 #[test]
-fn what_is_staged_stays_so_while_the_disk_is_full() {
+fn frames_stay_staged_while_the_disk_is_full() {
     for over_quota in [false, true] {
-        let disk = quiet_disk();
+        let disk = faultless_disk();
         let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
         writer.append(&[(1, &[b"before"])]).unwrap();
         disk.set_faults(SimFaults { capacity_bytes: Some(2000), over_quota, ..SimFaults::default() });
@@ -296,11 +296,11 @@ fn what_is_staged_stays_so_while_the_disk_is_full() {
 }
 
 #[test]
-fn a_full_disk_that_fails_is_not_waited_for() {
-    let disk = quiet_disk();
+fn a_failed_rollback_is_not_reported_as_a_full_disk() {
+    let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     disk.set_faults(SimFaults { capacity_bytes: Some(0), sync_error: 1.0, ..SimFaults::default() });
-    // What a write for which there was no room has left cannot be taken back.
+    // The partial write cannot be rolled back, because syncs fail.
     let error = writer.append(&[(1, &[b"more"])]).unwrap_err();
     assert!(!disk::is_full(&error), "{error}");
 }
@@ -310,7 +310,7 @@ fn after_a_failed_sync_or_write_the_writer_refuses_everything() {
     for faults in
         [SimFaults { sync_error: 1.0, ..SimFaults::default() }, SimFaults { write_error: 1.0, ..SimFaults::default() }]
     {
-        let disk = quiet_disk();
+        let disk = faultless_disk();
         let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
         disk.set_faults(faults);
         let first = writer.append(&[(1, &[b"x"])]).and_then(|_| writer.sync());
@@ -322,7 +322,7 @@ fn after_a_failed_sync_or_write_the_writer_refuses_everything() {
 }
 
 #[test]
-fn what_a_failed_sync_left_in_the_cache_is_made_durable_by_the_next_life() {
+fn resume_makes_the_data_of_a_failed_sync_durable() {
     for seed in 0..50 {
         let disk = SimDisk::new(seed, SimFaults::default());
         let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
@@ -330,7 +330,7 @@ fn what_a_failed_sync_left_in_the_cache_is_made_durable_by_the_next_life() {
         disk.set_faults(SimFaults { sync_error: 1.0, ..SimFaults::default() });
         assert!(writer.sync().is_err());
         disk.set_faults(SimFaults::default());
-        // The process ends and starts again; the machine lives, and its cache shows both frames.
+        // Only the process restarts, so the page cache still has both frames.
         let disk = disk.restart_process();
         let (frames, _, tail) = read(&disk, Standing::Last).unwrap();
         assert_eq!(frames.len(), 2);
@@ -350,15 +350,15 @@ fn one_damaged_sector_never_invents_a_frame_and_never_hides_more_than_the_last_b
     };
     let (mut noticed, mut cut) = (0, 0);
     for round in 0..3000 {
-        let disk = quiet_disk();
+        let disk = faultless_disk();
         let (writer, expected) = write_three_batches(&disk);
         let sectors = writer.len() / 512;
         let sector = 512 * draw(sectors + 1);
         let mut bytes = vec![0; 512.min((writer.len() - sector) as usize)];
         match draw(3) {
-            // Zeros: the disk has forgotten it.
+            // Zeros: a lost write.
             0 => {}
-            // Something else.
+            // Random bytes.
             1 => bytes.iter_mut().for_each(|byte| *byte = draw(256) as u8),
             // Another sector of the same file: a misdirected write.
             _ => {
@@ -370,7 +370,7 @@ fn one_damaged_sector_never_invents_a_frame_and_never_hides_more_than_the_last_b
             Ok((frames, ending, _)) => {
                 let found = bodies(&frames);
                 assert_eq!(found, expected[..found.len()], "round {round}");
-                assert!(found.len() >= 4, "round {round}: only the last batch has no one to vouch for it");
+                assert!(found.len() >= 4, "round {round}: only the last batch may be truncated");
                 cut += u32::from(ending != Ending::Clean);
             }
             Err(SegmentError::Corrupt { .. }) => noticed += 1,
@@ -381,7 +381,7 @@ fn one_damaged_sector_never_invents_a_frame_and_never_hides_more_than_the_last_b
 }
 
 #[test]
-fn room_set_aside_is_no_part_of_the_segment() {
+fn preallocated_space_is_not_part_of_the_segment() {
     let root = std::path::PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("allocate-{}", std::process::id()));
     let disk = disk::OsDisk::new(&root).unwrap();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
@@ -389,16 +389,16 @@ fn room_set_aside_is_no_part_of_the_segment() {
     writer.append(&[(1, &[b"one"])]).unwrap();
     writer.sync().unwrap();
     let file = disk.open(PATH, OpenMode::Read).unwrap();
-    assert_eq!(disk::DiskFile::len(&file).unwrap(), 1 << 20, "the room is there");
+    assert_eq!(disk::DiskFile::len(&file).unwrap(), 1 << 20, "the space is allocated");
     let mut reader = SegmentReader::open(&disk, PATH, Standing::Last).unwrap();
     assert_eq!(reader.next().unwrap().map(|frame| frame.body.to_vec()), Some(b"one".to_vec()));
     assert_eq!(reader.next().unwrap(), None);
-    assert_eq!(reader.ending(), Some(Ending::Clean), "a process that ended here has lost nothing");
+    assert_eq!(reader.ending(), Some(Ending::Clean), "a crash here loses nothing");
     let mut writer = SegmentWriter::resume(&disk, PATH, &reader.tail()).unwrap();
     writer.allocate(1 << 20);
     writer.append(&[(1, &[b"two"])]).unwrap();
     writer.seal().unwrap();
-    assert_eq!(disk::DiskFile::len(&file).unwrap(), writer.len(), "what was not used is cut off");
+    assert_eq!(disk::DiskFile::len(&file).unwrap(), writer.len(), "unused space is truncated");
     let mut reader = SegmentReader::open(&disk, PATH, Standing::Sealed).unwrap();
     let mut bodies = Vec::new();
     while let Some(frame) = reader.next().unwrap() {

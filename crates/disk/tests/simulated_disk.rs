@@ -1,4 +1,4 @@
-//! What a simulated disk does to those who do not sync, and that it does the same twice.
+//! A simulated disk loses unsynced data, injects faults, and is deterministic.
 
 use std::io;
 
@@ -30,7 +30,7 @@ fn unsynced_sectors_are_kept_or_lost_one_by_one() {
         file.write_at(0, &[&[2; 4096]]).unwrap();
         let bytes = content(&disk.restart());
         for sector in bytes.chunks(512) {
-            assert!(sector.iter().all(|byte| *byte == sector[0]), "a sector is one");
+            assert!(sector.iter().all(|byte| *byte == sector[0]), "sector writes are atomic");
         }
         match (bytes.contains(&1), bytes.contains(&2)) {
             (false, true) => kept += 1,
@@ -53,13 +53,13 @@ fn a_name_is_durable_after_a_sync_of_its_directory_only() {
         assert!(file.len().is_err(), "files do not outlive a restart");
         survivors += u32::from(disk.exists("g").unwrap());
         let (old, new) = (disk.exists("f").unwrap(), disk.exists("h").unwrap());
-        assert!(old != new, "a rename is whole or not at all");
+        assert!(old != new, "a rename is atomic");
     }
     assert!(survivors > 20 && survivors < 80, "{survivors}");
 }
 
 #[test]
-fn a_directory_that_is_lied_about_loses_names_that_were_synced() {
+fn ignored_directory_syncs_lose_names() {
     let mut lost = 0;
     for seed in 0..40 {
         let (disk, _) = disk_with_file(seed);
@@ -78,7 +78,7 @@ fn a_directory_that_is_lied_about_loses_names_that_were_synced() {
 }
 
 #[test]
-fn a_failed_sync_is_never_made_good_by_a_later_one() {
+fn a_later_sync_does_not_repair_a_failed_one() {
     let mut missing = 0;
     for seed in 0..100 {
         let (disk, file) = disk_with_file(seed);
@@ -94,7 +94,7 @@ fn a_failed_sync_is_never_made_good_by_a_later_one() {
 }
 
 #[test]
-fn power_goes_at_the_operation_asked_for_and_stays_away_until_the_restart() {
+fn power_is_lost_at_the_chosen_operation_until_the_restart() {
     let (disk, file) = disk_with_file(1);
     disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 2), ..SimFaults::default() });
     file.write_at(0, &[b"x"]).unwrap();
@@ -109,7 +109,7 @@ fn power_goes_at_the_operation_asked_for_and_stays_away_until_the_restart() {
 }
 
 #[test]
-fn space_is_given_back_when_a_removed_file_is_closed() {
+fn space_is_freed_when_a_removed_file_is_closed() {
     let disk = SimDisk::new(1, SimFaults { capacity_bytes: Some(1000), ..SimFaults::default() });
     let file = disk.open("a", OpenMode::Create).unwrap();
     file.write_at(0, &[&[1; 900]]).unwrap();
@@ -125,22 +125,22 @@ fn space_is_given_back_when_a_removed_file_is_closed() {
 }
 
 #[test]
-fn a_file_needs_room_too() {
+fn creating_a_file_needs_space() {
     let create = |disk: &SimDisk, path: &str| disk.open(path, OpenMode::Create).map(drop).map_err(|error| error.kind());
-    for (over_quota, told) in [(false, io::ErrorKind::StorageFull), (true, io::ErrorKind::QuotaExceeded)] {
+    for (over_quota, kind) in [(false, io::ErrorKind::StorageFull), (true, io::ErrorKind::QuotaExceeded)] {
         let disk = SimDisk::new(1, SimFaults { files_max: Some(2), over_quota, ..SimFaults::default() });
         assert_eq!((create(&disk, "a"), create(&disk, "b")), (Ok(()), Ok(())));
-        assert_eq!(create(&disk, "c"), Err(told));
-        assert!(disk::is_full(&told.into()));
+        assert_eq!(create(&disk, "c"), Err(kind));
+        assert!(disk::is_full(&kind.into()));
         assert_eq!((disk.exists("c").unwrap(), disk.stats().no_space), (false, 1));
         assert_eq!(disk.remove("c").map_err(|error| error.kind()), Err(io::ErrorKind::NotFound));
         disk.remove_if_there("c").unwrap();
         disk.remove_if_there("a").unwrap();
         assert_eq!(create(&disk, "c"), Ok(()));
-        // Where nothing is left, some disks have a place for a name and some have none.
+        // On a full disk, creating an empty file succeeds only sometimes.
         disk.set_faults(SimFaults { capacity_bytes: Some(0), over_quota, ..SimFaults::default() });
         assert_eq!(disk.free_bytes("").unwrap(), Some(0));
-        let refused = (0..100).filter(|at| create(&disk, &format!("f{at}")) == Err(told)).count();
+        let refused = (0..100).filter(|at| create(&disk, &format!("f{at}")) == Err(kind)).count();
         assert!((20..80).contains(&refused), "{refused}");
     }
 }
@@ -175,7 +175,7 @@ fn each_fault_is_injected_and_counted() {
 }
 
 #[test]
-fn a_misdirected_read_brings_whole_sectors_of_another_place() {
+fn a_misdirected_read_is_off_by_whole_sectors() {
     let (disk, file) = disk_with_file(5);
     let sectors: Vec<u8> = (0..32).flat_map(|sector| [sector; 512]).collect();
     file.write_at(0, &[&sectors]).unwrap();
@@ -188,7 +188,7 @@ fn a_misdirected_read_brings_whole_sectors_of_another_place() {
         assert!(bytes[..505].iter().all(|byte| *byte == first) && bytes[505..].iter().all(|byte| *byte == first + 1));
     }
     let mut bytes = [0xff; 600];
-    assert_eq!(file.read_at(32 * 512 - 10, &mut bytes).unwrap(), 10, "a file is as long as it is");
+    assert_eq!(file.read_at(32 * 512 - 10, &mut bytes).unwrap(), 10, "the file length is unaffected");
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn a_stale_read_shows_a_sector_as_it_was_before_its_last_write() {
         assert_eq!(file.read_at(0, &mut bytes).unwrap(), 1024);
         bytes
     };
-    assert_eq!(read(&file), [1; 1024], "what was written before this began is as it is");
+    assert_eq!(read(&file), [1; 1024], "earlier writes are unaffected");
     file.write_at(100, &[&[2; 50]]).unwrap();
     file.write_at(200, &[&[3; 50]]).unwrap();
     let bytes = read(&file);
@@ -210,8 +210,8 @@ fn a_stale_read_shows_a_sector_as_it_was_before_its_last_write() {
 }
 
 #[test]
-fn the_same_seed_does_the_same_twice() {
-    let life = || {
+fn the_same_seed_gives_the_same_results() {
+    let run = || {
         let (disk, file) = disk_with_file(99);
         disk.set_faults(SimFaults { write_error: 0.3, bit_flip: 0.3, misdirected_write: 0.1, ..SimFaults::default() });
         for round in 0..50u64 {
@@ -220,5 +220,5 @@ fn the_same_seed_does_the_same_twice() {
         let disk = disk.restart();
         (content(&disk), disk.stats())
     };
-    assert_eq!(life(), life());
+    assert_eq!(run(), run());
 }

@@ -1,4 +1,4 @@
-//! The bytes of a segment: encoding and checking of its two headers. Computes only; see `docs/format.md` for the drawing.
+//! Encoding and verification of segment headers and frame headers. Does no I/O. See `docs/format.md` for the layout.
 
 /// Bytes of the segment header; the first frame begins here.
 pub const HEADER_BYTES: u64 = 32;
@@ -12,7 +12,7 @@ pub const BODY_BYTES_MAX: u64 = 512 << 20;
 /// The longest segment, in bytes: offsets inside a segment are 32 bits.
 pub(super) const SEGMENT_BYTES_MAX: u64 = u32::MAX as u64;
 
-/// What a disk writes as a whole or not at all.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// First byte of a frame. Not zero, so that a frame is never taken for space that was not written.
@@ -28,19 +28,19 @@ pub struct LogKind(pub u8);
 impl LogKind {
     /// The write-ahead log.
     pub const WAL: LogKind = LogKind(1);
-    /// The revision log. 2 was one whose items did not say where they lie.
+    /// The revision log. Kind 2 is an unsupported format whose items are not tied to their position.
     pub const REVISIONS: LogKind = LogKind(3);
 }
 
-/// What a segment says about itself in its first bytes.
+/// The header at the start of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// Which log it belongs to.
     pub kind: LogKind,
-    /// Its place in the log.
+    /// Its sequence number in the log.
     pub sequence: u64,
-    /// What its chain starts from: the last chain value of the segment before it, so that no segment can be missing or
-    /// cut unseen. Zero for the first.
+    /// The last chain value of the previous segment, so that a missing or truncated segment is detected. Zero for the
+    /// first segment.
     pub chain_seed: u32,
 }
 
@@ -57,13 +57,13 @@ impl SegmentHeader {
         bytes
     }
 
-    /// The header in `bytes`, or what is wrong with it.
+    /// Decodes the header, or returns why it is invalid.
     pub(super) fn decode(bytes: &[u8; HEADER_BYTES as usize]) -> Result<SegmentHeader, String> {
         if bytes[0..8] != MAGIC {
             return Err("this is not a segment (wrong magic)".into());
         }
         if u32_at(bytes, 28) != crc32c::crc32c(&bytes[..28]) {
-            return Err("the segment header does not match its check".into());
+            return Err("the segment header does not match its checksum".into());
         }
         let version = u16::from_le_bytes([bytes[8], bytes[9]]);
         if version != FORMAT_VERSION {
@@ -81,7 +81,7 @@ impl SegmentHeader {
         })
     }
 
-    /// Ties every frame to its segment: the header's own check.
+    /// Ties every frame to its segment: the header's own checksum.
     pub fn salt(&self) -> u32 {
         u32_at(&self.encode(), 28)
     }
@@ -91,7 +91,7 @@ impl SegmentHeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub kind: u8,
-    /// How many of the sectors this frame touches hold nothing but zeros of it; `u16::MAX` means "that many or more".
+    /// The number of sectors in which this frame has only zeros; `u16::MAX` means "that many or more".
     pub zero_sectors: u16,
     pub body_bytes: u32,
     /// Bytes of the segment known durable when the frame was written.
@@ -130,21 +130,21 @@ impl FrameHeader {
             body_check: u32_at(bytes, 12),
             previous: u32_at(bytes, 16),
         };
-        // What no writer writes is not a frame, whatever its check says.
+        // Values that no writer produces are invalid even if the checksum matches.
         let plausible = u64::from(header.body_bytes) <= BODY_BYTES_MAX && header.synced <= offset;
         plausible.then_some((header, chain))
     }
 }
 
-/// How long the body is of the frame that begins at `offset` of the segment with this salt, if `bytes` begin with its header.
-/// A frame of another place or another segment has none.
+/// The body length of the frame at `offset` of the segment with this salt, if `bytes` begins with its header. Returns
+/// `None` for a frame from another offset or segment.
 pub fn body_bytes_of_frame(salt: u32, offset: u64, bytes: &[u8]) -> Option<u32> {
     let header = bytes.get(..FRAME_HEADER_BYTES as usize)?;
     FrameHeader::decode(salt, u32::try_from(offset).ok()?, header).map(|(header, _)| header.body_bytes)
 }
 
-/// The check of a frame header: over the segment, the place, and the fields (which hold the body's check and the chain value
-/// of the frame before).
+/// The checksum of a frame header. It covers the segment's salt, the offset and the fields, which include the body's
+/// checksum and the previous frame's chain value.
 fn frame_check(salt: u32, offset: u32, fields: &[u8]) -> u32 {
     let mut bytes = [0; 28];
     bytes[0..4].copy_from_slice(&salt.to_le_bytes());
@@ -153,16 +153,16 @@ fn frame_check(salt: u32, offset: u32, fields: &[u8]) -> u32 {
     crc32c::crc32c(&bytes)
 }
 
-/// How many of the disk's sectors that `bytes`, laid at `offset`, touches hold nothing but zeros of it.
+/// Counts the sectors in which `bytes`, placed at `offset`, has only zeros.
 pub(super) fn zero_sectors(offset: u64, bytes: &[u8]) -> u64 {
     let mut count = 0;
     let mut start = 0;
-    let mut room = (SECTOR_BYTES - offset % SECTOR_BYTES) as usize;
+    let mut sector_rest = (SECTOR_BYTES - offset % SECTOR_BYTES) as usize;
     while start < bytes.len() {
-        let end = (start + room).min(bytes.len());
+        let end = (start + sector_rest).min(bytes.len());
         count += u64::from(bytes[start..end].iter().all(|byte| *byte == 0));
         start = end;
-        room = SECTOR_BYTES as usize;
+        sector_rest = SECTOR_BYTES as usize;
     }
     count
 }

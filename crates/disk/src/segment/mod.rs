@@ -1,17 +1,17 @@
 //! Segments: the one file format of both logs, the write-ahead log and the revision log.
 //!
-//! A segment is a header and frames. It only grows. Whoever reads it after a crash must tell two things apart: a *torn tail*
-//! (the crash came before the sync: nobody was promised anything, cut it) and *damage* (bytes that were durable have
-//! changed: stop and say where). `docs/format.md` draws the bytes and gives the reasoning; in short:
+//! A segment is an append-only file with a header and frames. Recovery must distinguish a *torn tail* (a crash before
+//! the sync: nothing was acknowledged, so it is truncated) from *corruption* (durable bytes have changed: stop and
+//! report the offset). `docs/format.md` has the layout and the reasoning. In short:
 //!
-//! * Every frame can be verified alone (its check covers its place, its segment and its length) and in its chain (it
-//!   repeats the check of the frame before it).
-//! * Every frame says how much of the segment was durable when it was written. Damage below that mark is corruption.
-//! * Damage above every mark is a torn tail only if lost 512-byte sectors can explain it: a sector that was never
-//!   written reads as zeros, and each frame says how many sectors of zeros it has by itself.
-//! * In a segment that is not the last of its log, every damage is corruption.
+//! - Every frame can be verified alone (its checksum covers its offset, segment and length) and in its chain (it
+//!   repeats the previous frame's checksum).
+//! - Every frame records how much of the segment was durable when it was written. Damage below that mark is corruption.
+//! - Damage above every mark is a torn tail only if lost 512-byte sectors explain it. An unwritten sector reads as
+//!   zeros, and each frame records how many all-zero sectors it was written with.
+//! - In any segment but the last, all damage is corruption.
 //!
-//! Nothing here knows what a frame means.
+//! This module does not interpret frames.
 
 mod layout;
 mod reader;
@@ -26,12 +26,12 @@ use std::io;
 /// Why a segment cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum SegmentError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("{}", crate::told(file, source))]
     Io {
         /// Path of the segment.
         file: String,
-        /// The disk's words.
+        /// The underlying error.
         source: io::Error,
     },
     /// Bytes that were durable are not what was written.
@@ -39,9 +39,9 @@ pub enum SegmentError {
     Corrupt {
         /// Path of the segment.
         file: String,
-        /// Where the first thing that does not verify begins, in bytes from the start of the file.
+        /// The file offset of the first header or frame that fails verification.
         offset: u64,
-        /// What does not verify.
+        /// Which check failed.
         what: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Reads a segment from front to back in bounded memory, verifying every byte, and judges how it ends.
+//! Reads a segment from front to back in bounded memory, verifying every byte, and classifies its end.
 
 use std::io;
 
@@ -14,24 +14,25 @@ use crate::{Disk, DiskFile, OpenMode};
 /// How much is read from the disk at once. A longer frame is read whole.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Where a segment stands in its log, which decides what damage at its end means.
+/// A segment's position in its log, which decides how damage at its end is treated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: SegmentPosition
 pub enum Standing {
-    /// The one that is written to: a crash may have torn its tail.
+    /// The active segment: a crash may have torn its tail.
     Last,
-    /// It has a successor, so it was synced as a whole: every damage is corruption.
+    /// It has a successor, so it was fully synced: all damage is corruption.
     Sealed,
 }
 
 /// How a segment ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// After a whole frame, with nothing or only zeros behind it.
+    /// After a complete frame, followed by nothing or only zeros.
     Clean,
-    /// A crash came before the sync of what begins here. Whoever writes next cuts it ([`super::SegmentWriter::resume`]).
+    /// A crash interrupted an unsynced write. [`super::SegmentWriter::resume`] truncates it.
     Torn {
-        /// Where the good part ends, in bytes from the start of the file. Below [`super::HEADER_BYTES`] (so: 0) not even the header
-        /// was written: remove the file and create it anew.
+        /// The file offset at which the valid part ends. 0 means that not even the header was written: remove the file
+        /// and create it again.
         at: u64,
     },
 }
@@ -39,15 +40,15 @@ pub enum Ending {
 /// One frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// What the writer called it; never 0.
+    /// The kind that the writer chose; never 0.
     pub kind: u8,
     /// Where the body begins, in bytes from the start of the file.
     pub offset: u64,
-    /// The body. It shares the memory of up to 256 KiB of its neighbours: copy what is kept long.
+    /// The body. It shares a buffer of up to 256 KiB with other frames, so copy data that is kept for long.
     pub body: Bytes,
 }
 
-/// The end of the good part of a segment: what a writer needs to go on.
+/// The end of the valid part of a segment, from which a writer resumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tail {
     /// The segment's header.
@@ -56,7 +57,7 @@ pub struct Tail {
     pub offset: u64,
     /// The chain value of the last frame (or the seed).
     pub chain: u32,
-    /// Bytes that the frames say were durable.
+    /// The durable length, as recorded in the frames.
     pub synced: u64,
 }
 
@@ -65,11 +66,11 @@ pub struct Tail {
 pub struct SegmentReader<F: DiskFile> {
     file: F,
     path: String,
-    standing: Standing,
+    position: Standing,
     salt: u32,
     file_len: u64,
     tail: Tail,
-    /// Set once the last frame has been given out.
+    /// Set once the last frame has been returned.
     ending: Option<Ending>,
     /// Bytes of the file from `tail.offset` on, as far as they were read ahead.
     ahead: BytesMut,
@@ -77,8 +78,8 @@ pub struct SegmentReader<F: DiskFile> {
 
 impl<F: DiskFile> SegmentReader<F> {
     /// Opens the segment at `path` and verifies its header. A last segment whose header was never written opens as an
-    /// empty one that ends `Torn { at: 0 }`; its header is then not to be believed.
-    pub fn open<D: Disk<File = F>>(disk: &D, path: &str, standing: Standing) -> Result<SegmentReader<F>, SegmentError> {
+    /// empty one that ends `Torn { at: 0 }`; its header is then meaningless.
+    pub fn open<D: Disk<File = F>>(disk: &D, path: &str, position: Standing) -> Result<SegmentReader<F>, SegmentError> {
         let io = |source| SegmentError::Io { file: path.into(), source };
         let file = disk.open(path, OpenMode::Read).map_err(io)?;
         let file_len = file.len().map_err(io)?;
@@ -88,17 +89,17 @@ impl<F: DiskFile> SegmentReader<F> {
         let mut reader = SegmentReader {
             file,
             path: path.into(),
-            standing,
+            position,
             salt: 0,
             file_len,
             tail: Tail { header: unwritten, offset: 0, chain: 0, synced: 0 },
             ending: None,
             ahead: BytesMut::new(),
         };
-        // The header is one write inside one sector, synced before anything else is written: it is there whole, or the
-        // file is empty, or (space but no data came through) it is all zeros.
+        // The header is a single write within one sector, and is synced before anything else is written. So it is
+        // complete, or the file is empty, or it is all zeros (the length reached the disk, but the data did not).
         if count < bytes.len() || bytes == [0; HEADER_BYTES as usize] {
-            if standing == Standing::Last && reader.only_zeros_from(0)? {
+            if position == Standing::Last && reader.only_zeros_from(0)? {
                 reader.ending = Some(Ending::Torn { at: 0 });
                 return Ok(reader);
             }
@@ -118,7 +119,7 @@ impl<F: DiskFile> SegmentReader<F> {
         self.tail.header
     }
 
-    /// The header, if it is the one the log expects at this place; otherwise an error that says what does not fit.
+    /// Checks that the header is the expected one. The error names the field that differs.
     pub fn expect_header(&self, expected: SegmentHeader) -> Result<(), SegmentError> {
         let header = self.tail.header;
         if header == expected || self.ending == Some(Ending::Torn { at: 0 }) {
@@ -138,7 +139,7 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// The next frame, or `None` at the end, after which [`SegmentReader::ending`] says how it ended.
-    #[allow(clippy::should_implement_trait)] // An iterator of results invites going on after an error.
+    #[allow(clippy::should_implement_trait)] // An iterator of results invites continuing after an error.
     pub fn next(&mut self) -> Result<Option<Frame>, SegmentError> {
         while self.ending.is_none() {
             let Some(frame) = self.step()? else { break };
@@ -154,7 +155,7 @@ impl<F: DiskFile> SegmentReader<F> {
         self.ending
     }
 
-    /// The end of what was read so far; the end of the good part once [`SegmentReader::ending`] is known.
+    /// The end of what was read so far; the end of the valid part once [`SegmentReader::ending`] is known.
     pub fn tail(&self) -> Tail {
         self.tail
     }
@@ -183,10 +184,10 @@ impl<F: DiskFile> SegmentReader<F> {
                 return Ok(None);
             }
             let torn = zero_sectors(at, &self.ahead[..header_bytes]) > 0;
-            return self.end_at(at, torn, "a frame header does not match its check");
+            return self.end_at(at, torn, "a frame header does not match its checksum");
         };
         if header.previous != self.tail.chain {
-            // The header is whole, so this is no torn write: something in front of it is gone or was exchanged.
+            // The header is intact, so this is not a torn write: an earlier frame is missing or was replaced.
             return Err(self.corrupt(
                 at,
                 format!(
@@ -206,7 +207,7 @@ impl<F: DiskFile> SegmentReader<F> {
         let body = &self.ahead[header_bytes..frame_bytes];
         if crc32c::crc32c(body) != header.body_check {
             let torn = lost_a_sector(at, &self.ahead[..frame_bytes], &header);
-            return self.end_at(at, torn, "a frame body does not match its check");
+            return self.end_at(at, torn, "a frame body does not match its checksum");
         }
         let mut frame = self.ahead.split_to(frame_bytes).freeze();
         self.tail.offset += frame_bytes as u64;
@@ -217,12 +218,12 @@ impl<F: DiskFile> SegmentReader<F> {
 
     /// The frame at `at` does not verify. Decides between a torn tail and corruption.
     fn end_at(&mut self, at: u64, torn: bool, what: &'static str) -> Result<Option<Frame>, SegmentError> {
-        if self.standing == Standing::Sealed {
+        if self.position == Standing::Sealed {
             return Err(self.corrupt(at, format!("{what}, and the segment is not the last")));
         }
-        if let Some((later, synced)) = self.later_frame_vouching_for(at)? {
+        if let Some((later, synced)) = self.find_frame_synced_past(at)? {
             return Err(
-                self.corrupt(at, format!("{what}, and the frame at {later} says that {synced} bytes were durable"))
+                self.corrupt(at, format!("{what}, and the frame at {later} records that {synced} bytes were durable"))
             );
         }
         if !torn {
@@ -233,8 +234,8 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(None)
     }
 
-    /// Looks behind a bad frame, byte by byte, for a frame written when more than `at` bytes were durable.
-    fn later_frame_vouching_for(&self, at: u64) -> Result<Option<(u64, u32)>, SegmentError> {
+    /// Scans past a bad frame, byte by byte, for a frame written when more than `at` bytes were durable.
+    fn find_frame_synced_past(&self, at: u64) -> Result<Option<(u64, u32)>, SegmentError> {
         let mut chunk = vec![0; CHUNK_BYTES];
         let mut start = at + 1;
         loop {
@@ -264,7 +265,7 @@ impl<F: DiskFile> SegmentReader<F> {
             if count == 0 {
                 return Ok(true);
             }
-            // Slices are compared by words, also in a build for debugging: a log with room set aside has many zeros.
+            // Slice comparison is fast even in debug builds. A preallocated log has many zeros.
             if chunk[..count] != zeros[..count] {
                 return Ok(false);
             }
@@ -272,7 +273,7 @@ impl<F: DiskFile> SegmentReader<F> {
         }
     }
 
-    /// Sees to it that `ahead` holds `want` bytes, or all the file has.
+    /// Fills `ahead` with at least `want` bytes, or up to the end of the file.
     fn read_ahead(&mut self, want: usize) -> Result<(), SegmentError> {
         let have = self.ahead.len();
         if have >= want {
@@ -300,14 +301,14 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 }
 
-/// Whether a sector that was never written explains why the body of this frame, whose header is whole, does not verify:
-/// the frame has more sectors of zeros than it was written with.
+/// Whether an unwritten sector explains the bad body of a frame with an intact header: the frame has more all-zero
+/// sectors than it was written with.
 fn lost_a_sector(at: u64, frame: &[u8], header: &FrameHeader) -> bool {
     if body_zero_sectors(at, frame) > u64::from(header.zero_sectors) || header.zero_sectors == u16::MAX {
         return true;
     }
-    // The sector in which the header ends, if it is not the one in which it begins. All zeros there would mean that the
-    // end of the header's check is zero by chance.
+    // If the header spans two sectors, check the second. It may be lost although the header verifies, if the end of the
+    // header's checksum happens to be zero.
     let split = (at + 1).next_multiple_of(SECTOR_BYTES);
     let header_end = at + FRAME_HEADER_BYTES;
     if split >= header_end {

@@ -1,12 +1,11 @@
 //! Appends frames to a segment.
 //!
-//! One batch is one write. Who need not have it on the disk at once stages several, which have their places, and writes
-//! them together. The writer keeps the rule that makes crashes readable: before it writes behind something that may be
-//! torn, it has cut it and synced the cut, so that whatever stands behind the durable part was either written whole, or
-//! reads as zeros sector by sector.
+//! One batch is one write. Callers can also stage several batches, which assigns their offsets, and write them
+//! together. Before the writer appends after a possibly torn tail, it truncates the tail and syncs. Recovery relies on
+//! this: each sector past the durable part is either completely written or reads as zeros.
 //!
-//! It never retries a failed sync and never goes on after a failed write, except when the disk was full and what was
-//! half written could be taken back durably.
+//! The writer never retries a failed sync. It continues after a failed write only if the disk was full and the partial
+//! write was rolled back durably.
 
 use std::io;
 use std::sync::Arc;
@@ -17,13 +16,13 @@ use super::layout::{
 use super::reader::Tail;
 use crate::{Disk, DiskFile, OpenMode, parent};
 
-/// Kind of the frames the writer makes for itself; readers do not show them.
+/// The kind of the writer's internal frames, which readers skip.
 pub(super) const MARK_KIND: u8 = 0;
 
-/// A buffer larger than this is given back after use.
+/// A buffer larger than this is freed after use.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
 
-/// How much of an un-synced tail is copied at once when it is written again.
+/// How much of an unsynced tail is copied at once when it is written again.
 const REWRITE_BYTES: usize = 1 << 20;
 
 /// The end of a segment that is being written. One owner.
@@ -32,19 +31,19 @@ pub struct SegmentWriter<F: DiskFile> {
     file: Arc<F>,
     header: SegmentHeader,
     salt: u32,
-    /// Of what was appended or staged.
+    /// Includes staged frames.
     len: u64,
     chain: u32,
     synced: u64,
     /// Why nothing more may be written.
     broken: Option<&'static str>,
-    /// What is staged: the bytes of the segment from [`SegmentWriter::written`] on.
+    /// Staged frames: the bytes of the segment from [`SegmentWriter::written`] on.
     staged: Vec<u8>,
 }
 
 impl<F: DiskFile> SegmentWriter<F> {
-    /// Makes a new segment at `path` (which must not exist), durable with its name when this returns. Sync the segment
-    /// before it first: a reader takes every damage in a segment that has a successor for corruption.
+    /// Creates a segment at `path`, which must not exist. The file and its name are durable when this returns. Sync the
+    /// previous segment first: readers treat all damage in a segment with a successor as corruption.
     pub fn create<D: Disk<File = F>>(disk: &D, path: &str, header: SegmentHeader) -> io::Result<SegmentWriter<F>> {
         let file = disk.open(path, OpenMode::Create)?;
         file.write_at(0, &[&header.encode()])?;
@@ -62,12 +61,12 @@ impl<F: DiskFile> SegmentWriter<F> {
         })
     }
 
-    /// Goes on where a reader of this segment ended. Cuts what stands behind the last good frame, writes the frames that
-    /// are not known durable once more (after a sync that failed in an earlier life they may be in the operating
-    /// system's cache only, and it believes them clean) and syncs.
+    /// Resumes at the tail that a reader found. Truncates after the last valid frame, rewrites the frames that are not
+    /// known to be durable, and syncs. If a sync failed before a restart, those frames may exist only in the page
+    /// cache, marked as clean.
     pub fn resume<D: Disk<File = F>>(disk: &D, path: &str, tail: &Tail) -> io::Result<SegmentWriter<F>> {
         assert!(tail.offset >= HEADER_BYTES, "a segment without a header cannot be resumed, only replaced");
-        assert!(tail.synced <= tail.offset, "durable, but not there");
+        assert!(tail.synced <= tail.offset, "the durable length exceeds the tail");
         let file = disk.open(path, OpenMode::ReadWrite)?;
         file.truncate(tail.offset)?;
         let mut buffer = vec![0; REWRITE_BYTES.min((tail.offset - tail.synced) as usize)];
@@ -95,8 +94,8 @@ impl<F: DiskFile> SegmentWriter<F> {
 
     /// Appends frames (kind, parts of the body) with one write; returns where each body begins. Kind 0 is reserved.
     ///
-    /// When the disk is full ([`crate::is_full`]) nothing was appended and the writer can go on; after any other error it
-    /// refuses everything.
+    /// If the disk is full ([`crate::is_full`]), nothing was appended and the writer remains usable. After any other
+    /// error, all further writes and syncs fail.
     ///
     /// # Panics
     /// When a body is longer than [`BODY_BYTES_MAX`], a kind is 0, or the segment would pass 4 GiB: start a new one in time.
@@ -107,9 +106,8 @@ impl<F: DiskFile> SegmentWriter<F> {
         self.append_any(frames)
     }
 
-    /// Appends frames in memory only, and like [`SegmentWriter::append`] tells where each body begins: they have their
-    /// place in the file and in the chain, and [`SegmentWriter::flush`] or anything else that writes or syncs the segment
-    /// writes them.
+    /// Appends frames in memory only, and returns the offset of each body. Their offsets and chain values are final.
+    /// [`SegmentWriter::flush`] writes them, as does any other write or sync of the segment.
     ///
     /// # Panics
     /// As [`SegmentWriter::append`].
@@ -120,18 +118,18 @@ impl<F: DiskFile> SegmentWriter<F> {
         self.stage_any(frames)
     }
 
-    /// Writes what is staged. When the disk is full ([`crate::is_full`]) it stays staged and this may be called again; after
-    /// any other error the writer refuses everything.
+    /// Writes the staged frames. If the disk is full ([`crate::is_full`]), they stay staged and the call may be
+    /// retried. After any other error, all further writes and syncs fail.
     pub fn flush(&mut self) -> io::Result<()> {
         if self.staged.is_empty() {
             return Ok(());
         }
-        self.check_whole()?;
+        self.check_usable()?;
         if let Err(error) = self.file.write_at(self.written(), &[&self.staged]) {
             self.broken = Some("an earlier write to this segment failed");
             if crate::is_full(&error) {
-                // A disk that cannot even take back is not only full: there is nothing to wait for.
-                self.take_back()?;
+                // If the rollback fails too, the disk is not just full, and a retry will not help.
+                self.roll_back()?;
                 self.broken = None;
             }
             return Err(error);
@@ -143,17 +141,17 @@ impl<F: DiskFile> SegmentWriter<F> {
         Ok(())
     }
 
-    /// Sets room aside for `bytes` in all; what is not used is cut off by [`SegmentWriter::seal`] or when the segment is
-    /// resumed. Only a help: where it cannot be had, the segment grows as it is written.
+    /// Preallocates `bytes` in total. Unused space is truncated by [`SegmentWriter::seal`] or on resume. If
+    /// preallocation fails, the segment grows as it is written.
     pub fn allocate(&mut self, bytes: u64) {
-        // A full disk is met, and reported, by the append that finds no room.
+        // A full disk is reported by the first append that fails.
         let _ = self.file.allocate(bytes.min(SEGMENT_BYTES_MAX));
     }
 
-    /// Cuts off what was set aside and makes everything durable: a successor may be made.
+    /// Truncates preallocated space and syncs. After this, a successor may be created.
     pub fn seal(&mut self) -> io::Result<()> {
         self.flush()?;
-        self.check_whole()?;
+        self.check_usable()?;
         self.file.truncate(self.len)?;
         self.sync_file()
     }
@@ -161,7 +159,7 @@ impl<F: DiskFile> SegmentWriter<F> {
     /// Makes everything appended durable.
     pub fn sync(&mut self) -> io::Result<()> {
         self.flush()?;
-        self.check_whole()?;
+        self.check_usable()?;
         if self.synced == self.len {
             return Ok(());
         }
@@ -177,21 +175,21 @@ impl<F: DiskFile> SegmentWriter<F> {
         Ok(())
     }
 
-    /// Takes note that the first `len` bytes were made durable by a sync of [`SegmentWriter::file`] elsewhere.
+    /// Records that the first `len` bytes were made durable by a sync of [`SegmentWriter::file`] elsewhere.
     pub fn note_synced(&mut self, len: u64) {
         assert!(len <= self.written(), "durable, but not written");
         self.synced = self.synced.max(len);
     }
 
-    /// Syncs, and writes an empty frame that says so, and syncs that: from now on damage anywhere in front of it is known
-    /// as damage. For an orderly stop; a segment that gets a successor does not need it.
+    /// Syncs, appends an empty frame that records the durable length, and syncs again. Any damage before that frame is
+    /// then detected as corruption. Used at graceful shutdown; a segment that gets a successor does not need it.
     pub fn mark_durable(&mut self) -> io::Result<()> {
         self.sync()?;
         self.append_any(&[(MARK_KIND, &[])])?;
         self.sync()
     }
 
-    /// Bytes in the segment, header and what is staged included.
+    /// The segment's length, including the header and staged frames.
     pub fn len(&self) -> u64 {
         self.len
     }
@@ -216,7 +214,7 @@ impl<F: DiskFile> SegmentWriter<F> {
         self.chain
     }
 
-    /// What the segment says about itself.
+    /// The segment's header.
     pub fn header(&self) -> SegmentHeader {
         self.header
     }
@@ -228,7 +226,7 @@ impl<F: DiskFile> SegmentWriter<F> {
 
     fn append_any(&mut self, frames: &[(u8, &[&[u8]])]) -> io::Result<Vec<u64>> {
         self.flush()?;
-        self.check_whole()?;
+        self.check_usable()?;
         let (len, chain) = (self.len, self.chain);
         let offsets = self.stage_any(frames);
         if let Err(error) = self.flush() {
@@ -281,13 +279,13 @@ impl<F: DiskFile> SegmentWriter<F> {
         header.encode(self.salt, at as u32, &mut buffer[start..body_start])
     }
 
-    /// Takes back what a failed write may have left behind the end.
-    fn take_back(&self) -> io::Result<()> {
+    /// Removes the partial data of a failed write.
+    fn roll_back(&self) -> io::Result<()> {
         self.file.truncate(self.written())?;
         self.file.sync()
     }
 
-    fn check_whole(&self) -> io::Result<()> {
+    fn check_usable(&self) -> io::Result<()> {
         match self.broken {
             None => Ok(()),
             Some(why) => Err(io::Error::other(why)),
@@ -295,7 +293,7 @@ impl<F: DiskFile> SegmentWriter<F> {
     }
 }
 
-/// Zero sectors among those of a frame's sectors that its header does not touch.
+/// Counts a frame's all-zero sectors, except those that overlap its header.
 pub(super) fn body_zero_sectors(at: u64, frame: &[u8]) -> u64 {
     let header_end = at + FRAME_HEADER_BYTES;
     let first = header_end.next_multiple_of(super::layout::SECTOR_BYTES);

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use super::chance::Chance;
+use super::rng::Rng;
 use super::{SECTOR_BYTES, SimStats};
 
 /// One file, with or without a name.
 #[derive(Debug, Default)]
 pub(super) struct Inode {
     /// What readers see.
-    seen: Vec<u8>,
-    /// What a power loss leaves for certain.
+    visible: Vec<u8>,
+    /// The bytes that are guaranteed to survive a power loss.
     durable: Vec<u8>,
     /// Changes since the last sync, in order. Each sector of each of them may or may not survive a power loss.
     pending: Vec<Change>,
-    /// Places where `seen` differs from `durable` although a sync has been answered since: a sync failed, and the
-    /// system believes the pages clean.
-    given_up: bool,
-    /// Sectors as they were before they were last written, where that may still be shown.
+    /// A sync has failed and its pages count as clean, so `visible` may differ from `durable` even after a successful
+    /// sync.
+    sync_failed: bool,
+    /// The previous contents of overwritten sectors, for stale reads.
     stale: BTreeMap<u64, Vec<u8>>,
     /// How many open files point here.
     pub handles: u64,
@@ -31,36 +31,37 @@ enum Change {
 
 impl Inode {
     pub fn len(&self) -> u64 {
-        self.seen.len() as u64
+        self.visible.len() as u64
     }
 
-    /// Reads what lies at `place` as if it lay at `offset`, which says how much there is; zeros where there is nothing.
+    /// Reads from `place`, which differs from `offset` in a misdirected read. `offset` determines the length. Bytes
+    /// past the end of the file read as zeros.
     pub fn read(&self, offset: u64, place: u64, buffer: &mut [u8]) -> usize {
         let count = buffer.len().min((self.len() - offset.min(self.len())) as usize);
         let start = place.min(self.len()) as usize;
-        let there = count.min(self.seen.len() - start);
-        buffer[..there].copy_from_slice(&self.seen[start..start + there]);
+        let there = count.min(self.visible.len() - start);
+        buffer[..there].copy_from_slice(&self.visible[start..start + there]);
         buffer[there..count].fill(0);
         count
     }
 
-    /// Remembers the sectors of a range as they are, because they are about to be written.
+    /// Saves the sectors of a range before they are overwritten.
     pub fn remember(&mut self, offset: u64, len: u64) {
         for sector in offset / SECTOR_BYTES..(offset + len).div_ceil(SECTOR_BYTES) {
             let start = (sector * SECTOR_BYTES).min(self.len()) as usize;
             let end = ((sector + 1) * SECTOR_BYTES).min(self.len()) as usize;
-            self.stale.insert(sector, self.seen[start..end].to_vec());
+            self.stale.insert(sector, self.visible[start..end].to_vec());
         }
     }
 
-    /// Puts one of the sectors that `bytes`, read at `offset`, lie in as it was before it was last written; false if none was.
-    pub fn show_stale(&self, chance: &mut Chance, offset: u64, bytes: &mut [u8]) -> bool {
+    /// Reverts one sector of `bytes`, read at `offset`, to its previous contents. Returns false if none was saved.
+    pub fn show_stale(&self, rng: &mut Rng, offset: u64, bytes: &mut [u8]) -> bool {
         let end = offset + bytes.len() as u64;
         let there: Vec<_> = self.stale.range(offset / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).collect();
         if there.is_empty() {
             return false;
         }
-        let (sector, old) = there[chance.below(there.len() as u64) as usize];
+        let (sector, old) = there[rng.below(there.len() as u64) as usize];
         for at in (sector * SECTOR_BYTES).max(offset)..((sector + 1) * SECTOR_BYTES).min(end) {
             bytes[(at - offset) as usize] = old.get((at - sector * SECTOR_BYTES) as usize).copied().unwrap_or(0);
         }
@@ -68,17 +69,17 @@ impl Inode {
     }
 
     pub fn write(&mut self, offset: u64, data: Vec<u8>) {
-        put(&mut self.seen, offset, &data);
+        put(&mut self.visible, offset, &data);
         self.pending.push(Change::Write { offset, data });
     }
 
-    /// Whether it holds something that no sync has made durable.
+    /// Whether it has unsynced changes.
     pub fn is_unsynced(&self) -> bool {
         !self.pending.is_empty()
     }
 
     pub fn truncate(&mut self, len: u64) {
-        self.seen.resize(len as usize, 0);
+        self.visible.resize(len as usize, 0);
         self.pending.push(Change::Truncate { len });
     }
 
@@ -86,9 +87,9 @@ impl Inode {
         for change in std::mem::take(&mut self.pending) {
             match change {
                 Change::Write { offset, data } => {
-                    if self.given_up {
-                        // The whole sectors around go to the disk, and they hold what is seen.
-                        self.settle(offset, offset + data.len() as u64);
+                    if self.sync_failed {
+                        // Whole sectors are written back, with their cached contents.
+                        self.write_back(offset, offset + data.len() as u64);
                     } else {
                         put(&mut self.durable, offset, &data);
                     }
@@ -96,26 +97,26 @@ impl Inode {
                 Change::Truncate { len } => self.durable.resize(len as usize, 0),
             }
         }
-        if self.given_up {
-            // The length is kept apart from the pages, so it comes through.
-            self.durable.resize(self.seen.len(), 0);
+        if self.sync_failed {
+            // The length is metadata and separate from the pages, so it becomes durable.
+            self.durable.resize(self.visible.len(), 0);
         }
     }
 
-    /// Some of the un-synced sectors reach the disk; the others never will unless they are written again.
-    pub fn fail_sync(&mut self, chance: &mut Chance, stats: &mut SimStats) {
-        self.lose_pending(chance, stats);
-        self.given_up = true;
+    /// Some of the unsynced sectors reach the disk; the others never will unless they are written again.
+    pub fn fail_sync(&mut self, rng: &mut Rng, stats: &mut SimStats) {
+        self.lose_pending(rng, stats);
+        self.sync_failed = true;
     }
 
-    pub fn lose_power(&mut self, chance: &mut Chance, stats: &mut SimStats) {
-        self.lose_pending(chance, stats);
-        self.seen = self.durable.clone();
-        self.given_up = false;
+    pub fn lose_power(&mut self, rng: &mut Rng, stats: &mut SimStats) {
+        self.lose_pending(rng, stats);
+        self.visible = self.durable.clone();
+        self.sync_failed = false;
     }
 
     pub fn flip_bit(&mut self, offset: u64, bit: u8) {
-        for bytes in [&mut self.seen, &mut self.durable] {
+        for bytes in [&mut self.visible, &mut self.durable] {
             if let Some(byte) = bytes.get_mut(offset as usize) {
                 *byte ^= 1 << (bit % 8);
             }
@@ -130,24 +131,24 @@ impl Inode {
         }
     }
 
-    /// Carries what is seen in the sectors of a range over to the disk.
-    fn settle(&mut self, start: u64, end: u64) {
+    /// Makes the cached contents of the sectors in a range durable.
+    fn write_back(&mut self, start: u64, end: u64) {
         let start = start / SECTOR_BYTES * SECTOR_BYTES;
         let end = end.next_multiple_of(SECTOR_BYTES).min(self.len());
         if start < end {
-            put(&mut self.durable, start, &self.seen[start as usize..end as usize]);
+            put(&mut self.durable, start, &self.visible[start as usize..end as usize]);
         }
     }
 
-    /// Makes `durable` what a power loss could leave: each sector has seen some of its changes, from the first up to any
-    /// of them, and so has the length.
-    fn lose_pending(&mut self, chance: &mut Chance, stats: &mut SimStats) {
+    /// Sets `durable` to a state that a power loss could leave: each sector, and the length, keeps a random prefix of
+    /// its changes.
+    fn lose_pending(&mut self, rng: &mut Rng, stats: &mut SimStats) {
         let pending = std::mem::take(&mut self.pending);
         if pending.is_empty() {
             return;
         }
-        // A third of the power losses takes all, a third takes nothing, a third tears.
-        let (keep_all, lose_all) = match chance.below(3) {
+        // With equal probability, a power loss keeps all changes, loses all, or tears them.
+        let (keep_all, lose_all) = match rng.below(3) {
             0 => (true, false),
             1 => (false, true),
             _ => (false, false),
@@ -159,10 +160,10 @@ impl Inode {
             } else if lose_all {
                 0
             } else {
-                chance.below(changes + 1)
+                rng.below(changes + 1)
             }
         });
-        before.resize(before.len().max(self.seen.len()).max(len as usize), 0);
+        before.resize(before.len().max(self.visible.len()).max(len as usize), 0);
         let touched = touched_sectors(&pending, before.len() as u64);
         for (sector, changes) in touched {
             let count = changes.len() as u64;
@@ -170,10 +171,10 @@ impl Inode {
                 count
             } else if lose_all {
                 0
-            } else if chance.coin() {
-                count * u64::from(chance.coin())
+            } else if rng.coin() {
+                count * u64::from(rng.coin())
             } else {
-                chance.below(count + 1)
+                rng.below(count + 1)
             };
             match kept == count {
                 true => stats.sectors_kept += 1,

@@ -1,55 +1,55 @@
-//! A disk in memory that behaves as badly as disks do, by a seed.
+//! An in-memory disk with seeded fault injection.
 //!
-//! What is promised: bytes survive a power loss after a successful [`DiskFile::sync`], names after [`Disk::sync_dir`].
-//! What is not promised is taken away as adversarially as a real disk may: of every un-synced write each 512-byte sector is
-//! kept or lost by itself, names come and go one by one. Two runs with the same seed and the same calls do the same.
+//! Bytes survive a power loss after a successful [`DiskFile::sync`], and names after [`Disk::sync_dir`]. Everything
+//! else may be lost, as on a real disk: each 512-byte sector of an unsynced write, and each change of a name, is kept
+//! or lost independently. The same seed and calls give the same results.
 //!
-//! It must never look at a clock or at anything but its own generator.
+//! It must never read a clock or any random source but its own generator.
 
-mod chance;
 mod inode;
 mod names;
+mod rng;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::{Disk, DiskFile, OpenMode, check_path};
-use chance::Chance;
 use inode::Inode;
 use names::Names;
+use rng::Rng;
 
 const SECTOR_BYTES: u64 = 512;
 
-/// What goes wrong and how often. Probabilities are between 0 (never, the default) and 1 (always), per call.
+/// The faults to inject. Probabilities are between 0 (never, the default) and 1 (always), per call.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct SimFaults {
     /// A read fails.
     pub read_error: f64,
     /// A write fails after writing some of its sectors.
     pub write_error: f64,
-    /// A sync fails. What it should have made durable never becomes so unless it is written again.
+    /// A sync fails. Its data may never become durable unless it is written again.
     pub sync_error: f64,
-    /// One bit of what a write writes is wrong from then on.
+    /// A write flips one bit of its data.
     pub bit_flip: f64,
-    /// A write lands at another place of the file, some sectors away, and nothing changes where it should have landed.
+    /// A write lands a few sectors away and leaves its intended range unchanged.
     pub misdirected_write: f64,
-    /// A read brings what lies at another place of the file, some sectors away.
+    /// A read returns data from a few sectors away.
     pub misdirected_read: f64,
-    /// A sector of a read is as it was before it was last written. Only sectors written while this was possible can be so.
+    /// A read returns the previous contents of one sector. Affects only sectors written while this fault was enabled.
     pub stale_read: f64,
-    /// All files together may hold this many bytes; writes beyond fail with `StorageFull`, and when nothing is left, so does
-    /// sometimes the creation of a file.
+    /// The total size of all files. Writes beyond it fail with `StorageFull`. With no space left, file creation
+    /// sometimes fails too.
     pub capacity_bytes: Option<u64>,
     /// There may be this many files; the creation of more fails with `StorageFull`.
     pub files_max: Option<u64>,
-    /// What has no room is told that a quota is exceeded.
+    /// Report `QuotaExceeded` instead of `StorageFull`.
     pub over_quota: bool,
     /// Power is lost during the operation with this number ([`SimDisk::operations`] counts them from 1).
     pub dies_at: Option<u64>,
 }
 
-/// What was done to the files so far.
+/// Counts of writes and injected faults.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SimStats {
     /// Reads that failed.
@@ -58,27 +58,27 @@ pub struct SimStats {
     pub write_errors: u64,
     /// Syncs that failed.
     pub sync_errors: u64,
-    /// Writes and creations refused for want of space.
+    /// Writes and creations that failed for lack of space.
     pub no_space: u64,
     /// Bytes written, whether they became durable or not.
     pub written_bytes: u64,
-    /// Bits turned.
+    /// Bits flipped.
     pub bit_flips: u64,
     /// Writes that landed elsewhere.
     pub misdirected_writes: u64,
-    /// Reads that brought what lies elsewhere.
+    /// Reads that returned data from another offset.
     pub misdirected_reads: u64,
-    /// Reads that brought a sector as it was once.
+    /// Reads that returned a sector's previous contents.
     pub stale_reads: u64,
     /// Losses of power.
     pub power_losses: u64,
-    /// Sectors with un-synced bytes that a power loss kept.
+    /// Sectors with unsynced bytes that a power loss kept.
     pub sectors_kept: u64,
-    /// Sectors with un-synced bytes that a power loss took.
+    /// Sectors with unsynced bytes that a power loss discarded.
     pub sectors_lost: u64,
     /// Creations, renames and removals that a power loss kept.
     pub names_kept: u64,
-    /// Creations, renames and removals that a power loss took back.
+    /// Creations, renames and removals that a power loss reverted.
     pub names_lost: u64,
 }
 
@@ -94,70 +94,71 @@ pub struct SimFile {
     state: Arc<Mutex<State>>,
     inode: u64,
     writable: bool,
-    /// The life of the machine in which it was opened.
-    life: u64,
+    /// The generation in which it was opened. Each restart begins a new one.
+    generation: u64,
 }
 
 #[derive(Debug)]
 struct State {
-    chance: Chance,
+    rng: Rng,
     faults: SimFaults,
     stats: SimStats,
     operations: u64,
     dead: bool,
-    life: u64,
+    generation: u64,
     inodes: BTreeMap<u64, Inode>,
     next_inode: u64,
     names: Names,
     /// Sum of the files' lengths.
     used_bytes: u64,
-    /// The directory whose names are said to be durable and are not.
-    lies_about: Option<String>,
+    /// The directory whose syncs succeed without any effect.
+    ignored_sync_dir: Option<String>,
 }
 
-/// Whether the operation that is beginning is the one during which power is lost.
+/// Whether power is lost during the current operation.
 #[derive(PartialEq)]
-enum Fate {
-    Lives,
-    Dies,
+enum Power {
+    On,
+    Lost,
 }
 
 impl SimDisk {
-    /// An empty disk. All chance comes from `seed`.
+    /// An empty disk. All randomness comes from `seed`.
     pub fn new(seed: u64, faults: SimFaults) -> SimDisk {
         SimDisk {
             state: Arc::new(Mutex::new(State {
-                chance: Chance::new(seed),
+                rng: Rng::new(seed),
                 faults,
                 stats: SimStats::default(),
                 operations: 0,
                 dead: false,
-                life: 0,
+                generation: 0,
                 inodes: BTreeMap::new(),
                 next_inode: 1,
                 names: Names::new(),
                 used_bytes: 0,
-                lies_about: None,
+                ignored_sync_dir: None,
             })),
         }
     }
 
-    /// What goes wrong from now on.
+    /// Sets the faults to inject from now on.
     pub fn set_faults(&self, faults: SimFaults) {
         self.locked().faults = faults;
     }
 
-    /// From now on syncs of this directory do nothing and say that all is well, whatever [`SimDisk::set_faults`] says.
+    /// Makes syncs of this directory succeed without any effect, independently of [`SimDisk::set_faults`].
+    // RENAME: ignore_dir_syncs
     pub fn lie_about_names(&self, dir: &str) {
-        self.locked().lies_about = Some(dir.to_owned());
+        self.locked().ignored_sync_dir = Some(dir.to_owned());
     }
 
-    /// What can go wrong now.
+    /// The current fault settings.
     pub fn faults(&self) -> SimFaults {
         self.locked().faults
     }
 
-    /// What has gone wrong.
+    /// The counts so far.
     pub fn stats(&self) -> SimStats {
         self.locked().stats
     }
@@ -168,7 +169,7 @@ impl SimDisk {
         self.locked().operations
     }
 
-    /// How many files of a directory hold something that no sync has made durable.
+    /// How many files of a directory have unsynced changes.
     pub fn unsynced_in(&self, dir: &str) -> usize {
         let state = self.locked();
         state.names.inodes_in(dir).filter(|inode| state.inodes[inode].is_unsynced()).count()
@@ -179,29 +180,29 @@ impl SimDisk {
         self.locked().dead
     }
 
-    /// Takes the power away: every call fails until [`SimDisk::restart`] or [`SimDisk::restart_process`].
+    /// Cuts the power: every call fails until [`SimDisk::restart`] or [`SimDisk::restart_process`].
     pub fn kill(&self) {
         self.locked().dead = true;
     }
 
-    /// The disk after power came back: un-synced bytes and names are kept, lost or torn. Files open from before are
-    /// closed for good. `dies_at` is cleared.
+    /// Restarts after a power loss: unsynced bytes and names are kept, lost or torn. Open files become invalid.
+    /// `dies_at` is cleared.
     pub fn restart(&self) -> SimDisk {
         let mut state = self.locked();
         state.lose_power();
-        state.begin_life();
+        state.begin_generation();
         drop(state);
         self.clone()
     }
 
-    /// The disk after the process died but the machine lived: everything written is there, still un-synced. Files open
-    /// from before are closed for good. `dies_at` is cleared.
+    /// Restarts after a process crash: all written data remains, still unsynced. Open files become invalid. `dies_at`
+    /// is cleared.
     pub fn restart_process(&self) -> SimDisk {
-        self.locked().begin_life();
+        self.locked().begin_generation();
         self.clone()
     }
 
-    /// Turns one bit (0..8) of the byte at `offset` of a file, durably.
+    /// Flips one bit (0..8) of the byte at `offset` of a file, durably.
     pub fn flip_bit(&self, path: &str, offset: u64, bit: u8) -> io::Result<()> {
         let mut state = self.locked();
         let inode = state.names.inode(path).ok_or(io::ErrorKind::NotFound)?;
@@ -237,16 +238,16 @@ impl Disk for SimDisk {
         let inode = match (mode, state.names.inode(path)) {
             (OpenMode::Create, Some(_)) => return Err(io::ErrorKind::AlreadyExists.into()),
             (OpenMode::Create, None) => {
-                let fate = state.begin_operation()?;
-                if !state.has_room_for_a_file() {
-                    state.end_operation(fate)?;
-                    return Err(state.no_room());
+                let power = state.begin_operation()?;
+                if !state.can_create_file() {
+                    state.end_operation(power)?;
+                    return Err(state.no_space_error());
                 }
                 let inode = state.next_inode;
                 state.next_inode += 1;
                 state.inodes.insert(inode, Inode::default());
                 state.names.create(path, inode);
-                state.end_operation(fate)?;
+                state.end_operation(power)?;
                 inode
             }
             (_, None) => return Err(io::ErrorKind::NotFound.into()),
@@ -254,7 +255,7 @@ impl Disk for SimDisk {
         };
         let opened = state.inodes.get_mut(&inode).expect("a name has an inode");
         opened.handles += 1;
-        Ok(SimFile { state: self.state.clone(), inode, writable: mode != OpenMode::Read, life: state.life })
+        Ok(SimFile { state: self.state.clone(), inode, writable: mode != OpenMode::Read, generation: state.generation })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -269,10 +270,10 @@ impl Disk for SimDisk {
         if state.names.inode(from).is_none() {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let fate = state.begin_operation()?;
+        let power = state.begin_operation()?;
         let replaced = state.names.rename(from, to);
         state.collect(replaced);
-        state.end_operation(fate)
+        state.end_operation(power)
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
@@ -285,10 +286,10 @@ impl Disk for SimDisk {
         if state.names.inode(path).is_none() {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let fate = state.begin_operation()?;
+        let power = state.begin_operation()?;
         let removed = state.names.remove(path);
         state.collect(removed);
-        state.end_operation(fate)
+        state.end_operation(power)
     }
 
     fn free_bytes(&self, _dir: &str) -> io::Result<Option<u64>> {
@@ -309,9 +310,9 @@ impl Disk for SimDisk {
         check_path(dir, true)?;
         let mut state = self.locked();
         state.check_power()?;
-        let fate = state.begin_operation()?;
+        let power = state.begin_operation()?;
         state.names.create_dir(dir)?;
-        state.end_operation(fate)
+        state.end_operation(power)
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
@@ -321,13 +322,13 @@ impl Disk for SimDisk {
         if !state.names.is_dir(dir) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let fate = state.begin_operation()?;
-        let lies = state.lies_about.as_deref() == Some(dir);
-        if !lies && (fate == Fate::Lives || state.chance.coin()) {
+        let power = state.begin_operation()?;
+        let is_ignored = state.ignored_sync_dir.as_deref() == Some(dir);
+        if !is_ignored && (power == Power::On || state.rng.coin()) {
             let dropped = state.names.sync_dir(dir);
             state.collect(dropped);
         }
-        state.end_operation(fate)
+        state.end_operation(power)
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
@@ -342,20 +343,20 @@ impl DiskFile for SimFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut state = self.locked()?;
         let faults = state.faults;
-        if state.chance.happens(faults.read_error) {
+        if state.rng.happens(faults.read_error) {
             state.stats.read_errors += 1;
             return Err(io::Error::other("simulated read error"));
         }
         let mut place = offset;
-        if state.chance.happens(faults.misdirected_read) {
+        if state.rng.happens(faults.misdirected_read) {
             state.stats.misdirected_reads += 1;
-            place = state.elsewhere(offset);
+            place = state.misdirect(offset);
         }
         let count = state.inode(self.inode).read(offset, place, buffer);
-        if state.chance.happens(faults.stale_read) {
+        if state.rng.happens(faults.stale_read) {
             let state = &mut *state;
             let inode = state.inodes.get_mut(&self.inode).expect("an open file has an inode");
-            state.stats.stale_reads += u64::from(inode.show_stale(&mut state.chance, offset, &mut buffer[..count]));
+            state.stats.stale_reads += u64::from(inode.show_stale(&mut state.rng, offset, &mut buffer[..count]));
         }
         Ok(count)
     }
@@ -367,47 +368,47 @@ impl DiskFile for SimFile {
         if data.is_empty() {
             return Ok(());
         }
-        let fate = state.begin_operation()?;
-        if fate == Fate::Dies {
-            // What arrived before the lights went out is for the restart to decide; here it may be nothing at all.
-            if state.chance.coin() {
+        let power = state.begin_operation()?;
+        if power == Power::Lost {
+            // The write may not have been issued at all. If it was, the restart decides which sectors survive.
+            if state.rng.coin() {
                 state.write(self.inode, offset, data);
             }
-            return state.end_operation(fate);
+            return state.end_operation(power);
         }
         state.write_with_faults(self.inode, offset, data)
     }
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.locked()?;
-        let fate = state.begin_operation()?;
+        let power = state.begin_operation()?;
         let faults = state.faults;
-        if fate == Fate::Lives && state.chance.happens(faults.sync_error) {
+        if power == Power::On && state.rng.happens(faults.sync_error) {
             state.stats.sync_errors += 1;
             let state = &mut *state;
             let inode = state.inodes.get_mut(&self.inode).expect("open");
-            inode.fail_sync(&mut state.chance, &mut state.stats);
+            inode.fail_sync(&mut state.rng, &mut state.stats);
             return Err(io::Error::other("simulated sync error"));
         }
-        if fate == Fate::Lives || state.chance.coin() {
+        if power == Power::On || state.rng.coin() {
             state.inode(self.inode).sync();
         }
-        state.end_operation(fate)
+        state.end_operation(power)
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
         let mut state = self.locked()?;
         self.check_writable()?;
-        let fate = state.begin_operation()?;
-        if fate == Fate::Lives || state.chance.coin() {
+        let power = state.begin_operation()?;
+        if power == Power::On || state.rng.coin() {
             let before = state.inode(self.inode).len();
             if len > before && state.free_bytes() < len - before {
-                return Err(state.no_room());
+                return Err(state.no_space_error());
             }
             state.inode(self.inode).truncate(len);
             state.used_bytes = state.used_bytes - before + len;
         }
-        state.end_operation(fate)
+        state.end_operation(power)
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -419,7 +420,7 @@ impl SimFile {
     fn locked(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = locked(&self.state);
         state.check_power()?;
-        if state.life != self.life {
+        if state.generation != self.generation {
             return Err(power_is_off());
         }
         Ok(state)
@@ -455,17 +456,17 @@ impl State {
         }
     }
 
-    fn begin_operation(&mut self) -> io::Result<Fate> {
+    fn begin_operation(&mut self) -> io::Result<Power> {
         self.check_power()?;
         self.operations += 1;
         Ok(match self.faults.dies_at == Some(self.operations) {
-            true => Fate::Dies,
-            false => Fate::Lives,
+            true => Power::Lost,
+            false => Power::On,
         })
     }
 
-    fn end_operation(&mut self, fate: Fate) -> io::Result<()> {
-        if fate == Fate::Dies {
+    fn end_operation(&mut self, power: Power) -> io::Result<()> {
+        if power == Power::Lost {
             self.dead = true;
         }
         self.check_power()
@@ -476,13 +477,13 @@ impl State {
         capacity.saturating_sub(self.used_bytes)
     }
 
-    fn has_room_for_a_file(&mut self) -> bool {
+    fn can_create_file(&mut self) -> bool {
         let count = self.names.inodes().len() as u64;
         let few = self.faults.files_max.is_none_or(|max| count < max);
-        few && (self.free_bytes() > 0 || self.chance.coin())
+        few && (self.free_bytes() > 0 || self.rng.coin())
     }
 
-    fn no_room(&mut self) -> io::Error {
+    fn no_space_error(&mut self) -> io::Error {
         self.stats.no_space += 1;
         match self.faults.over_quota {
             true => io::ErrorKind::QuotaExceeded.into(),
@@ -490,10 +491,10 @@ impl State {
         }
     }
 
-    /// A place some sectors away.
-    fn elsewhere(&mut self, offset: u64) -> u64 {
-        let away = SECTOR_BYTES * (1 + self.chance.below(8));
-        match offset >= away && self.chance.coin() {
+    /// A random offset a few sectors away.
+    fn misdirect(&mut self, offset: u64) -> u64 {
+        let away = SECTOR_BYTES * (1 + self.rng.below(8));
+        match offset >= away && self.rng.coin() {
             true => offset - away,
             false => offset + away,
         }
@@ -516,10 +517,10 @@ impl State {
         let growth = end.saturating_sub(self.inode(inode).len());
         let free = self.free_bytes();
         let full = growth > free;
-        if full || self.chance.happens(faults.write_error) {
+        if full || self.rng.happens(faults.write_error) {
             // A write that fails has written some sectors from the front, or none.
             let first = SECTOR_BYTES - offset % SECTOR_BYTES;
-            let sectors = self.chance.below(1 + data.len() as u64 / SECTOR_BYTES);
+            let sectors = self.rng.below(1 + data.len() as u64 / SECTOR_BYTES);
             let cut = match sectors {
                 0 => 0,
                 more => first + (more - 1) * SECTOR_BYTES,
@@ -535,19 +536,19 @@ impl State {
                 self.write(inode, offset, data);
             }
             return Err(match full {
-                true => self.no_room(),
+                true => self.no_space_error(),
                 false => io::Error::other("simulated write error"),
             });
         }
-        if self.chance.happens(faults.bit_flip) {
+        if self.rng.happens(faults.bit_flip) {
             self.stats.bit_flips += 1;
-            let bit = self.chance.below(data.len() as u64 * 8);
+            let bit = self.rng.below(data.len() as u64 * 8);
             data[(bit / 8) as usize] ^= 1 << (bit % 8);
         }
         let mut place = offset;
-        if self.chance.happens(faults.misdirected_write) {
+        if self.rng.happens(faults.misdirected_write) {
             self.stats.misdirected_writes += 1;
-            place = self.elsewhere(offset);
+            place = self.misdirect(offset);
         }
         self.write(inode, place, data);
         Ok(())
@@ -555,23 +556,23 @@ impl State {
 
     fn lose_power(&mut self) {
         self.stats.power_losses += 1;
-        self.names.lose_power(&mut self.chance, &mut self.stats);
+        self.names.lose_power(&mut self.rng, &mut self.stats);
         let named = self.names.inodes();
         self.inodes.retain(|inode, _| named.contains(inode));
         self.used_bytes = 0;
         for inode in self.inodes.values_mut() {
-            inode.lose_power(&mut self.chance, &mut self.stats);
+            inode.lose_power(&mut self.rng, &mut self.stats);
             self.used_bytes += inode.len();
         }
     }
 
-    fn begin_life(&mut self) {
-        self.life += 1;
+    fn begin_generation(&mut self) {
+        self.generation += 1;
         self.dead = false;
         self.faults.dies_at = None;
     }
 
-    /// Forgets a file that has neither a name nor a reader.
+    /// Frees the files that have neither a name nor an open handle.
     fn collect(&mut self, inodes: impl IntoIterator<Item = u64>) {
         for inode in inodes {
             let unused = self.inodes.get(&inode).is_some_and(|it| it.handles == 0);

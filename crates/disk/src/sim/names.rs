@@ -1,17 +1,17 @@
-//! The names of a simulated disk: what is seen, what is durable, and the changes that wait for a sync of their directory.
+//! The directory entries of a simulated disk: the visible ones, the durable ones, and the unsynced changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::SimStats;
-use super::chance::Chance;
+use super::rng::Rng;
 use crate::parent;
 
 #[derive(Debug)]
 pub(super) struct Names {
     /// Directories are durable at once; the root is the empty path.
     dirs: BTreeSet<String>,
-    seen: BTreeMap<String, u64>,
+    visible: BTreeMap<String, u64>,
     durable: BTreeMap<String, u64>,
     pending: Vec<Change>,
 }
@@ -27,7 +27,7 @@ impl Names {
     pub fn new() -> Names {
         Names {
             dirs: BTreeSet::from([String::new()]),
-            seen: BTreeMap::new(),
+            visible: BTreeMap::new(),
             durable: BTreeMap::new(),
             pending: Vec::new(),
         }
@@ -38,10 +38,10 @@ impl Names {
     }
 
     pub fn inode(&self, path: &str) -> Option<u64> {
-        self.seen.get(path).copied()
+        self.visible.get(path).copied()
     }
 
-    /// Whether a file can be at `path`: the directory above is there.
+    /// Checks that the parent directory of `path` exists.
     pub fn check_parent(&self, path: &str) -> io::Result<()> {
         match self.is_dir(parent(path)) {
             true => Ok(()),
@@ -49,11 +49,11 @@ impl Names {
         }
     }
 
-    /// Why `dir` is none: a file is in the way, or there is nothing.
+    /// The error for a missing directory: `NotADirectory` if a file is in its path, otherwise `NotFound`.
     pub fn no_directory(&self, dir: &str) -> io::Error {
         let mut above = dir;
         while !above.is_empty() {
-            if self.seen.contains_key(above) {
+            if self.visible.contains_key(above) {
                 return io::ErrorKind::NotADirectory.into();
             }
             above = parent(above);
@@ -63,7 +63,7 @@ impl Names {
 
     /// The files of a directory.
     pub fn inodes_in(&self, dir: &str) -> impl Iterator<Item = u64> {
-        let here = self.seen.range(dir.to_owned()..).skip_while(move |(path, _)| *path == dir);
+        let here = self.visible.range(dir.to_owned()..).skip_while(move |(path, _)| *path == dir);
         here.take_while(move |(path, _)| path.starts_with(dir))
             .filter(move |(path, _)| parent(path) == dir)
             .map(|(_, &inode)| inode)
@@ -73,7 +73,7 @@ impl Names {
         if !self.is_dir(dir) {
             return None;
         }
-        let paths = self.dirs.iter().chain(self.seen.keys());
+        let paths = self.dirs.iter().chain(self.visible.keys());
         let mut names: Vec<String> = paths
             .filter(|path| !path.is_empty() && parent(path) == dir)
             .map(|path| path.rsplit('/').next().unwrap_or(path).to_owned())
@@ -85,7 +85,7 @@ impl Names {
     pub fn create_dir(&mut self, dir: &str) -> io::Result<()> {
         let mut path = dir;
         while !path.is_empty() {
-            if self.seen.contains_key(path) {
+            if self.visible.contains_key(path) {
                 return Err(match path == dir {
                     true => io::ErrorKind::AlreadyExists.into(),
                     false => io::ErrorKind::NotADirectory.into(),
@@ -105,17 +105,17 @@ impl Names {
         self.change(Change::Create { path: path.to_owned(), inode });
     }
 
-    /// Returns what had the name before.
+    /// Returns the inode that was replaced.
     pub fn rename(&mut self, from: &str, to: &str) -> Option<u64> {
         let replaced = self.inode(to);
-        let inode = self.inode(from).expect("the caller has looked");
+        let inode = self.inode(from).expect("the caller checked that it exists");
         if from != to {
             self.change(Change::Rename { from: from.to_owned(), to: to.to_owned(), inode });
         }
         replaced
     }
 
-    /// Returns what had the name.
+    /// Returns the inode that was unlinked.
     pub fn remove(&mut self, path: &str) -> Option<u64> {
         let removed = self.inode(path);
         self.change(Change::Remove { path: path.to_owned() });
@@ -127,25 +127,24 @@ impl Names {
         let before: Vec<u64> = self.durable.values().copied().collect();
         let durable = &mut self.durable;
         self.pending.retain(|change| {
-            let ripe = change.touches(dir);
-            if ripe {
+            let is_synced = change.touches(dir);
+            if is_synced {
                 change.apply(durable);
             }
-            !ripe
+            !is_synced
         });
         before
     }
 
-    /// Each change that waits is kept or lost: a prefix of them, or (what the standard allows, and some file systems do)
-    /// any of them.
-    pub fn lose_power(&mut self, chance: &mut Chance, stats: &mut SimStats) {
+    /// Keeps either a prefix of the pending changes or any subset, which POSIX allows and some file systems do.
+    pub fn lose_power(&mut self, rng: &mut Rng, stats: &mut SimStats) {
         let pending = std::mem::take(&mut self.pending);
-        let in_order = chance.coin();
-        let prefix = chance.below(pending.len() as u64 + 1);
+        let in_order = rng.coin();
+        let prefix = rng.below(pending.len() as u64 + 1);
         for (number, change) in pending.iter().enumerate() {
             let kept = match in_order {
                 true => (number as u64) < prefix,
-                false => chance.coin(),
+                false => rng.coin(),
             };
             if kept {
                 change.apply(&mut self.durable);
@@ -154,7 +153,7 @@ impl Names {
                 stats.names_lost += 1;
             }
         }
-        self.seen = self.durable.clone();
+        self.visible = self.durable.clone();
     }
 
     /// Whether a file has a name, or could have one after a power loss.
@@ -163,16 +162,16 @@ impl Names {
             Change::Create { inode: it, .. } | Change::Rename { inode: it, .. } => *it == inode,
             Change::Remove { .. } => false,
         });
-        pending || self.seen.values().any(|it| *it == inode) || self.durable.values().any(|it| *it == inode)
+        pending || self.visible.values().any(|it| *it == inode) || self.durable.values().any(|it| *it == inode)
     }
 
     /// Every file with a name.
     pub fn inodes(&self) -> BTreeSet<u64> {
-        self.seen.values().copied().collect()
+        self.visible.values().copied().collect()
     }
 
     fn change(&mut self, change: Change) {
-        change.apply(&mut self.seen);
+        change.apply(&mut self.visible);
         self.pending.push(change);
     }
 }

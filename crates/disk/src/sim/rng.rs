@@ -1,14 +1,14 @@
-//! The generator behind a simulated disk: SplitMix64 (Steele, Lea, Flood 2014). Not for secrets.
+//! The random number generator of a simulated disk: SplitMix64 (Steele, Lea, Flood 2014). Not cryptographic.
 
 /// A stream of numbers that depends on its seed alone.
 #[derive(Debug)]
-pub(super) struct Chance {
+pub(super) struct Rng {
     state: u64,
 }
 
-impl Chance {
-    pub fn new(seed: u64) -> Chance {
-        Chance { state: seed }
+impl Rng {
+    pub fn new(seed: u64) -> Rng {
+        Rng { state: seed }
     }
 
     fn next(&mut self) -> u64 {
@@ -21,7 +21,7 @@ impl Chance {
 
     /// A number below `bound`, which is not zero.
     pub fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "nothing is below zero");
+        assert!(bound > 0, "the bound must be positive");
         self.next() % bound
     }
 
@@ -29,7 +29,7 @@ impl Chance {
         self.next() >> 63 == 1
     }
 
-    /// True with this probability. An impossible thing draws no number, so that adding a fault does not shift the others.
+    /// True with this probability. Zero draws no number, so that a disabled fault does not shift the others.
     pub fn happens(&mut self, probability: f64) -> bool {
         if probability <= 0.0 {
             return false;

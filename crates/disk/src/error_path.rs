@@ -1,34 +1,36 @@
 //! Errors that name the file they are about, once.
 //!
-//! The operating system says only "No space left on device". A disk adds which file or directory that was; who passes the
-//! error on knows a name too, sometimes only that of the directory. [`told`] shows the better of both.
+//! The operating system reports only "No space left on device". A disk adds the file or directory. Callers know a path
+//! too, but sometimes only the directory. [`told`] shows the more precise one.
 
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What the operating system said of a file.
+/// An I/O error with its path.
 #[derive(Debug)]
 struct Named {
-    /// What `file` is below of, if it is relative.
+    /// The base of `file`, if that is relative.
     root: Option<Arc<PathBuf>>,
     /// Empty for the root itself.
     file: String,
     reason: io::Error,
 }
 
-/// A file, relative to the root of its disk, and what the disk says of it. Shown as `file: reason`; of the root itself there is only
-/// the reason.
+/// A path relative to the root of its disk, and its error. Displayed as `file: reason`, or only the reason for the root
+/// itself.
 #[derive(Debug, Clone, Copy)]
+// RENAME: PathAndReason
 pub struct Told<'a> {
     /// The file or directory.
     pub file: &'a str,
-    /// The operating system's words.
+    /// The operating system's error.
     pub reason: &'a io::Error,
 }
 
-/// What `error` says. `file` is what it is about if it names nothing itself.
+/// Splits `error` into path and reason. `file` is used if the error carries no path.
+// RENAME: path_and_reason
 pub fn told<'a>(file: &'a str, error: &'a io::Error) -> Told<'a> {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Named>()) {
         Some(named) => Told { file: &named.file, reason: &named.reason },
@@ -36,7 +38,7 @@ pub fn told<'a>(file: &'a str, error: &'a io::Error) -> Told<'a> {
     }
 }
 
-/// The same error with a name: that of `file` below `root`, or of `file` alone. It keeps its kind.
+/// Adds the path `file`, relative to `root` if given, to an error. The error kind is preserved.
 pub(crate) fn named(root: Option<&Arc<PathBuf>>, file: &str, reason: io::Error) -> io::Error {
     io::Error::new(reason.kind(), Named { root: root.cloned(), file: file.to_owned(), reason })
 }
@@ -74,7 +76,7 @@ mod tests {
         let error = named(Some(&root), "member/log/3.wal", full());
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert_eq!(error.to_string(), "/data/member/log/3.wal: no storage space");
-        assert_eq!(told("member/log", &error).to_string(), "member/log/3.wal: no storage space", "it knows better");
+        assert_eq!(told("member/log", &error).to_string(), "member/log/3.wal: no storage space", "more precise");
         assert_eq!(told("member/log", &full()).to_string(), "member/log: no storage space");
         let error = named(Some(&root), "", full());
         assert_eq!(error.to_string(), "/data: no storage space");
