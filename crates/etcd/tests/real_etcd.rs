@@ -1,8 +1,7 @@
-//! A real etcd at the other end of the links: it must notice nothing.
+//! Tests the peer transport against a real etcd.
 //!
-//! Needs the feature `real-etcd` and, in `QUORATE_ETCD_BIN`, the directory with etcd's `etcd`. One process of it runs as
-//! half of a two-member cluster; the other half is this test, which speaks through `etcd::peer` and plays just enough of a
-//! raft member to be believed.
+//! Needs the feature `real-etcd`, and the directory with etcd's binary in `QUORATE_ETCD_BIN`. etcd runs as one member
+//! of a two-member cluster. This test is the other: a minimal mock of a raft member on top of `etcd::peer`.
 
 #![cfg(feature = "real-etcd")]
 
@@ -23,7 +22,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const TOKEN: &str = "etcd-cluster";
 
 /// The first eight bytes of a SHA-1, as etcd makes ids.
@@ -50,7 +49,7 @@ enum Event {
     Snapshot(u64, Vec<u8>),
 }
 
-struct Half {
+struct MockLocal {
     events: mpsc::UnboundedSender<Event>,
     members: Vec<Member>,
 }
@@ -67,7 +66,7 @@ impl SnapshotSink for Sink {
     }
 }
 
-impl Local for Half {
+impl Local for MockLocal {
     fn deliver(&self, message: Message) {
         let _ = self.events.send(Event::Delivered(message));
     }
@@ -76,7 +75,7 @@ impl Local for Half {
     fn removed(&self) {}
     fn has_run(&self, _: &str, _: store::roster::Member) {}
     fn snapshot(&self) -> io::Result<SnapshotBody> {
-        Err(io::Error::other("this half has no state"))
+        Err(io::Error::other("the mock has no state"))
     }
     fn receive_snapshot(&self, index: u64, _: bytes::Bytes) -> io::Result<Box<dyn SnapshotSink>> {
         Ok(Box::new(Sink(index, Vec::new(), self.events.clone())))
@@ -98,7 +97,7 @@ impl Local for Half {
         Box::pin(std::future::ready(Err(PromoteError::NotFound)))
     }
     fn hash_kv(&self, _: i64) -> Result<HashKv, String> {
-        Err("this half has no state".to_owned())
+        Err("the mock has no state".to_owned())
     }
     fn keep_alive(&self, _: i64) -> BoxFuture<Result<i64, LeaseError>> {
         Box::pin(std::future::ready(Err(LeaseError::NotFound)))
@@ -116,7 +115,7 @@ struct RealEtcd {
 }
 
 impl RealEtcd {
-    /// Starts `etcd` at these URLs, in a directory made of `peer`.
+    /// Starts `etcd` at these URLs, in a directory named after `peer`.
     fn start(peer: &str, client: &str, initial_cluster: &str) -> RealEtcd {
         let binaries = std::env::var("QUORATE_ETCD_BIN");
         let binaries = binaries.expect("QUORATE_ETCD_BIN names the directory with a real etcd; it is not set");
@@ -132,7 +131,7 @@ impl RealEtcd {
             .args(["--listen-client-urls", client, "--advertise-client-urls", client])
             .args(["--initial-cluster", initial_cluster])
             .args(["--snapshot-count", "10"])
-            // Requests have seconds, and a sync may take longer on a disk with much to write.
+            // On a busy disk, a sync can exceed the request timeout.
             .arg("--unsafe-no-fsync")
             .stdout(Stdio::null())
             .spawn()
@@ -151,9 +150,9 @@ impl RealEtcd {
         let _ = self.child.wait();
     }
 
-    /// Asks its JSON gateway.
+    /// Posts to its JSON gateway.
     async fn post(&self, path: &str, body: &str) -> String {
-        // It listens before long; until then the connection is refused.
+        // Connections are refused until etcd listens.
         let dial = async {
             loop {
                 match TcpStream::connect(&self.client).await {
@@ -162,13 +161,13 @@ impl RealEtcd {
                 }
             }
         };
-        let mut stream = tokio::time::timeout(PATIENCE, dial).await.expect("etcd listens to clients");
+        let mut stream = tokio::time::timeout(TIMEOUT, dial).await.expect("etcd listens to clients");
         let length = body.len();
         let request =
             format!("POST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut answer = String::new();
-        let read = tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer));
+        let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut answer));
         read.await.expect("etcd answers in time").unwrap();
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
         answer
@@ -184,14 +183,14 @@ impl Drop for RealEtcd {
     }
 }
 
-/// Our half of the cluster: a follower that believes everything, and leads when told to.
+/// The mock member: a follower that accepts everything. A test can also make it lead.
 struct Ours {
     id: u64,
     real: u64,
     peers: Peers,
     events: mpsc::UnboundedReceiver<Event>,
     log: Vec<Entry>,
-    /// The last state received, with its index.
+    /// The last snapshot received, with its index.
     stored: Option<(u64, Vec<u8>)>,
 }
 
@@ -202,7 +201,7 @@ impl Ours {
     }
 
     async fn next(&mut self) -> Event {
-        tokio::time::timeout(PATIENCE, self.events.recv()).await.expect("a word from etcd in time").unwrap()
+        tokio::time::timeout(TIMEOUT, self.events.recv()).await.expect("a message from etcd in time").unwrap()
     }
 
     /// Answers as a follower does. Returns the message.
@@ -246,12 +245,12 @@ async fn free_url() -> String {
     format!("http://{}", listener.local_addr().unwrap())
 }
 
-/// The links of a member with these ids, served at this listener.
+/// Starts the peer transport of the mock member on this listener.
 fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &str, members: Vec<Member>) -> Ours {
     let (events, receiver) = mpsc::unbounded_channel();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
     let identity = Identity { member_id: id, cluster_id, peer_urls: vec![our_url] };
-    let local = Arc::new(Half { events, members });
+    let local = Arc::new(MockLocal { events, members });
     let peers = Peers::new(
         identity,
         Duration::from_secs(1),
@@ -264,9 +263,9 @@ fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &s
     Ours { id, real, peers, events: receiver, log: Vec::new(), stored: None }
 }
 
-/// A new cluster of both.
+/// Starts a new cluster of etcd and the mock.
 async fn begin() -> (RealEtcd, Ours) {
-    // etcd makes this of its default peer URL; if ours differ, nothing below can work.
+    // etcd derives these ids from its default peer URL. The rest depends on computing the same ones.
     assert_eq!(member_id("http://localhost:2380"), 0x8e9e_05c5_2164_694d);
     assert_eq!(cluster_id(vec![0x8e9e_05c5_2164_694d]), 0xcdf8_1819_4e3a_8c32);
 
@@ -313,10 +312,10 @@ async fn etcd_leads_us_and_a_key_arrives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn etcd_follows_us_and_takes_our_appends() {
+async fn etcd_follows_us_and_accepts_our_appends() {
     let (_etcd, mut ours) = begin().await;
-    // We ask for its vote as after a transfer of leadership, so that it does not cling to its own. While it still writes
-    // for itself our log may be the shorter one; then it says no, leads again, and is asked again.
+    // Campaign as in a leadership transfer, so that etcd steps down. While it still appends entries, our log may be
+    // shorter. It then rejects the vote and is elected again, and we retry.
     let (term, last) = loop {
         let term = elect(&mut ours).await + 1;
         let last = ours.log.last().unwrap().clone();
@@ -341,7 +340,7 @@ async fn etcd_follows_us_and_takes_our_appends() {
     for sizes in [vec![0], vec![0, 0], vec![], vec![300_000], vec![0]] {
         let mut append = Message::new(MessageKind::App, 0);
         (append.index, append.log_term) = (next - 1, previous);
-        // Never committed, so etcd never looks inside.
+        // Never committed, so etcd never decodes them.
         append.entries = sizes
             .iter()
             .enumerate()
@@ -378,12 +377,12 @@ async fn etcd_follows_us_and_takes_our_appends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn etcd_sends_us_its_state() {
+async fn etcd_sends_us_a_snapshot() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
     let (real_url, client_url) = (free_url().await, free_url().await);
     let alone = format!("real={real_url}");
-    // It writes, alone, takes snapshots, and is told of us. Restarted, it no longer holds the entries before its snapshot.
+    // etcd writes and takes snapshots alone, then adds the mock. A restart drops the entries before its snapshot.
     let etcd = RealEtcd::start(&real_url, &client_url, &alone);
     for _ in 0..30 {
         etcd.post("/v3/kv/put", "{\"key\":\"a2V5LW9mLWV0Y2Q=\",\"value\":\"dmFsdWU=\"}").await;
@@ -409,12 +408,12 @@ async fn etcd_sends_us_its_state() {
     assert!(meta.index > 10 && meta.conf_state.voters.contains(&id), "{meta:?}");
     let (index, body) = ours.stored.take().expect("the state came before the message");
     assert_eq!(index, meta.index);
-    // bbolt's magic number, behind the header of its first page; then whole pages, and the key among them.
+    // bbolt's magic number, after the header of its first page; then whole pages, and the key among them.
     assert_eq!(body[16..20], 0xED0C_DAED_u32.to_le_bytes());
     assert_eq!(body.len() % 4096, 0);
     assert!(body.windows(11).any(|part| part == b"key-of-etcd"));
 
-    // Having it, we are sent what follows.
+    // After the snapshot is acknowledged, etcd sends the following entries.
     let mut answer = Message::new(MessageKind::AppResp, 0);
     answer.index = index;
     ours.send(answer, snap.term);

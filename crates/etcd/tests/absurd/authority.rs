@@ -1,4 +1,4 @@
-//! What clients name as the host of a request where it is none. etcd looks at it nowhere.
+//! Values of `:authority` that are not valid hosts. etcd ignores this field.
 
 use std::path::PathBuf;
 
@@ -9,12 +9,12 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
 use crate::client;
-use crate::harness::{self, PATIENCE};
+use crate::harness::{self, TIMEOUT};
 use crate::heads::answered;
 use crate::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, frame, literal};
 use crate::member::Attacked;
 
-/// Go's client 3.5.0, gRPC's C core with several addresses, and what somebody might think of.
+/// Values from the Go client 3.5.0 and from gRPC's C core with several addresses, and made-up ones.
 const AUTHORITIES: [&str; 10] = [
     "127.0.0.1:2379",
     "#initially=[127.0.0.1:2379]",
@@ -28,12 +28,12 @@ const AUTHORITIES: [&str; 10] = [
     "?",
 ];
 
-/// `:authority` with this text, to be remembered (RFC 7541, section 6.2.1), and the field that was remembered last.
-fn remembered(text: &str) -> Vec<u8> {
+/// `:authority` as a literal with incremental indexing (RFC 7541, section 6.2.1).
+fn indexed(text: &str) -> Vec<u8> {
     assert!(text.len() < 127, "one byte of length");
     [&[0x41, text.len() as u8], text.as_bytes()].concat()
 }
-const LAST_REMEMBERED: [u8; 1] = [0x80 | 62];
+const LAST_INDEXED: [u8; 1] = [0x80 | 62];
 
 fn range(stream: u32, authority: &[u8]) -> Vec<u8> {
     let pseudo = [(":method", "POST"), (":scheme", "http"), (":path", path::RANGE)];
@@ -52,17 +52,17 @@ async fn every_request_is_answered(title: &str, program: PathBuf) {
         let mut connection = attacked.connect().await;
         let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
         connection.write_all(&begin).await.expect("it listens");
-        for (stream, field) in [(1, remembered(authority)), (3, LAST_REMEMBERED.to_vec()), (5, remembered(authority))] {
+        for (stream, field) in [(1, indexed(authority)), (3, LAST_INDEXED.to_vec()), (5, indexed(authority))] {
             connection.write_all(&range(stream, &field)).await.expect("it listens");
-            let answer = timeout(PATIENCE, answered(&mut connection, stream)).await.expect("an answer in time");
+            let answer = timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response in time");
             let answer = answer.unwrap_or_else(|| panic!("{authority:?} is refused on stream {stream}"));
             assert_eq!((answer.header.is_some(), answer.count), (true, 1), "{authority:?}");
         }
     }
 }
 
-/// As a proxy does that carries several clients on one connection: which requests are answered.
-async fn behind_a_proper_host(title: &str, program: PathBuf) -> [bool; 3] {
+/// Alternates valid and invalid authorities on one connection, as a proxy might. Returns which requests succeed.
+async fn after_a_valid_host(title: &str, program: PathBuf) -> [bool; 3] {
     let attacked = Attacked::start(title, program).await;
     let mut connection = attacked.connect().await;
     let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
@@ -70,22 +70,23 @@ async fn behind_a_proper_host(title: &str, program: PathBuf) -> [bool; 3] {
     let mut all = [false; 3];
     for (at, authority) in [AUTHORITIES[0], AUTHORITIES[1], AUTHORITIES[0]].into_iter().enumerate() {
         let stream = 2 * at as u32 + 1;
-        connection.write_all(&range(stream, &remembered(authority))).await.expect("it listens");
-        all[at] = timeout(PATIENCE, answered(&mut connection, stream)).await.expect("an end in time").is_some();
+        connection.write_all(&range(stream, &indexed(authority))).await.expect("it listens");
+        all[at] =
+            timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response or reset in time").is_some();
     }
     all
 }
 
 #[tokio::test]
-async fn a_proxy_may_carry_any_host_behind_another() {
-    let answered = behind_a_proper_host("absurd-authority-proxy", harness::our_program()).await;
+async fn an_invalid_authority_may_follow_a_valid_one() {
+    let answered = after_a_valid_host("absurd-authority-proxy", harness::our_program()).await;
     assert_eq!(answered, [true; 3]);
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_answers_behind_a_proper_host() {
-    let answered = behind_a_proper_host("absurd-authority-proxy-real", harness::real_program()).await;
+async fn etcd_accepts_an_invalid_authority_after_a_valid_one() {
+    let answered = after_a_valid_host("absurd-authority-proxy-real", harness::real_program()).await;
     assert_eq!(answered, [true; 3]);
 }
 
@@ -96,6 +97,6 @@ async fn an_authority_may_be_anything() {
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_takes_any_authority() {
+async fn etcd_accepts_any_authority() {
     every_request_is_answered("absurd-authority-real", harness::real_program()).await;
 }

@@ -1,5 +1,5 @@
-//! Another client, on its own connection, that works all the while: it writes, reads back what it wrote, keeps a lease,
-//! and watches its own key. Nothing that others say may reach it.
+//! A well-behaved client on its own connection. It continuously writes a key, watches it, and renews a lease. Invalid
+//! requests of other clients must not affect it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,10 +18,10 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::client::{Reader, frame};
-use crate::harness::PATIENCE;
-use crate::member::{ASIDE, Attacked, BYSTANDERS_LEASE, ask, call};
+use crate::harness::TIMEOUT;
+use crate::member::{Attacked, BYSTANDERS_LEASE, IGNORED_PREFIX, ask, call};
 
-/// Codes that alarms give: those are meant to reach everybody.
+/// The codes that alarms cause. Alarms are meant to affect all clients.
 const ALARMED: [&str; 2] = ["8", "15"];
 
 pub struct Bystander {
@@ -36,24 +36,24 @@ impl Bystander {
         let mut client = attacked.client().await;
         let grant = LeaseGrantRequest { id: BYSTANDERS_LEASE, ttl: 3600 };
         let _: LeaseGrantResponse = call(&mut client, path::LEASE_GRANT, grant).await;
-        let (count, told) = (rounds.clone(), again.clone());
+        let (count, notify) = (rounds.clone(), again.clone());
         let working = tokio::spawn(async move {
-            let key = Bytes::from(format!("{ASIDE}mine"));
+            let key = Bytes::from(format!("{IGNORED_PREFIX}mine"));
             let create = WatchCreateRequest { key: key.clone(), ..Default::default() };
             let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
             let mut watching = client.begin(path::WATCH, &[]);
             watching.send.send_data(Bytes::from(frame(&create.encode_to_vec())), false).expect("a stream");
             let mut events = Reader::new(watching.body().await);
-            assert!(events.next::<WatchResponse>().await.expect("the stream goes on").created);
+            assert!(events.next::<WatchResponse>().await.expect("the stream is open").created);
             loop {
                 let value = Bytes::from(count.load(Ordering::Relaxed).to_string());
                 let put = PutRequest { key: key.clone(), value: value.clone(), ..Default::default() };
                 let (code, message) = ask(&mut client, path::PUT, &[], frame(&put.encode_to_vec())).await.grpc();
                 if code == "0" {
-                    // A deletion of all keys is a deletion of this one too.
+                    // Skip deletions: another client may delete all keys.
                     let kv = loop {
-                        let mut told: WatchResponse = events.next().await.expect("it goes on");
-                        let event = told.events.remove(0);
+                        let mut response: WatchResponse = events.next().await.expect("the stream is open");
+                        let event = response.events.remove(0);
                         if event.r#type() == EventType::Put {
                             break event.kv.expect("a key");
                         }
@@ -66,14 +66,14 @@ impl Bystander {
                 let kept = ask(&mut client, path::LEASE_KEEP_ALIVE, &[], keep).await;
                 assert_eq!(kept.message::<LeaseKeepAliveResponse>().ttl, 3600);
                 count.fetch_add(1, Ordering::Relaxed);
-                told.notify_waiters();
+                notify.notify_waiters();
             }
         });
         Bystander { rounds, again, working }
     }
 
-    /// Waits until it has gone round once more since now.
-    pub async fn goes_on(&self) {
+    /// Waits until it has completed another full round.
+    pub async fn wait_for_round(&self) {
         let upto = self.rounds.load(Ordering::Relaxed) + 2;
         let round = async {
             loop {
@@ -85,12 +85,12 @@ impl Bystander {
                 again.await;
             }
         };
-        timeout(PATIENCE, round).await.expect("the other client goes on");
+        timeout(TIMEOUT, round).await.expect("the other client makes progress");
     }
 
-    /// Ends it; what disturbed it comes up here.
+    /// Stops it, and panics if it has failed.
     pub async fn end(self) {
-        self.goes_on().await;
+        self.wait_for_round().await;
         self.working.abort();
         let ended = self.working.await;
         assert!(ended.is_err_and(|error| error.is_cancelled()), "the other client was disturbed");

@@ -1,5 +1,5 @@
-//! Each case is sent to a running member; the answer is a status with etcd's code and words, as `refusals.txt` has them,
-//! and what was refused has changed nothing.
+//! Sends each case to a running member. The status must have etcd's code and message, as recorded in `refusals.txt`,
+//! and a refused request must change nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -13,56 +13,56 @@ use proto::v3lockpb::{UnlockRequest, UnlockResponse};
 use tokio::time::timeout;
 
 use crate::bystander::Bystander;
-use crate::cases::{Case, Form, cases, sensible};
+use crate::cases::{Case, Form, cases, valid_message};
 use crate::client::{Client, Reader, frame};
-use crate::harness::{self, PATIENCE};
-use crate::member::{ASIDE, Attacked, ask, call, disarm, revoke, state};
+use crate::harness::{self, TIMEOUT};
+use crate::member::{Attacked, IGNORED_PREFIX, ask, call, disarm, revoke, state};
 use crate::refusals;
 use crate::schema::{Method, Schema};
 use crate::wire;
 
-/// The watch whose creation shows that what was said before has been heard.
+/// The id of a watch whose creation proves that the previous request was processed.
 const MARKER: i64 = 4242;
-/// What unreadable bytes are answered with, up to the reader's own words: alone, and in a stream.
+/// The prefix of the error for undecodable bytes: in a unary call, and in a stream.
 const UNREADABLE: [&str; 2] = ["grpc: error unmarshalling request", "grpc: failed to unmarshal the received message"];
 /// Codes that any of the cases may be answered with.
 const CODES: [&str; 9] = ["0", "2", "3", "5", "8", "9", "11", "12", "13"];
-/// Txns in each other in a txn, as `--max-txn-ops` lets them: each may have an operation less than the one around it.
+/// The nesting depth that `--max-txn-ops` allows: each txn may have one operation fewer than its parent.
 const NESTED_MAX: usize = 127;
-/// What is read at all.
+/// The greatest depth that is decoded.
 const READ_MAX: usize = store::nested::DEPTH_MAX - 1;
 
 const TOO_MANY: &str = "etcdserver: too many operations in txn request";
 
-type Said = (String, String);
+type Outcome = (String, String);
 
-/// What a member says to a case: the code, and the words or why a watch was refused.
-async fn send(client: &mut Client, method: &Method, message: &[u8]) -> Said {
-    let (code, words) = match method.name.as_str() {
+/// Sends a case. Returns the code, and the message or the cancel reason of a watch.
+async fn send(client: &mut Client, method: &Method, message: &[u8]) -> Outcome {
+    let (code, text) = match method.name.as_str() {
         "Watch" => watch(client, &method.path, message).await,
         "Election/Observe" | "Health/Watch" => begin(client, &method.path, message).await,
         _ => ask(client, &method.path, &[], frame(message)).await.grpc(),
     };
-    match UNREADABLE.iter().find(|unreadable| words.starts_with(**unreadable)) {
+    match UNREADABLE.iter().find(|unreadable| text.starts_with(**unreadable)) {
         Some(unreadable) => (code, (*unreadable).to_owned()),
-        None => (code, words),
+        None => (code, text),
     }
 }
 
-/// What bytes are answered with that are no message.
-fn unreadable(is_streaming: bool) -> Said {
+/// The status for undecodable bytes.
+fn unreadable(is_streaming: bool) -> Outcome {
     ("13".to_owned(), UNREADABLE[usize::from(is_streaming)].to_owned())
 }
 
-/// A call that goes on for ever if it is not refused, which it is before another one is answered.
-async fn begin(client: &mut Client, path: &str, message: &[u8]) -> Said {
+/// Starts a call that never ends unless it is refused. A refusal arrives before the response to the next call.
+async fn begin(client: &mut Client, path: &str, message: &[u8]) -> Outcome {
     let mut call = client.begin(path, &[]);
-    call.send.send_data(Bytes::from(frame(message)), true).expect("the connection stands");
+    call.send.send_data(Bytes::from(frame(message)), true).expect("the connection is open");
     let status = ask(client, proto::methods::path::STATUS, &[], frame(b"")).await;
     assert_eq!(status.grpc().0, "0");
     match timeout(Duration::ZERO, call.response).await {
         Ok(head) => {
-            let head = head.expect("a head");
+            let head = head.expect("response headers");
             let field = |name| head.headers().get(name).map_or("", |value| value.to_str().unwrap_or("?")).to_owned();
             match field("grpc-status") {
                 code if code.is_empty() => ("0".to_owned(), String::new()),
@@ -73,41 +73,41 @@ async fn begin(client: &mut Client, path: &str, message: &[u8]) -> Said {
     }
 }
 
-async fn watch(client: &mut Client, path: &str, message: &[u8]) -> Said {
-    let key = Bytes::from(format!("{ASIDE}marker"));
+async fn watch(client: &mut Client, path: &str, message: &[u8]) -> Outcome {
+    let key = Bytes::from(format!("{IGNORED_PREFIX}marker"));
     let marker = WatchCreateRequest { key, watch_id: MARKER, ..Default::default() };
     let marker = WatchRequest { request_union: Some(RequestUnion::CreateRequest(marker)) };
     let mut call = client.begin(path, &[]);
-    let said = [frame(message), frame(&marker.encode_to_vec())].concat();
-    call.send.send_data(Bytes::from(said), false).expect("the connection stands");
-    let heard = async {
-        let head = call.response.await.expect("a head");
+    let frames = [frame(message), frame(&marker.encode_to_vec())].concat();
+    call.send.send_data(Bytes::from(frames), false).expect("the connection is open");
+    let received = async {
+        let head = call.response.await.expect("response headers");
         if let Some(code) = head.headers().get("grpc-status") {
-            let words = head.headers().get("grpc-message").map_or("", |words| words.to_str().unwrap_or("?"));
-            return (code.to_str().unwrap_or("?").to_owned(), words.to_owned());
+            let text = head.headers().get("grpc-message").map_or("", |text| text.to_str().unwrap_or("?"));
+            return (code.to_str().unwrap_or("?").to_owned(), text.to_owned());
         }
-        let (mut told, mut reason) = (Reader::new(head.into_body()), String::new());
-        while let Some(response) = told.next::<WatchResponse>().await {
+        let (mut reader, mut reason) = (Reader::new(head.into_body()), String::new());
+        while let Some(response) = reader.next::<WatchResponse>().await {
             if response.created && response.watch_id == MARKER {
                 return ("0".to_owned(), reason);
             }
             reason.push_str(&response.cancel_reason);
         }
-        told.end().await
+        reader.end().await
     };
-    timeout(PATIENCE, heard).await.expect("an answer in time")
+    timeout(TIMEOUT, received).await.expect("a response in time")
 }
 
-/// One case and what was said to it.
+/// The result of one case.
 struct Answer {
     method: String,
     form: Form,
-    said: Said,
-    /// What is said to it if it is no message.
-    unreadable: Said,
+    outcome: Outcome,
+    /// The expected status if the case is undecodable.
+    unreadable: Outcome,
 }
 
-/// The answers to all cases that `wanted` lets through, by title, and what went wrong on the way.
+/// Runs the cases that `wanted` selects. Returns their results by title, and any failures.
 async fn attack(
     attacked: &Attacked,
     wanted: impl Fn(&Method, &Case) -> bool,
@@ -120,22 +120,22 @@ async fn attack(
         let whole = ["Cluster", "Maintenance"].iter().any(|service| method.path.contains(service));
         let mut before = state(&mut client, whole).await;
         for case in cases(&schema, method).into_iter().filter(|case| wanted(method, case)) {
-            let said = send(&mut client, method, &case.message).await;
+            let outcome = send(&mut client, method, &case.message).await;
             match method.name.as_str() {
-                "Lock/Lock" | "Election/Campaign" | "Election/Proclaim" => let_go(&mut client).await,
-                // etcd makes a lease for it, which nobody uses.
+                "Lock/Lock" | "Election/Campaign" | "Election/Proclaim" => release_locks(&mut client).await,
+                // etcd grants an unused lease for this call.
                 "Election/Resign" => revoke(&mut client).await,
-                "Alarm" if said.0 == "0" => disarm(&mut client).await,
-                "LeaseGrant" if said.0 == "0" => revoke(&mut client).await,
+                "Alarm" if outcome.0 == "0" => disarm(&mut client).await,
+                "LeaseGrant" if outcome.0 == "0" => revoke(&mut client).await,
                 _ => {}
             }
             let after = state(&mut client, whole).await;
-            if said.0 != "0" && before != after {
+            if outcome.0 != "0" && before != after {
                 wrong.push(format!("{} was refused and changed something: {before:?} {after:?}", case.title));
             }
             before = after;
             let unreadable = unreadable(method.is_streaming);
-            let answer = Answer { method: method.name.clone(), form: case.form, said, unreadable };
+            let answer = Answer { method: method.name.clone(), form: case.form, outcome, unreadable };
             answers.insert(case.title, answer);
         }
     }
@@ -143,7 +143,7 @@ async fn attack(
 }
 
 /// Deletes the keys of all locks and elections, so that the next one need not wait.
-async fn let_go(client: &mut Client) {
+async fn release_locks(client: &mut Client) {
     let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), keys_only: true, ..Default::default() };
     let all: RangeResponse = call(client, proto::methods::path::RANGE, all).await;
     for kv in all.kvs.into_iter().filter(|kv| kv.key.contains(&b'/')) {
@@ -153,9 +153,9 @@ async fn let_go(client: &mut Client) {
     revoke(client).await;
 }
 
-/// Methods that are not served yet say so whatever they are asked.
-fn is_served(said: &Said) -> bool {
-    !(said.0 == "12" && said.1.ends_with("is not implemented yet"))
+/// Unimplemented methods return the same error for any request.
+fn is_served(outcome: &Outcome) -> bool {
+    !(outcome.0 == "12" && outcome.1.ends_with("is not implemented yet"))
 }
 
 #[tokio::test]
@@ -166,18 +166,18 @@ async fn every_field_with_every_absurd_value() {
     bystander.end().await;
     assert!(answers.len() > 4000, "{} cases", answers.len());
     let mut absent = BTreeSet::new();
-    for (title, Answer { method, form, said, unreadable }) in &answers {
-        if !CODES.contains(&said.0.as_str()) {
-            wrong.push(format!("{title}: {said:?}"));
+    for (title, Answer { method, form, outcome, unreadable }) in &answers {
+        if !CODES.contains(&outcome.0.as_str()) {
+            wrong.push(format!("{title}: {outcome:?}"));
         }
-        let first = &answers[&format!("{method} as it should be")].said;
+        let first = &answers[&format!("{method} as it should be")].outcome;
         if !is_served(first) {
             absent.insert(method);
-            if said != first {
-                wrong.push(format!("{title}: {said:?}, and there is no such method yet"));
+            if outcome != first {
+                wrong.push(format!("{title}: {outcome:?}, and there is no such method yet"));
             }
-        } else if *form == Form::Broken && said != unreadable {
-            wrong.push(format!("{title} is no message: {said:?}"));
+        } else if *form == Form::Malformed && outcome != unreadable {
+            wrong.push(format!("{title} is malformed: {outcome:?}"));
         }
     }
     assert_eq!(
@@ -185,18 +185,19 @@ async fn every_field_with_every_absurd_value() {
         15
     );
     let refused = |(_, answer): &(&String, &Answer)| {
-        let (code, words) = &answer.said;
-        answer.form == Form::Whole && is_served(&answer.said) && (code != "0" || !words.is_empty())
+        let (code, text) = &answer.outcome;
+        answer.form == Form::WellFormed && is_served(&answer.outcome) && (code != "0" || !text.is_empty())
     };
-    let said = answers.iter().filter(refused).map(|(title, answer)| (title.clone(), answer.said.clone())).collect();
-    wrong.extend(refusals::compare(&said));
-    assert!(wrong.is_empty(), "{} cases went otherwise:\n{}", wrong.len(), wrong.join("\n"));
+    let outcome =
+        answers.iter().filter(refused).map(|(title, answer)| (title.clone(), answer.outcome.clone())).collect();
+    wrong.extend(refusals::compare(&outcome));
+    assert!(wrong.is_empty(), "{} cases failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// The real one, asked the same, says the same.
+/// etcd returns the same statuses for the same cases.
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_refuses_the_same_with_the_same_words() {
+async fn etcd_refuses_the_same_cases_with_the_same_messages() {
     let wanted = |method: &Method, case: &Case| {
         let absent = ["RangeStream", "Defragment", "Snapshot", "Downgrade", "MoveLeader", "Election/Observe"];
         let served = !absent.contains(&method.name.as_str());
@@ -206,28 +207,28 @@ async fn etcd_refuses_the_same_with_the_same_words() {
         let reads = !method.path.contains("Cluster") || method.name == "MemberList";
         served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
     };
-    // Thousands of requests wait for one another here; nothing of it has to outlive the test.
+    // Thousands of requests run sequentially, and none needs to be durable.
     let attacked = Attacked::start_with("absurd-real", harness::real_program(), &["--unsafe-no-fsync"]).await;
     let (answers, mut wrong) = attack(&attacked, wanted).await;
     assert!(answers.len() > 1000, "{} cases", answers.len());
     let expected = refusals::read();
-    for (title, Answer { form, said, unreadable, .. }) in &answers {
+    for (title, Answer { form, outcome, unreadable, .. }) in &answers {
         let fine = ("0".to_owned(), String::new());
-        let expected = if *form == Form::Broken { unreadable } else { expected.get(title).unwrap_or(&fine) };
-        if said != expected {
-            wrong.push(format!("{title}\n  written  {expected:?}\n  answered {said:?}"));
+        let expected = if *form == Form::Malformed { unreadable } else { expected.get(title).unwrap_or(&fine) };
+        if outcome != expected {
+            wrong.push(format!("{title}\n  written  {expected:?}\n  answered {outcome:?}"));
         }
     }
-    assert!(wrong.is_empty(), "{} cases go otherwise:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} cases failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// A txn with `depth` others inside, one in the other.
+/// A txn with `depth` levels of nested txns.
 fn nested(depth: usize) -> Vec<u8> {
-    (0..depth).fold(sensible(".etcdserverpb.TxnRequest"), |inner, _| wire::bytes(2, &wire::bytes(4, &inner)))
+    (0..depth).fold(valid_message(".etcdserverpb.TxnRequest"), |inner, _| wire::bytes(2, &wire::bytes(4, &inner)))
 }
 
-/// What is said to txns in txns of these depths, which change nothing.
-async fn dive(title: &str, program: PathBuf, depths: impl IntoIterator<Item = usize>) -> Vec<(usize, Said)> {
+/// Sends read-only txns nested to these depths and returns their statuses.
+async fn send_nested(title: &str, program: PathBuf, depths: impl IntoIterator<Item = usize>) -> Vec<(usize, Outcome)> {
     let attacked = Attacked::start(title, program).await;
     let bystander = Bystander::start(&attacked).await;
     let mut client = attacked.client().await;
@@ -242,28 +243,27 @@ async fn dive(title: &str, program: PathBuf, depths: impl IntoIterator<Item = us
     answers
 }
 
-fn expect(answers: Vec<(usize, Said)>) {
-    for (depth, (code, words)) in answers {
+fn expect(answers: Vec<(usize, Outcome)>) {
+    for (depth, (code, text)) in answers {
         if depth <= NESTED_MAX {
-            assert_eq!(code, "0", "{depth}: {words}");
+            assert_eq!(code, "0", "{depth}: {text}");
         } else if depth <= READ_MAX {
-            assert_eq!((&*code, &*words), ("3", TOO_MANY), "{depth}");
+            assert_eq!((&*code, &*text), ("3", TOO_MANY), "{depth}");
         } else {
-            assert!(code == "13" && words.starts_with(UNREADABLE[0]), "{depth}: {code} {words}");
+            assert!(code == "13" && text.starts_with(UNREADABLE[0]), "{depth}: {code} {text}");
         }
     }
 }
 
-/// They are taken as deep as etcd takes them. Reading has a bound: what lies far deeper is refused at that depth as far
-/// beyond it.
+/// Txns may be nested as deeply as in etcd. Beyond the decoder's limit, any depth is refused as undecodable.
 #[tokio::test]
-async fn txns_in_txns_in_txns() {
+async fn txn_nesting_is_limited() {
     let depths = (0..140).chain([READ_MAX, READ_MAX + 1, 1_000, 20_000]);
-    expect(dive("absurd-depth", harness::our_program(), depths).await);
+    expect(send_nested("absurd-depth", harness::our_program(), depths).await);
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_takes_txns_in_txns_as_deep() {
-    expect(dive("absurd-depth-real", harness::real_program(), (0..140).chain([READ_MAX])).await);
+async fn etcd_accepts_the_same_txn_nesting() {
+    expect(send_nested("absurd-depth-real", harness::real_program(), (0..140).chain([READ_MAX])).await);
 }

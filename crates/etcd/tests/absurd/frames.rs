@@ -1,5 +1,5 @@
-//! gRPC that is none: frames cut off, too long, compressed, of the wrong type, to paths that lead nowhere. With the feature
-//! `real-etcd` the real one is sent the same.
+//! Malformed gRPC: truncated, oversized and wrongly compressed frames, wrong content types, and unknown paths. With the
+//! feature `real-etcd`, the same is sent to etcd.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -13,16 +13,16 @@ use proto::methods::path;
 use tokio::time::timeout;
 
 use crate::bystander::Bystander;
-use crate::cases::sensible;
+use crate::cases::valid_message;
 use crate::client::{Answer, Client, flagged, frame};
-use crate::harness::{self, PATIENCE};
+use crate::harness::{self, TIMEOUT};
 use crate::member::{Attacked, ask, state};
 use crate::schema::Schema;
 
-/// What a message may have at most: `--max-request-bytes` and half a MiB.
+/// The message size limit: `--max-request-bytes` plus 512 KiB.
 const MESSAGE_BYTES_MAX: usize = 1_572_864 + (512 << 10);
 
-/// What is sent, and what comes back: the HTTP status, the code, the beginning of the words.
+/// A request and its expected HTTP status, gRPC code and message prefix.
 struct Attempt {
     title: String,
     verb: &'static str,
@@ -38,8 +38,8 @@ fn put() -> Vec<u8> {
 
 fn gzip(plain: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::best());
-    encoder.write_all(plain).expect("memory takes all");
-    encoder.finish().expect("memory takes all")
+    encoder.write_all(plain).expect("writing to memory succeeds");
+    encoder.finish().expect("writing to memory succeeds")
 }
 
 fn attempts() -> Vec<Attempt> {
@@ -70,16 +70,16 @@ fn attempts() -> Vec<Attempt> {
     let large = frame(&vec![0; MESSAGE_BYTES_MAX + 1]);
     attempt("has a byte too many", &[], large, (200, "8", "grpc: received message larger than max"));
     let large = frame(&vec![0xff; MESSAGE_BYTES_MAX]);
-    attempt("has as many as may be, of nothing", &[], large, (200, "13", "grpc: error unmarshalling request"));
+    attempt("garbage of the maximum size", &[], large, (200, "13", "grpc: error unmarshalling request"));
 
-    let squeezed = flagged(1, &gzip(&put()));
+    let compressed = flagged(1, &gzip(&put()));
     let (gzipped, identity) = ([("grpc-encoding", "gzip")], [("grpc-encoding", "identity")]);
-    attempt("gzip", &gzipped, squeezed.clone(), fine);
+    attempt("gzip", &gzipped, compressed.clone(), fine);
     attempt("gzip allowed and not used", &gzipped, whole.clone(), fine);
     attempt("identity", &identity, whole.clone(), fine);
-    let unsaid = (200, "13", "grpc: compressed flag set with identity or empty encoding");
-    attempt("compressed and unsaid", &[], squeezed.clone(), unsaid);
-    attempt("compressed with identity", &identity, squeezed.clone(), unsaid);
+    let undeclared = (200, "13", "grpc: compressed flag set with identity or empty encoding");
+    attempt("compressed without an encoding", &[], compressed.clone(), undeclared);
+    attempt("compressed with identity", &identity, compressed.clone(), undeclared);
     attempt(
         "no gzip",
         &gzipped,
@@ -96,12 +96,17 @@ fn attempts() -> Vec<Attempt> {
         (200, "8", "grpc: received message after decompression larger than max"),
     );
     for encoding in ["deflate", "zstd", "snappy", "GZIP", "gzip, identity"] {
-        let words = "grpc: Decompressor is not installed for grpc-encoding";
-        attempt(&format!("encoding {encoding}"), &[("grpc-encoding", encoding)], squeezed.clone(), (200, "12", words));
+        let message = "grpc: Decompressor is not installed for grpc-encoding";
+        attempt(
+            &format!("encoding {encoding}"),
+            &[("grpc-encoding", encoding)],
+            compressed.clone(),
+            (200, "12", message),
+        );
     }
     for flag in [2, 0x80, 0xff] {
-        let words = "grpc: received unexpected payload format";
-        attempt(&format!("flag {flag}"), &[], flagged(flag, &put()), (200, "13", words));
+        let message = "grpc: received unexpected payload format";
+        attempt(&format!("flag {flag}"), &[], flagged(flag, &put()), (200, "13", message));
     }
 
     for content_type in ["application/grpc+proto", "application/grpc;charset=utf-8", "Application/gRPC"] {
@@ -112,14 +117,14 @@ fn attempts() -> Vec<Attempt> {
         attempt(&format!("type {content_type:?}"), &[("content-type", content_type)], whole.clone(), refused);
     }
     for after in ["1x", "x", "", "S", "-1S", "123456789S", "1.5S"] {
-        let words = "malformed grpc-timeout";
-        attempt(&format!("timeout {after:?}"), &[("grpc-timeout", after)], whole.clone(), (200, "13", words));
+        let message = "malformed grpc-timeout";
+        attempt(&format!("timeout {after:?}"), &[("grpc-timeout", after)], whole.clone(), (200, "13", message));
     }
     for after in ["99999999H", "5S"] {
         attempt(&format!("timeout {after}"), &[("grpc-timeout", after)], whole.clone(), fine);
     }
 
-    for (path, words) in [
+    for (path, message) in [
         ("/", "malformed method name"),
         ("/x", "malformed method name"),
         ("//", "unknown service"),
@@ -132,7 +137,7 @@ fn attempts() -> Vec<Attempt> {
         ("/../etcdserverpb.KV/Put", "unknown service"),
     ] {
         let (path, body, fields) = (path.to_owned(), whole.clone(), Vec::new());
-        let expected = (200, "12", words);
+        let expected = (200, "12", message);
         attempts.push(Attempt { title: format!("path {path}"), verb: "POST", path, fields, body, expected });
     }
     for verb in ["PUT", "DELETE", "PATCH", "OPTIONS"] {
@@ -162,9 +167,9 @@ async fn attempt(client: &mut Client, attempt: &Attempt) -> Answer {
         );
     }
     let mut call = client.send(request.body(()).expect("a request"), false);
-    // The answer may come, and end the stream, before all of it is sent.
+    // The response may come, and end the stream, before all of it is sent.
     let _sent = call.send.send_data(Bytes::from(attempt.body.clone()), true);
-    timeout(PATIENCE, call.answer()).await.unwrap_or_else(|_| panic!("{} is not answered", attempt.title))
+    timeout(TIMEOUT, call.answer()).await.unwrap_or_else(|_| panic!("{} is not answered", attempt.title))
 }
 
 async fn try_all(program: PathBuf, title: &str, attempts: Vec<Attempt>) -> Vec<String> {
@@ -175,47 +180,47 @@ async fn try_all(program: PathBuf, title: &str, attempts: Vec<Attempt>) -> Vec<S
     let mut wrong = Vec::new();
     for one in attempts {
         let answer = attempt(&mut client, &one).await;
-        let ((code, words), (status, wanted, beginning)) = (answer.grpc(), one.expected);
-        if (answer.status.as_u16(), code.as_str()) != (status, wanted) || !words.starts_with(beginning) {
-            wrong.push(format!("{}: {} {code:?} {words:?}, not {:?}", one.title, answer.status, one.expected));
+        let ((code, message), (status, wanted, beginning)) = (answer.grpc(), one.expected);
+        if (answer.status.as_u16(), code.as_str()) != (status, wanted) || !message.starts_with(beginning) {
+            wrong.push(format!("{}: {} {code:?} {message:?}, not {:?}", one.title, answer.status, one.expected));
         }
     }
-    assert_eq!(state(&mut client, true).await, before, "what is left of it lies aside");
+    assert_eq!(state(&mut client, true).await, before, "only ignored keys were written");
     bystander.end().await;
     wrong
 }
 
 #[tokio::test]
-async fn frames_that_are_none() {
+async fn malformed_frames() {
     let wrong = try_all(harness::our_program(), "absurd-frames", attempts()).await;
-    assert!(wrong.is_empty(), "{} attempts went otherwise:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} attempts failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_takes_frames_that_are_none_alike() {
-    // grpc-go has other codes and words for these since then, or answers them where it ended the stream.
+async fn etcd_treats_malformed_frames_alike() {
+    // Since etcd 3.5.1, grpc-go has changed these codes and messages, or responds instead of ending the stream.
     let newer = ["type ", "verb ", "timeout ", "path /", "half of gzip", "64 MiB in"];
     let is_newer = |attempt: &Attempt| {
         attempt.title.contains(" of 19 bytes") || newer.iter().any(|kind| attempt.title.starts_with(kind))
     };
     let attempts = attempts().into_iter().filter(|attempt| !is_newer(attempt)).collect();
     let wrong = try_all(harness::real_program(), "absurd-frames-real", attempts).await;
-    assert!(wrong.is_empty(), "{} attempts went otherwise:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} attempts failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
 /// Every method reads a compressed request as a plain one.
 #[tokio::test]
-async fn every_method_takes_gzip() {
+async fn every_method_accepts_gzip() {
     let attacked = Attacked::start("absurd-gzip", harness::our_program()).await;
     let mut client = attacked.client().await;
     let methods = Schema::read().methods;
     assert!(methods.len() >= 25);
     for method in methods.iter().filter(|method| !method.is_streaming) {
-        let plain = sensible(&method.input);
+        let plain = valid_message(&method.input);
         let expected = ask(&mut client, &method.path, &[], frame(&plain)).await.grpc();
-        let squeezed = flagged(1, &gzip(&plain));
-        let answer = ask(&mut client, &method.path, &[("grpc-encoding", "gzip")], squeezed).await.grpc();
+        let compressed = flagged(1, &gzip(&plain));
+        let answer = ask(&mut client, &method.path, &[("grpc-encoding", "gzip")], compressed).await.grpc();
         // A compaction cannot be done twice.
         if method.name != "Compact" {
             assert_eq!(answer, expected, "{}", method.name);

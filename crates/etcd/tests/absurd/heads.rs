@@ -1,5 +1,5 @@
-//! Heads of requests that HTTP/2 forbids or that nobody expects: some are served, others reset, and the connection goes on
-//! with its other calls.
+//! Request headers that are unusual or forbidden by HTTP/2. Some calls are served and others reset. Other calls on the
+//! connection are unaffected.
 
 use std::path::PathBuf;
 
@@ -11,16 +11,16 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::client;
-use crate::harness::{self, PATIENCE};
+use crate::harness::{self, TIMEOUT};
 use crate::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, frame};
 use crate::member::Attacked;
 
-/// Fields in front of the proper ones, those behind them, and whether the call is served.
+/// Fields before the regular ones, fields after them, and whether the call is served.
 type Odd = (&'static [(&'static str, &'static [u8])], &'static [(&'static str, &'static [u8])], bool);
 
 const ODD: [Odd; 23] = [
     (&[], &[], true),
-    // gRPC has no use for these.
+    // gRPC ignores these.
     (&[], &[("te", b"gzip")], true),
     (&[], &[("content-length", b"5")], true),
     (&[], &[("content-length", b"500")], true),
@@ -28,7 +28,7 @@ const ODD: [Odd; 23] = [
     (&[], &[("content-length", b"5"), ("content-length", b"6")], true),
     (&[], &[("transfer-encoding", b"chunked"), ("upgrade", b"h2c"), ("keep-alive", b"5")], true),
     (&[], &[("proxy-connection", b"close"), ("host", b"somebody")], true),
-    // Values may have nearly everything in them.
+    // Values may contain almost any byte.
     (&[], &[("x-token", b"a\tb \xff")], true),
     (&[], &[("x-token", b"a\n")], false),
     (&[], &[("x-token", b"\n")], false),
@@ -47,12 +47,12 @@ const ODD: [Odd; 23] = [
     (&[], &[(":path", b"/behind")], false),
 ];
 
-/// A field that is remembered (RFC 7541, section 6.2.1).
-fn remembered((name, value): &(&str, &[u8])) -> Vec<u8> {
+/// A literal field with incremental indexing (RFC 7541, section 6.2.1).
+fn indexed((name, value): &(&str, &[u8])) -> Vec<u8> {
     [&[0x40, name.len() as u8], name.as_bytes(), &[value.len() as u8], value].concat()
 }
 
-fn range(stream: u32, front: &[u8], behind: &[u8]) -> Vec<u8> {
+fn range(stream: u32, front: &[u8], back: &[u8]) -> Vec<u8> {
     let proper: [(&str, &[u8]); 6] = [
         (":method", b"POST"),
         (":scheme", b"http"),
@@ -67,11 +67,11 @@ fn range(stream: u32, front: &[u8], behind: &[u8]) -> Vec<u8> {
         .collect();
     let range = RangeRequest { key: "k".into(), ..Default::default() };
     let message = client::frame(&range.encode_to_vec());
-    let head = frame(HEADERS, END_HEADERS, stream, &[front, &proper, behind].concat());
+    let head = frame(HEADERS, END_HEADERS, stream, &[front, &proper, back].concat());
     [head, frame(DATA, END_STREAM, stream, &message)].concat()
 }
 
-/// The message that is answered on this stream; none if it is reset or the connection ends.
+/// The response on this stream; `None` if the stream is reset or the connection closes.
 pub async fn answered(connection: &mut TcpStream, stream: u32) -> Option<RangeResponse> {
     loop {
         let mut head = [0; 9];
@@ -87,38 +87,39 @@ pub async fn answered(connection: &mut TcpStream, stream: u32) -> Option<RangeRe
     }
 }
 
-async fn only_the_call_is_concerned(title: &str, program: PathBuf) {
+async fn only_the_call_is_affected(title: &str, program: PathBuf) {
     let attacked = Attacked::start(title, program).await;
     let mut wrong = Vec::new();
-    for (front, behind, is_served) in ODD {
+    for (front, back, is_served) in ODD {
         let mut connection = attacked.connect().await;
         let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
         connection.write_all(&begin).await.expect("it listens");
         let (mut first, mut last): (Vec<u8>, Vec<u8>) =
-            (front.iter().flat_map(remembered).collect(), behind.iter().flat_map(remembered).collect());
+            (front.iter().flat_map(indexed).collect(), back.iter().flat_map(indexed).collect());
         let newest = 0x80 | 62;
         for (stream, is_served) in [(1, is_served), (3, true), (5, is_served), (7, true)] {
             let odd = if stream % 4 == 1 { range(stream, &first, &last) } else { range(stream, &[], &[]) };
             connection.write_all(&odd).await.expect("it listens");
-            let answer = timeout(PATIENCE, answered(&mut connection, stream)).await.expect("an end in time");
+            let answer =
+                timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response or reset in time");
             if answer.is_some_and(|answer| answer.count == 1) != is_served {
-                wrong.push(format!("{front:?} {behind:?} on stream {stream}"));
+                wrong.push(format!("{front:?} {back:?} on stream {stream}"));
             }
-            // From now on both sides know the fields: the last one is referred to.
+            // The fields are now in the dynamic table. Later requests refer to the last one by index.
             first = if front.is_empty() { Vec::new() } else { vec![newest] };
-            last = if behind.is_empty() { Vec::new() } else { vec![newest] };
+            last = if back.is_empty() { Vec::new() } else { vec![newest] };
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[tokio::test]
-async fn an_odd_head_concerns_its_own_call_at_most() {
-    only_the_call_is_concerned("absurd-heads", harness::our_program()).await;
+async fn unusual_headers_affect_only_their_own_call() {
+    only_the_call_is_affected("absurd-heads", harness::our_program()).await;
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn etcd_serves_and_resets_the_same() {
-    only_the_call_is_concerned("absurd-heads-real", harness::real_program()).await;
+    only_the_call_is_affected("absurd-heads-real", harness::real_program()).await;
 }

@@ -1,11 +1,11 @@
-//! What no client should say: every field of every request with every absurd value, frames that are none, HTTP/2 that is
-//! none. Nothing of it may end a member, harm another client, or change what it was refused to change.
+//! Invalid client input: extreme values in every field of every request, malformed gRPC, and malformed HTTP/2. None of
+//! it may crash a member or affect another client, and refused requests must change nothing.
 
 #[path = "../edge/client.rs"]
-#[allow(dead_code, reason = "made for the edge's own tests too")]
+#[allow(dead_code, reason = "each test program uses its own part")]
 mod client;
 #[path = "../cluster/harness.rs"]
-#[allow(dead_code, reason = "made for clusters of several members too")]
+#[allow(dead_code, reason = "each test program uses its own part")]
 mod harness;
 #[path = "../edge/http2_frames.rs"]
 mod http2_frames;

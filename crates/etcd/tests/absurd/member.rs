@@ -1,4 +1,4 @@
-//! A member under attack, and what it holds.
+//! The member under test, and snapshots of its state.
 
 use std::path::PathBuf;
 
@@ -13,16 +13,16 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::client::{Answer, Client, frame};
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
-/// A member alone leads as soon as it has waited for others.
+/// Short timeouts, so that a single member elects itself quickly.
 const QUICK: [&str; 4] = ["--heartbeat-interval", "10", "--election-timeout", "100"];
-/// Keys of the bystander begin with this, and are not looked at here.
-pub const ASIDE: &str = "\u{f8ff}";
+/// The prefix of keys that [`state`] ignores, such as the bystander's.
+pub const IGNORED_PREFIX: &str = "\u{f8ff}";
 
 /// The attacked key's lease.
 pub const LEASE: i64 = 7;
-/// What the bystander keeps.
+/// The lease that the bystander renews.
 pub const BYSTANDERS_LEASE: i64 = 4711;
 
 pub struct Attacked {
@@ -30,7 +30,7 @@ pub struct Attacked {
     pub port: u16,
 }
 
-/// All that a refused request must leave as it was.
+/// The state that a refused request must not change.
 #[derive(Debug, PartialEq)]
 pub struct State {
     kvs: Vec<proto::mvccpb::KeyValue>,
@@ -40,7 +40,7 @@ pub struct State {
 }
 
 impl Attacked {
-    /// A member with two keys and a lease.
+    /// Starts a member with a lease and two versions of one key.
     pub async fn start(title: &str, program: PathBuf) -> Attacked {
         Attacked::start_with(title, program, &[]).await
     }
@@ -68,14 +68,14 @@ impl Attacked {
 
     pub async fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await.expect("the member listens");
-        stream.set_nodelay(true).expect("a socket can be told so");
+        stream.set_nodelay(true).expect("TCP_NODELAY can be set");
         stream
     }
 }
 
-/// What the member holds; alarms and members only `whole`, they go through the log.
+/// Reads the member's state. Alarms and members are included only if `whole`, because that goes through the log.
 pub async fn state(client: &mut Client, whole: bool) -> State {
-    let range = RangeRequest { key: "\0".into(), range_end: ASIDE.into(), ..Default::default() };
+    let range = RangeRequest { key: "\0".into(), range_end: IGNORED_PREFIX.into(), ..Default::default() };
     let range: RangeResponse = call(client, path::RANGE, range).await;
     let leases: LeaseLeasesResponse = call(client, path::LEASE_LEASES, LeaseLeasesRequest {}).await;
     let mut leases: Vec<i64> = leases.leases.iter().map(|lease| lease.id).collect();
@@ -94,7 +94,7 @@ async fn alarms(client: &mut Client) -> Vec<(u64, i32)> {
     alarms.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect()
 }
 
-/// Takes back every alarm, so that the next request meets a member that takes all.
+/// Disarms all alarms, so that they do not affect the next request.
 pub async fn disarm(client: &mut Client) {
     for (member_id, alarm) in alarms(client).await {
         let request = AlarmRequest { action: 2, member_id, alarm };
@@ -102,26 +102,26 @@ pub async fn disarm(client: &mut Client) {
     }
 }
 
-/// Takes back every lease but those that belong here: some end by themselves, in the middle of anything.
+/// Revokes all leases except the two fixed ones. Others could expire during a later case.
 pub async fn revoke(client: &mut Client) {
     let leases: LeaseLeasesResponse = call(client, path::LEASE_LEASES, LeaseLeasesRequest {}).await;
     for lease in leases.leases.iter().filter(|lease| ![LEASE, BYSTANDERS_LEASE].contains(&lease.id)) {
-        // It may have ended meanwhile.
+        // It may have expired meanwhile.
         let _gone =
             ask(client, path::LEASE_REVOKE, &[], frame(&LeaseRevokeRequest { id: lease.id }.encode_to_vec())).await;
     }
 }
 
-/// A call that is in order, and must be answered so.
+/// A valid call that must succeed.
 pub async fn call<R: Message + Default>(client: &mut Client, path: &str, request: impl Message) -> R {
     let answer = ask(client, path, &[], frame(&request.encode_to_vec())).await;
     assert_eq!(answer.grpc(), ("0".to_owned(), String::new()), "{path}");
     answer.message()
 }
 
-/// A call of any body, answered in time.
+/// Sends any body and waits for the response, with a timeout.
 pub async fn ask(client: &mut Client, path: &str, fields: &[(&str, &str)], body: Vec<u8>) -> Answer {
     let mut call = client.begin(path, fields);
-    call.send.send_data(Bytes::from(body), true).expect("the connection stands");
-    timeout(PATIENCE, call.answer()).await.unwrap_or_else(|_| panic!("{path} is not answered"))
+    call.send.send_data(Bytes::from(body), true).expect("the connection is open");
+    timeout(TIMEOUT, call.answer()).await.unwrap_or_else(|_| panic!("{path} is not answered"))
 }

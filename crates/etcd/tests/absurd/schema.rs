@@ -1,4 +1,4 @@
-//! What requests there are and what is in them, out of the descriptors that clients are given.
+//! The methods and their request fields, read from the protobuf descriptors.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorSet};
 
-/// Services whose requests are looked at: package, service, what stands in front of its methods' names here.
+/// The services under test: package, service, and the prefix of its methods in case titles.
 const SERVICES: [(&str, &str, &str); 11] = [
     ("etcdserverpb", "KV", ""),
     ("etcdserverpb", "Watch", ""),
@@ -43,7 +43,7 @@ pub struct Field {
     pub number: u32,
     pub kind: Kind,
     pub is_repeated: bool,
-    /// Other fields of which only one can be there.
+    /// The other fields of the same oneof.
     pub siblings: Vec<u32>,
 }
 
@@ -53,7 +53,7 @@ pub enum Kind {
     Text,
     Integer,
     Bool,
-    /// With the first number that has no name.
+    /// Holds the first undefined value.
     Enum(i64),
     Message(String),
 }
@@ -70,7 +70,7 @@ impl Schema {
             }
             for service in &file.service {
                 let known = |known: &&(&str, &str, &str)| (known.0, known.1) == (file.package(), service.name());
-                let (package, name, front) = SERVICES.iter().find(known).expect("every service is looked at");
+                let (package, name, front) = SERVICES.iter().find(known).expect("every service is listed");
                 schema.methods.extend(service.method.iter().map(|method| Method {
                     name: format!("{front}{}", method.name()),
                     path: format!("/{package}.{name}/{}", method.name()),

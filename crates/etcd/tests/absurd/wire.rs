@@ -17,7 +17,7 @@ pub fn bytes(number: u32, value: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A field that says it is `claimed` bytes long.
+/// A field with a declared length of `claimed` bytes.
 pub fn claims(number: u32, claimed: u64, value: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     encode_key(number, WireType::LengthDelimited, &mut out);
@@ -26,7 +26,7 @@ pub fn claims(number: u32, claimed: u64, value: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A number of more bytes than numbers have.
+/// A varint that exceeds the maximum length.
 pub fn endless_varint(number: u32) -> Vec<u8> {
     let mut out = Vec::new();
     encode_key(number, WireType::Varint, &mut out);

@@ -1,6 +1,7 @@
-//! What a lease has left survives a change of leader, and a renewal does too: real processes of this very program, which
-//! runs a member when it is called with `--as-member`, so that checkpoints are made every second and not every five
-//! minutes, which no flag can say.
+//! A lease's remaining TTL and its renewals survive a leader change.
+//!
+//! With `--as-member`, this test program runs a member that checkpoints every second. No flag can change the default of
+//! five minutes.
 
 #[path = "../cluster/harness.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]
@@ -16,7 +17,7 @@ use std::time::{Duration, Instant};
 
 const AS_MEMBER: &str = "--as-member";
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Seconds of the leases here.
+/// The TTL of all leases, in seconds.
 const TTL: u64 = 12;
 
 fn main() -> ExitCode {
@@ -27,8 +28,8 @@ fn main() -> ExitCode {
     let wanted = |name: &str| arguments.iter().all(|word| word.starts_with('-') || name.contains(word));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.expect("a runtime").block_on(async {
-        if wanted("what_is_left_survives_a_change_of_leader") {
-            what_is_left_survives_a_change_of_leader().await;
+        if wanted("the_remaining_ttl_survives_a_leader_change") {
+            the_remaining_ttl_survives_a_leader_change().await;
         }
         #[cfg(feature = "real-etcd")]
         if wanted("beside_the_real_etcd") {
@@ -38,7 +39,7 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The member that the flags describe, but for how often it makes checkpoints.
+/// Runs the member that the flags describe, with a shorter checkpoint interval.
 fn run_member(arguments: &[String]) -> ExitCode {
     let Ok(Action::Run(mut config, _)) = flags::parse(arguments, &[]) else { return ExitCode::from(2) };
     assert!(config.lease_checkpoint_interval.is_some(), "the gate is on");
@@ -47,7 +48,7 @@ fn run_member(arguments: &[String]) -> ExitCode {
     ExitCode::from(etcd::serve::main(&config) as u8)
 }
 
-/// Members of this program.
+/// Plans a cluster with lease checkpoints enabled.
 fn plan(title: &str, programs: Vec<PathBuf>) -> Cluster {
     let myself = std::env::current_exe().expect("this program has a name");
     let mut cluster = Cluster::plan_of(title, programs, &[]);
@@ -76,37 +77,38 @@ async fn grant_with_key(client: &Client, id: i64) {
     client.put(put).await.expect("a put");
 }
 
-async fn is_there(client: &Client, id: i64) -> bool {
+async fn exists(client: &Client, id: i64) -> bool {
     let range = RangeRequest { key: key(id).into(), ..RangeRequest::default() };
     client.range(range).await.expect("a range").count == 1
 }
 
-async fn left(client: &Client, id: i64) -> i64 {
-    client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await.expect("an answer").ttl
+async fn remaining_ttl(client: &Client, id: i64) -> i64 {
+    client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await.expect("a response").ttl
 }
 
-/// Two leases are granted; when eight of their twelve seconds have gone one is renewed and the leader is killed. The
-/// other one ends when it would have ended, and the renewed one when the renewal has said. Returns the cluster.
+/// Grants two leases. After eight of their twelve seconds, renews one and kills the leader. The other must expire at
+/// its original deadline, and the renewed one a full TTL after the renewal. Returns the cluster.
 async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
     let others = cluster.others(leader);
     let client = cluster.client_of(&others);
     grant_with_key(&client, 1).await;
     let granted = Instant::now();
     grant_with_key(&client, 2).await;
-    harness::until("two thirds of the time have gone", async || (left(&client, 1).await <= 4).then_some(())).await;
-    // It was checkpointed several times by now, so this takes a checkpoint back.
+    harness::until("two thirds of the TTL have passed", async || (remaining_ttl(&client, 1).await <= 4).then_some(()))
+        .await;
+    // The lease has been checkpointed by now, so the renewal must clear the checkpoint.
     let asked = Instant::now();
-    let renewed = client.lease_keep_alive_once(2).await.expect("it can be kept");
+    let renewed = client.lease_keep_alive_once(2).await.expect("the renewal succeeds");
     assert_eq!(renewed.ttl, TTL as i64);
     cluster.members[leader].kill();
 
-    harness::goes(&client, &key(1)).await;
+    harness::disappears(&client, &key(1)).await;
     let lived = granted.elapsed();
     assert!(lived >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lived:?}");
-    // Its whole time again would be twenty seconds: eight had gone.
+    // Without the checkpoint, it would last 8 + 12 seconds.
     assert!(lived < Duration::from_secs(TTL + 5), "the checkpoint was not used: it ended after {lived:?}");
-    assert!(is_there(&client, 2).await, "the renewed one lives on");
-    harness::goes(&client, &key(2)).await;
+    assert!(exists(&client, 2).await, "the renewed one lives on");
+    harness::disappears(&client, &key(2)).await;
     let lived = asked.elapsed();
     assert!(
         lived >= Duration::from_secs(TTL) - Duration::from_millis(50),
@@ -114,31 +116,32 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
     );
     cluster.members[leader].start();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     cluster
 }
 
-async fn what_is_left_survives_a_change_of_leader() {
+async fn the_remaining_ttl_survives_a_leader_change() {
     let mut cluster = plan("checkpoints", vec![myself(), myself(), myself()]);
     cluster.start_all();
     let leader = cluster.leader().await;
     let mut cluster = outlive_the_leader(cluster, leader).await;
 
-    // It survives the end of all members too: it is in the store.
+    // Checkpoints are in the store, so they also survive a restart of all members.
     let client = cluster.client();
     grant_with_key(&client, 3).await;
     let granted = Instant::now();
-    harness::until("two thirds of the time have gone", async || (left(&client, 3).await <= 4).then_some(())).await;
+    harness::until("two thirds of the TTL have passed", async || (remaining_ttl(&client, 3).await <= 4).then_some(()))
+        .await;
     cluster.kill_all();
     cluster.start_all();
     cluster.leader().await;
-    harness::goes(&client, &key(3)).await;
+    harness::disappears(&client, &key(3)).await;
     let lived = granted.elapsed();
     assert!(lived >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lived:?}");
     assert!(lived < Duration::from_secs(TTL + 6), "the checkpoint was not used: it ended after {lived:?}");
 }
 
-/// Checkpoints of ours are heeded by etcd 3.5.1, and all members stay equal.
+/// etcd 3.5.1 honours Quorate's checkpoints, and all members stay consistent.
 #[cfg(feature = "real-etcd")]
 async fn beside_the_real_etcd() {
     let real = harness::real_program();

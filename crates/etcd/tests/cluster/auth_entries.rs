@@ -1,5 +1,5 @@
-//! What etcd's members write into the log for the Auth service while there are no users: reads too, and changes that every
-//! member refuses. A member of ours goes on, whoever leads.
+//! etcd members append Auth entries to the log even without users: reads, and changes that every member refuses. A
+//! Quorate member applies them and keeps running, as leader or follower.
 
 use crate::harness::{self, Cluster};
 use crate::raw;
@@ -10,8 +10,8 @@ use proto::methods::path;
 use tonic::Code;
 use tonic::transport::Channel;
 
-/// How the member answered: anything but an answer in time panics.
-async fn said<M: Message + 'static>(channel: &Channel, path: &'static str, request: M) -> Code {
+/// Returns the status code of a call. Panics on a timeout or an unexpected code.
+async fn code_of<M: Message + 'static>(channel: &Channel, path: &'static str, request: M) -> Code {
     // Every response begins with a header, as this one does.
     let answer = raw::unary::<_, AuthEnableResponse>(channel, path, request).await;
     let code = answer.map_or_else(|status| status.code(), |_| Code::Ok);
@@ -30,28 +30,28 @@ async fn ask_all(channel: &Channel) {
         (path::USER_ADD, Code::InvalidArgument),
         (path::ROLE_ADD, Code::InvalidArgument),
     ] {
-        assert_eq!(said(channel, path, AuthStatusRequest {}).await, code, "{path}");
+        assert_eq!(code_of(channel, path, AuthStatusRequest {}).await, code, "{path}");
     }
     let none = Code::FailedPrecondition;
-    assert_eq!(said(channel, path::USER_GET, AuthUserGetRequest { name: name() }).await, none);
-    assert_eq!(said(channel, path::ROLE_GET, AuthRoleGetRequest { role: name() }).await, none);
-    assert_eq!(said(channel, path::USER_DELETE, AuthUserDeleteRequest { name: name() }).await, none);
-    assert_eq!(said(channel, path::ROLE_DELETE, AuthRoleDeleteRequest { role: name() }).await, none);
+    assert_eq!(code_of(channel, path::USER_GET, AuthUserGetRequest { name: name() }).await, none);
+    assert_eq!(code_of(channel, path::ROLE_GET, AuthRoleGetRequest { role: name() }).await, none);
+    assert_eq!(code_of(channel, path::USER_DELETE, AuthUserDeleteRequest { name: name() }).await, none);
+    assert_eq!(code_of(channel, path::ROLE_DELETE, AuthRoleDeleteRequest { role: name() }).await, none);
     let change = AuthUserChangePasswordRequest { name: name(), password: "x".into(), ..Default::default() };
-    assert_eq!(said(channel, path::USER_CHANGE_PASSWORD, change).await, none);
+    assert_eq!(code_of(channel, path::USER_CHANGE_PASSWORD, change).await, none);
     let grant = AuthUserGrantRoleRequest { user: name(), role: "root".into() };
-    assert_eq!(said(channel, path::USER_GRANT_ROLE, grant).await, none);
+    assert_eq!(code_of(channel, path::USER_GRANT_ROLE, grant).await, none);
     let revoke = AuthUserRevokeRoleRequest { name: name(), role: "root".into() };
-    assert_eq!(said(channel, path::USER_REVOKE_ROLE, revoke).await, none);
+    assert_eq!(code_of(channel, path::USER_REVOKE_ROLE, revoke).await, none);
     let perm = Some(Permission { key: "k".into(), ..Default::default() });
     let grant = AuthRoleGrantPermissionRequest { name: name(), perm };
-    assert_eq!(said(channel, path::ROLE_GRANT_PERMISSION, grant).await, none);
+    assert_eq!(code_of(channel, path::ROLE_GRANT_PERMISSION, grant).await, none);
     let revoke = AuthRoleRevokePermissionRequest { role: name(), key: "k".into(), ..Default::default() };
-    assert_eq!(said(channel, path::ROLE_REVOKE_PERMISSION, revoke).await, none);
+    assert_eq!(code_of(channel, path::ROLE_REVOKE_PERMISSION, revoke).await, none);
 }
 
 #[tokio::test]
-async fn what_changes_no_users_ends_nobody() {
+async fn auth_entries_that_change_no_users_crash_no_member() {
     let _turn = harness::together().await;
     let (ours, real) = (harness::our_program(), harness::real_program());
     let mut cluster = Cluster::plan_of("auth-entries", vec![ours, real.clone(), real], &[]);
@@ -65,11 +65,11 @@ async fn what_changes_no_users_ends_nobody() {
         assert_eq!(cluster.leader().await, leader);
         ask_all(&raw::channel(&cluster.members[2])).await;
         cluster.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");
-        cluster.same_everywhere().await;
-        // The log has them still.
+        cluster.wait_until_consistent().await;
+        // A restart replays the entries from the log.
         cluster.members[0].kill();
         cluster.members[0].start();
         cluster.leader().await;
-        cluster.same_everywhere().await;
+        cluster.wait_until_consistent().await;
     }
 }

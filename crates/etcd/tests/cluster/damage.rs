@@ -1,5 +1,5 @@
-//! Damage on disk. What a crash can leave is cut; what it cannot is named with
-//! file and place, and stops that member alone.
+//! Damage on disk. A torn tail is truncated. Damage that no crash can cause is reported with file and offset, and stops
+//! only that member.
 
 use crate::harness::{self, Cluster};
 use crate::load::{self, Load};
@@ -19,35 +19,34 @@ fn newest(directory: &Path) -> PathBuf {
 async fn all_dead(title: &str) -> (Cluster, load::Acknowledged) {
     let mut cluster = Cluster::start(title, 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
-    load.goes_on(200).await;
+    load.wait_for_writes(200).await;
     let acknowledged = load.stop().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     cluster.kill_all();
     (cluster, acknowledged)
 }
 
-/// The end of one member's log is not as it was written.
+/// Tears the tail of one member's log and checks that it recovers.
 async fn torn(title: &str, tear: impl Fn(&Path)) {
     let (mut cluster, acknowledged) = all_dead(title).await;
     let path = newest(&cluster.members[1].data.join("member/log"));
     tear(&path);
     cluster.start_all();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
-    let said = cluster.members[1].said();
-    let cut = said.lines().find(|line| line.contains("torn by a crash and has been cut"));
-    let cut = cut.unwrap_or_else(|| panic!("nothing is said of the cut"));
+    let output = cluster.members[1].output();
+    let cut = output.lines().find(|line| line.contains("torn by a crash and has been cut"));
+    let cut = cut.unwrap_or_else(|| panic!("the truncation is not logged"));
     assert!(cut.contains(path.file_name().and_then(|name| name.to_str()).expect("a name")), "{cut}");
 }
 
-/// A segment and where its last frame ends: behind it may be room that was set
-/// aside, which reads as zeros.
+/// Reads a segment to the end of its last frame. Preallocated zeros may follow.
 fn read_to_the_end(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
     let (directory, name) = (path.parent().expect("a directory"), path.file_name().expect("a name").to_string_lossy());
     let disk = OsDisk::new(directory).expect("the directory is there");
     let mut reader = SegmentReader::open(&disk, &name, Standing::Last).expect("a segment");
-    while reader.next().expect("whole frames").is_some() {}
+    while reader.next().expect("valid frames").is_some() {}
     (disk, reader)
 }
 
@@ -60,17 +59,17 @@ fn written(path: &Path) -> Vec<u8> {
 }
 
 /// Writes one more frame, as the member would have, and returns the segment up
-/// to its end with the place where that frame begins.
+/// to its end with the offset where that frame begins.
 fn one_more_frame(path: &Path) -> (Vec<u8>, usize) {
     let (disk, reader) = read_to_the_end(path);
     let name = path.file_name().expect("a name").to_string_lossy();
-    let mut writer = SegmentWriter::resume(&disk, &name, &reader.tail()).expect("the segment goes on");
+    let mut writer = SegmentWriter::resume(&disk, &name, &reader.tail()).expect("the segment is resumed");
     let start = writer.len() as usize;
-    writer.append(&[(3, &[&[7; 3_000]])]).expect("room");
+    writer.append(&[(3, &[&[7; 3_000]])]).expect("the frame is appended");
     (written(path), start)
 }
 
-/// The last frame had not been written whole when the machine stopped.
+/// The last frame was only partly written when the machine stopped.
 #[tokio::test]
 async fn half_a_frame_at_the_end_of_the_log_is_cut() {
     let _turn = harness::together().await;
@@ -94,7 +93,7 @@ async fn a_lost_sector_at_the_end_of_the_log_is_cut() {
     torn("torn-sector", tear).await;
 }
 
-/// The revision log is written behind the write-ahead log, which has what it lacks; so there is nothing to be said of it.
+/// The write-ahead log has everything that the revision log lacks, so the truncation need not be logged.
 #[tokio::test]
 async fn half_a_frame_at_the_end_of_the_revision_log_is_cut() {
     let _turn = harness::together().await;
@@ -104,27 +103,26 @@ async fn half_a_frame_at_the_end_of_the_revision_log_is_cut() {
     std::fs::write(&path, &bytes[..start + 1_500]).expect("the log can be written");
     cluster.start_all();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
-    // What comes next is where the torn frame was, and is read again.
+    // The next write takes the offset of the torn frame, and survives a restart.
     let put = PutRequest { key: "next".into(), value: vec![7; 3_000].into(), ..PutRequest::default() };
     cluster.client().put(put).await.expect("a put");
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     cluster.kill_all();
     cluster.start_all();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
     let kept = harness::appears(&cluster.members[1].client(), "next").await;
     assert_eq!(kept.value, vec![7; 3_000]);
 }
 
-/// A cluster with some writes and one follower that is dead, and had written
-/// more to its revision log than the first half of its write-ahead log says.
+/// Returns a cluster with one killed follower, whose revision log is ahead of the first half of its write-ahead log.
 async fn one_dead(title: &str) -> (Cluster, usize, load::Acknowledged) {
     let mut cluster = Cluster::start(title, 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
-    load.goes_on(200).await;
+    load.wait_for_writes(200).await;
     let dead = cluster.others(cluster.leader().await)[0];
     let data = cluster.members[dead].data.clone();
     harness::until("the revision log is written", async || {
@@ -145,12 +143,12 @@ async fn a_flipped_bit(title: &str, directory: &str) {
     bytes[middle] ^= 0x10;
     std::fs::write(&path, &bytes).expect("the file can be written");
 
-    let said_before = cluster.members[dead].said().len();
+    let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
     let status = cluster.members[dead].ended().await;
     assert!(!status.success(), "it stops with {status}");
-    let said = cluster.members[dead].said()[said_before..].to_owned();
-    let plain: Vec<&str> = said.lines().filter(|line| !line.starts_with('{')).collect();
+    let output = cluster.members[dead].output()[output_before..].to_owned();
+    let plain: Vec<&str> = output.lines().filter(|line| !line.starts_with('{')).collect();
     assert_eq!(plain.len(), 1, "one plain line: {plain:#?}");
     let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
     assert!(plain[0].contains(name), "{name} is not in {:?}", plain[0]);
@@ -162,10 +160,10 @@ async fn a_flipped_bit(title: &str, directory: &str) {
     assert!(place <= middle && middle - place < 512, "byte {middle} was flipped, {place} is named");
     assert!(std::fs::read(&path).unwrap() == bytes, "the damaged file was changed");
 
-    // The others do not care.
+    // The other members are unaffected.
     let others = cluster.others(dead);
     let load = Load::start(&cluster, "after", 4, &others);
-    load.goes_on(100).await;
+    load.wait_for_writes(100).await;
     let after = load.stop().await;
     let client = cluster.client_of(&others);
     load::expect_all(&client, "after", &after).await;
@@ -184,21 +182,21 @@ async fn a_flipped_bit_in_the_store_stops_the_member() {
     a_flipped_bit("flipped-store", "member/store").await;
 }
 
-/// Acknowledged entries are cut off the end of one log: that member says so,
-/// or is brought up to date, but never forgets in silence what it promised.
+/// Acknowledged entries are removed from the end of one log. The member must not silently forget them: it exits with an
+/// error.
 #[tokio::test]
-async fn a_log_that_lost_its_end_is_not_believed() {
+async fn a_log_that_lost_acknowledged_entries_stops_the_member() {
     let _turn = harness::together().await;
     let (mut cluster, dead, acknowledged) = one_dead("lost-end").await;
     let path = newest(&cluster.members[dead].data.join("member/log"));
     let bytes = written(&path);
     std::fs::write(&path, &bytes[..bytes.len() / 2]).expect("the log can be written");
-    let said_before = cluster.members[dead].said().len();
+    let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
     let status = cluster.members[dead].ended().await;
     assert!(!status.success(), "it stops with {status}");
-    let said = cluster.members[dead].said()[said_before..].to_owned();
-    assert!(said.contains("must be removed and added anew"), "{said}");
+    let output = cluster.members[dead].output()[output_before..].to_owned();
+    assert!(output.contains("must be removed and added anew"), "{output}");
     let client = cluster.client_of(&cluster.others(dead));
     load::expect_all(&client, "load", &acknowledged).await;
 }

@@ -1,5 +1,4 @@
-//! The story of `docs/locks.md`, as a reader would paste it: each block of
-//! commands is run, by etcd's own etcdctl, and must print the block below it.
+//! Runs the example in `docs/locks.md` with etcd's own etcdctl. Each block of commands must print the block below it.
 
 use crate::harness::{self, Cluster};
 use std::path::Path;
@@ -21,7 +20,7 @@ fn blocks(text: &str) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn the_story_of_the_docs() {
+async fn the_example_of_the_docs_runs() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("fenced", 3, &[]).await;
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/locks.md");
@@ -36,9 +35,9 @@ async fn the_story_of_the_docs() {
             .env("PATH", &path)
             .env("ETCDCTL_ENDPOINTS", format!("127.0.0.1:{}", cluster.members[0].client_port))
             .output();
-        let ran = tokio::time::timeout(harness::PATIENCE, ran).await.expect("in time").expect("there is a shell");
-        let said = String::from_utf8_lossy(&ran.stderr);
-        assert_eq!(String::from_utf8_lossy(&ran.stdout), printed, "{commands}{said}");
-        assert!(ran.status.success(), "{commands}{said}");
+        let ran = tokio::time::timeout(harness::TIMEOUT, ran).await.expect("in time").expect("there is a shell");
+        let output = String::from_utf8_lossy(&ran.stderr);
+        assert_eq!(String::from_utf8_lossy(&ran.stdout), printed, "{commands}{output}");
+        assert!(ran.status.success(), "{commands}{output}");
     }
 }

@@ -1,6 +1,5 @@
-//! A disk without room: the member says so wherever one looks, refuses what would need room, goes
-//! on with everything else, and resumes when there is room. Nothing that was
-//! acknowledged is lost on the way.
+//! With a full disk, a member reports the condition in its status, probes and log. It refuses writes, serves everything
+//! else, and resumes when space is free. No acknowledged write is lost.
 
 use crate::harness::{self, Cluster, Member};
 use crate::load::{self, Load};
@@ -19,29 +18,28 @@ fn put(key: &str) -> PutRequest {
     PutRequest { key: key.to_owned().into(), value: vec![7; 2_000].into(), ..PutRequest::default() }
 }
 
-/// Writes until the member says that there is no room. The writes before that
-/// may hang: what they are told is that nobody knows.
+/// Writes until the member reports a full disk. Earlier writes may time out with an unknown outcome.
 async fn until_refused(client: &Client) {
     let client = client.clone().with_timeout(Some(Duration::from_secs(2)));
-    harness::until("writes are refused for want of room", async || match client.put(put("filling")).await {
+    harness::until("writes are refused for lack of space", async || match client.put(put("filling")).await {
         Err(error) if error.says(FULL) => Some(()),
         Err(error) if error.says("etcdserver: mvcc: database space exceeded") => {
-            panic!("the words for a used-up quota are final, and the other members may have room")
+            panic!("clients do not retry the quota error, although other members may have space")
         }
         _ => None,
     })
     .await;
 }
 
-async fn until_taken(client: &Client) {
+async fn until_accepted(client: &Client) {
     let client = client.clone().with_timeout(Some(Duration::from_secs(1)));
-    harness::until("writes are taken again", async || client.put(put("taken")).await.ok()).await;
+    harness::until("writes are accepted again", async || client.put(put("taken")).await.ok()).await;
 }
 
 const FULL: &str = "etcdserver: no space left on device: this member waits for room in its data directory";
 
-/// A linearizable read has to know all that is committed, and what is not
-/// applied for want of room it cannot: then it fails with the reason, soon.
+/// A linearizable read needs all committed entries applied. If the full disk prevents that, it fails promptly with the
+/// reason.
 async fn linearizable_in_time(member: &Member) {
     let asked = Instant::now();
     let range = RangeRequest { key: "load/0/00000000".into(), ..RangeRequest::default() };
@@ -54,8 +52,8 @@ async fn linearizable_in_time(member: &Member) {
     assert!(took <= Duration::from_secs(3), "it took {took:?}");
 }
 
-/// What would have to be written is refused with the reason, and soon, by a code with which clients go on to another member.
-async fn refuses_the_rest(member: &Member) {
+/// Writes are refused promptly, with the reason and a code that makes clients try another member.
+async fn expect_writes_refused(member: &Member) {
     let channel = raw::channel(member);
     let asked = Instant::now();
     let delete = DeleteRangeRequest { key: "load/0/00000000".into(), ..Default::default() };
@@ -75,30 +73,30 @@ async fn refuses_the_rest(member: &Member) {
         raw::unary::<_, AlarmResponse>(&channel, path::ALARM, AlarmRequest::default()).await.err(),
     ];
     for status in refused {
-        let status = status.expect("it would have to be written");
+        let status = status.expect("the request needs a write");
         assert_eq!((status.code() as i32, status.message()), (14, FULL));
     }
-    // A second each, so that a client that asks again does not do so all the time.
+    // Each refusal is delayed by a second, to throttle retries.
     let took = asked.elapsed();
     assert!(took >= Duration::from_secs(5) && took <= Duration::from_secs(9), "five refusals took {took:?}");
 }
 
 async fn page(member: &Member, path: &str) -> (u16, String) {
     let address = format!("127.0.0.1:{}", member.client_port);
-    let answer = etcd::ask::get(&address, path, Duration::from_secs(20)).await.expect("an answer");
+    let answer = etcd::ask::get(&address, path, Duration::from_secs(20)).await.expect("a response");
     (answer.status.as_u16(), String::from_utf8_lossy(&answer.body).into_owned())
 }
 
-/// What the member's log has said in these words.
-fn records(member: &Member, words: &str) -> Vec<Value> {
-    let said = member.said();
-    let records = said.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    records.filter(|record| record["msg"].as_str().is_some_and(|said| said.starts_with(words))).collect()
+/// The log records whose message starts with this text.
+fn records(member: &Member, message: &str) -> Vec<Value> {
+    let output = member.output();
+    let records = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    records.filter(|record| record["msg"].as_str().is_some_and(|output| output.starts_with(message))).collect()
 }
 
-/// Whoever looks learns that the disk is full, and nobody has a reason to start the member again.
-async fn says_so(member: &Member) {
-    let status = member.status().await.expect("it needs no room");
+/// Status, readiness and log report the full disk. Liveness probes pass, so that the member is not restarted.
+async fn expect_full_disk_reported(member: &Member) {
+    let status = member.status().await.expect("a status needs no space");
     assert_eq!(status.errors, [FULL]);
     assert_eq!(page(member, "/livez").await, (200, "ok\n".to_owned()));
     let (code, checks) = page(member, "/readyz?verbose").await;
@@ -113,8 +111,8 @@ async fn says_so(member: &Member) {
     let waits = (503, format!("{{\"health\":\"false\",\"reason\":\"RANGE ERROR:{FULL}\"}}\n"));
     assert!(health == reads || health == waits, "{health:?}");
 
-    let said = records(member, "no space left on device: writes to the ");
-    let last = said.last().expect("its log says so");
+    let output = records(member, "no space left on device: writes to the ");
+    let last = output.last().expect("the member logs it");
     let file = last["file"].as_str().expect("a file");
     assert!(file.starts_with(member.data.to_str().expect("UTF-8")), "{last}");
     assert_eq!(last["error"], "No space left on device (os error 28)");
@@ -124,15 +122,15 @@ async fn says_so(member: &Member) {
     );
 }
 
-/// And that it is not any more.
-async fn says_nothing_more(member: &Member) {
+/// The error is cleared and the recovery is logged.
+async fn expect_recovered(member: &Member) {
     harness::until("it is ready", async || (page(member, "/readyz").await.0 == 200).then_some(())).await;
     assert!(member.status().await.expect("a status").errors.is_empty());
     let full = records(member, "no space left on device: writes to the ");
-    let room = records(member, "there is room on the disk again; writes to the ");
+    let recovered = records(member, "there is room on the disk again; writes to the ");
     let begun = full.iter().filter(|record| record["waited"].is_null()).count();
-    assert_eq!(room.len(), begun, "once for each that waited: {}", member.said());
-    assert!(room.iter().all(|record| record["waited"].is_string()), "{room:?}");
+    assert_eq!(recovered.len(), begun, "one record for each blocked log: {}", member.output());
+    assert!(recovered.iter().all(|record| record["waited"].is_string()), "{recovered:?}");
 }
 
 const SIXTEEN_MIB: &str = "size=16m";
@@ -141,42 +139,38 @@ const SIXTEEN_MIB: &str = "size=16m";
 async fn start(title: &str, count: u16, options: &str) -> (Cluster, SmallDisk) {
     let mut cluster = Cluster::plan(title, count, &["--snapshot-count", "100", "--snapshot-catchup-entries", "50"]);
     let disk = SmallDisk::mount(&cluster.members[0].data, options);
-    disk.give_to(&mut cluster.members[0]);
+    disk.attach_to(&mut cluster.members[0]);
     cluster.start_all();
     cluster.leader().await;
     (cluster, disk)
 }
 
 #[tokio::test]
-async fn alone_it_refuses_writes_until_there_is_room() {
+async fn a_single_member_refuses_writes_until_space_is_free() {
     let _turn = harness::together().await;
     let (mut cluster, disk) = start("full-alone", 1, SIXTEEN_MIB).await;
     let client = cluster.client();
     let load = Load::start(&cluster, "load", 4, &[0]);
     for _ in 0..2 {
-        load.goes_on(100).await;
+        load.wait_for_writes(100).await;
         disk.fill();
         until_refused(&client).await;
-        // Looking needs no room.
+        // Reads need no space.
         let range = RangeRequest { key: "load/0/00000000".into(), serializable: true, ..RangeRequest::default() };
         assert_eq!(client.range(range).await.expect("a read").count, 1);
         linearizable_in_time(&cluster.members[0]).await;
-        refuses_the_rest(&cluster.members[0]).await;
-        says_so(&cluster.members[0]).await;
+        expect_writes_refused(&cluster.members[0]).await;
+        expect_full_disk_reported(&cluster.members[0]).await;
         disk.free();
-        until_taken(&client).await;
-        load.goes_on(100).await;
-        says_nothing_more(&cluster.members[0]).await;
+        until_accepted(&client).await;
+        load.wait_for_writes(100).await;
+        expect_recovered(&cluster.members[0]).await;
     }
     let acknowledged = load.stop().await;
     load::expect_all(&client, "load", &acknowledged).await;
-    assert_eq!(
-        cluster.members[0].said().matches("starting an etcd server").count(),
-        1,
-        "it was the same process all along"
-    );
+    assert_eq!(cluster.members[0].output().matches("starting an etcd server").count(), 1, "the member did not restart");
 
-    // What was acknowledged before, on and after a full disk was durable.
+    // Writes acknowledged before, during and after the full disk are durable.
     cluster.members[0].kill();
     cluster.members[0].start();
     cluster.leader().await;
@@ -184,13 +178,13 @@ async fn alone_it_refuses_writes_until_there_is_room() {
 }
 
 #[tokio::test]
-async fn killed_on_a_full_disk_it_comes_back_with_everything() {
+async fn a_member_killed_on_a_full_disk_loses_nothing() {
     let _turn = harness::together().await;
     let (mut cluster, disk) = start("full-killed", 1, SIXTEEN_MIB).await;
     let client = cluster.client();
     for _ in 0..3 {
         let load = Load::start(&cluster, "load", 4, &[0]);
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         disk.fill();
         until_refused(&client).await;
         cluster.members[0].kill();
@@ -199,13 +193,13 @@ async fn killed_on_a_full_disk_it_comes_back_with_everything() {
         cluster.members[0].start();
         cluster.leader().await;
         load::expect_all(&client, "load", &acknowledged).await;
-        until_taken(&client).await;
+        until_accepted(&client).await;
     }
 }
 
 /// The others do not need it, and it catches up once it can.
 #[tokio::test]
-async fn one_of_three_holds_nobody_up() {
+async fn one_full_disk_of_three_does_not_block_the_cluster() {
     let _turn = harness::together().await;
     let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
     if cluster.leader().await == 0 {
@@ -214,21 +208,21 @@ async fn one_of_three_holds_nobody_up() {
         cluster.leader().await;
     }
     let load = Load::start(&cluster, "load", 4, &[1, 2]);
-    load.goes_on(50).await;
+    load.wait_for_writes(50).await;
     disk.fill();
     until_refused(&cluster.members[0].client()).await;
-    load.goes_on(300).await;
+    load.wait_for_writes(300).await;
     linearizable_in_time(&cluster.members[0]).await;
-    refuses_the_rest(&cluster.members[0]).await;
-    says_so(&cluster.members[0]).await;
+    expect_writes_refused(&cluster.members[0]).await;
+    expect_full_disk_reported(&cluster.members[0]).await;
     disk.free();
-    until_taken(&cluster.members[0].client()).await;
+    until_accepted(&cluster.members[0].client()).await;
     let acknowledged = load.stop().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
 }
 
-/// A member that cannot even begin names the directory once, and says what to do.
+/// The error names the directory once and gives advice.
 #[tokio::test]
 async fn a_first_start_on_a_full_disk_says_what_to_do() {
     let _turn = harness::together().await;
@@ -236,20 +230,20 @@ async fn a_first_start_on_a_full_disk_says_what_to_do() {
     let disk = SmallDisk::mount(&cluster.members[0].data, "size=64k");
     disk.fill();
     let member = &mut cluster.members[0];
-    disk.give_to(member);
+    disk.attach_to(member);
     member.start();
     assert_eq!(member.ended().await.code(), Some(1));
-    let said = member.said();
-    let last = said.lines().next_back().expect("a reason");
+    let output = member.output();
+    let last = output.lines().next_back().expect("a reason");
     let directory = member.data.display().to_string();
     assert!(last.starts_with(&format!("etcd: cannot use data directory {directory} (--data-dir): member")), "{last}");
     assert!(last.contains(": No space left on device (os error 28); make room on that file system"), "{last}");
     assert_eq!(last.matches(&directory).count(), 1, "{last}");
 }
 
-/// A disk that has room, and none for another file. Both logs want one after 64 MB.
+/// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
 #[tokio::test]
-async fn without_room_for_another_file_it_goes_on_in_those_it_has() {
+async fn without_free_inodes_the_logs_keep_their_current_segments() {
     const STORE: &str = "member/store";
     const LOG: &str = "member/log";
     let _turn = harness::together().await;
@@ -265,9 +259,9 @@ async fn without_room_for_another_file_it_goes_on_in_those_it_has() {
     assert_eq!(files, (1, 1));
     disk.take_all_files();
     for at in 1..75 {
-        client.put(big(at)).await.expect("a write for which there is room");
+        client.put(big(at)).await.expect("there is space for the write");
     }
-    assert_eq!((disk.segments(STORE), disk.segments(LOG)), files, "there was no room for a file more");
+    assert_eq!((disk.segments(STORE), disk.segments(LOG)), files, "no inode was free");
     disk.free_files();
     for at in 75..77 {
         client.put(big(at)).await.expect("a write");
@@ -277,7 +271,7 @@ async fn without_room_for_another_file_it_goes_on_in_those_it_has() {
         more.then_some(())
     })
     .await;
-    assert_eq!(cluster.members[0].said().matches("starting an etcd server").count(), 1, "it was the same process");
+    assert_eq!(cluster.members[0].output().matches("starting an etcd server").count(), 1, "the member did not restart");
     cluster.members[0].kill();
     cluster.members[0].start();
     cluster.leader().await;

@@ -1,10 +1,9 @@
-//! Processes of `etcd`: ports, directories, start, signals, end, and waiting
-//! until something is true.
+//! Runs `etcd` processes for tests: ports, directories, start, signals, exit, and waiting for conditions.
 //!
-//! Whatever starts here ends when its [`Cluster`] is dropped, also when a test
-//! panics; then the ends of all logs are printed and the directories stay.
+//! Processes are killed when their [`Cluster`] is dropped. If the test panics, the tails of all logs are printed and
+//! the directories are kept.
 
-// Other test programs take this file by its path.
+// Other test programs include this file by its path.
 #[path = "ports.rs"]
 mod ports;
 
@@ -28,9 +27,9 @@ use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 pub const ELECTION: Duration = Duration::from_millis(500);
 /// A heartbeat interval that fits it.
 pub const HEARTBEAT: Duration = Duration::from_millis(50);
-/// How long anything may take that is not itself the question.
-pub const PATIENCE: Duration = Duration::from_secs(30);
-/// Time between two looks at a condition.
+/// The timeout for operations whose duration is not under test.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval at which conditions are polled.
 pub const POLL: Duration = Duration::from_millis(10);
 /// A member of etcd deletes what a compaction drops within this time.
 const COMPACTED_WITHIN: Duration = Duration::from_secs(20);
@@ -39,34 +38,34 @@ const LOG_LINES_SHOWN: usize = 60;
 
 static TURN: LazyLock<RwLock<()>> = LazyLock::new(RwLock::default);
 
-/// Beside other tests.
+/// Lets the test run concurrently with others.
 pub async fn together() -> RwLockReadGuard<'static, ()> {
     TURN.read().await
 }
 
-/// While no other test of this program runs: for what measures time.
+/// Excludes the other tests of this program. For tests that measure time.
 pub async fn alone() -> RwLockWriteGuard<'static, ()> {
     TURN.write().await
 }
 
-/// Looks until there is something.
-pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    within(what, PATIENCE, &mut look).await
+/// Polls until `poll` returns a value.
+pub async fn until<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    within(what, TIMEOUT, &mut poll).await
 }
 
-/// Looks until there is something, for this long.
-pub async fn within<T>(what: &str, patience: Duration, look: &mut impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + patience;
+/// Like [`until`], with a custom timeout.
+pub async fn within<T>(what: &str, timeout: Duration, poll: &mut impl AsyncFnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + timeout;
     loop {
-        if let Some(found) = look().await {
+        if let Some(found) = poll().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited {patience:?} in vain until {what}");
+        assert!(Instant::now() < deadline, "waited {timeout:?} in vain until {what}");
         tokio::time::sleep(POLL).await;
     }
 }
 
-/// Reads a range, and listens from there until it holds so many keys; which, in their order.
+/// Reads a range and watches it until it has `count` keys. Returns them in key order.
 pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) -> Vec<KeyValue> {
     let range = RangeRequest { key: key.to_owned().into(), range_end: range_end.clone(), ..RangeRequest::default() };
     let found = client.range(range.clone()).await.expect("a range");
@@ -77,7 +76,7 @@ pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) ->
     let mut watcher = client.watch(create);
     let listen = async {
         while keys.len() != count {
-            for event in watcher.next().await.expect("the watch lasts").expect("the watch goes on").events {
+            for event in watcher.next().await.expect("the watch succeeds").expect("the watch is open").events {
                 let is_put = event.r#type() == EventType::Put;
                 let kv = event.kv.expect("an event has a key");
                 if is_put {
@@ -88,26 +87,26 @@ pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) ->
             }
         }
     };
-    if tokio::time::timeout(PATIENCE, listen).await.is_err() {
+    if tokio::time::timeout(TIMEOUT, listen).await.is_err() {
         let stored = client.range(range).await.expect("a range").kvs;
         assert_ne!(stored.len(), count, "the watch of {key} has not sent all events: {keys:?}, stored are {stored:?}");
-        panic!("waited {PATIENCE:?} in vain until there are {count} keys at {key}: {stored:?}");
+        panic!("waited {TIMEOUT:?} in vain until there are {count} keys at {key}: {stored:?}");
     }
     keys.into_values().collect()
 }
 
-/// The same below a prefix.
+/// Like [`keys`], for a prefix.
 pub async fn keys_below(client: &Client, prefix: &str, count: usize) -> Vec<KeyValue> {
     keys(client, prefix, prefix_end(prefix.as_bytes()), count).await
 }
 
-/// Waits until this key is there.
+/// Waits until this key exists.
 pub async fn appears(client: &Client, key: &str) -> KeyValue {
     keys(client, key, Bytes::new(), 1).await.remove(0)
 }
 
-/// Waits until this key is not there.
-pub async fn goes(client: &Client, key: &str) {
+/// Waits until this key does not exist.
+pub async fn disappears(client: &Client, key: &str) {
     keys(client, key, Bytes::new(), 0).await;
 }
 
@@ -141,13 +140,13 @@ pub fn newest_program() -> Option<PathBuf> {
     Some(PathBuf::from(std::env::var_os("QUORATE_ETCD_37_BIN")?).join("etcd"))
 }
 
-/// How a process has ended by itself. Who does not is ended here, and there is no status.
-pub fn end_of(mut child: Child) -> Option<ExitStatus> {
+/// Waits for a process to exit. After the timeout, kills it and returns `None`.
+pub fn wait_for_exit(mut child: Child) -> Option<ExitStatus> {
     let pid = rustix::process::Pid::from_child(&child);
-    let (tell, ended) = std::sync::mpsc::channel();
-    // It ends with the child.
-    std::thread::spawn(move || tell.send(child.wait()));
-    let status = ended.recv_timeout(PATIENCE).ok().map(|status| status.expect("a child can be waited for"));
+    let (sender, ended) = std::sync::mpsc::channel();
+    // The thread ends when the child exits.
+    std::thread::spawn(move || sender.send(child.wait()));
+    let status = ended.recv_timeout(TIMEOUT).ok().map(|status| status.expect("a child can be waited for"));
     if status.is_none() {
         rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("a child can be signalled");
         let _killed = ended.recv();
@@ -164,13 +163,13 @@ pub struct Member {
     pub log: PathBuf,
     pub client_port: u16,
     pub peer_port: u16,
-    /// How its clients speak TLS. None: its URLs are in plain text.
+    /// The TLS settings of its clients. `None` if its URLs are plain text.
     pub tls: Option<Tls>,
     child: Option<Child>,
 }
 
 impl Member {
-    /// Without a child yet.
+    /// Does not start the process.
     pub fn new(name: &str, program: PathBuf, directory: &Path, client_port: u16, peer_port: u16) -> Member {
         Member {
             name: name.to_owned(),
@@ -197,19 +196,19 @@ impl Member {
         if self.tls.is_some() { "https" } else { "http" }
     }
 
-    /// As `--initial-cluster` names it.
+    /// Its entry in `--initial-cluster`.
     pub fn pair(&self) -> String {
         format!("{}={}", self.name, self.peer_url())
     }
 
-    /// The flags that say who and where it is.
-    pub fn place(&mut self) {
+    /// Adds the flags for its name, data directory and URLs.
+    pub fn add_identity_flags(&mut self) {
         let (client, peer) = (self.client_url(), self.peer_url());
         let data = self.data.display().to_string();
         self.flags(&["--name", &self.name.clone(), "--data-dir", &data]);
         self.flags(&["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         self.flags(&["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        // Requests have seconds, and a sync may take longer on a disk with much to write. `cargo x chaos` runs with syncs.
+        // On a busy disk, a sync can exceed the request timeout. `cargo x chaos` runs with syncs.
         self.flags(&["--unsafe-no-fsync"]);
     }
 
@@ -233,7 +232,7 @@ impl Member {
         self.child = Some(self.command().spawn().expect("the program starts"));
     }
 
-    /// A counter of the kernel for its memory, as /proc/PID/status names it: `VmRSS`, `VmHWM`. In bytes.
+    /// A memory counter from /proc/PID/status, such as `VmRSS` or `VmHWM`, in bytes.
     #[allow(dead_code, reason = "only some test programs look at memory")]
     pub fn memory_bytes(&self, counter: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the process runs");
@@ -247,13 +246,13 @@ impl Member {
         self.child.is_some()
     }
 
-    /// The number of its process, which runs.
+    /// The id of its running process.
     #[allow(dead_code, reason = "only some test programs look at processes")]
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().expect("it runs").id()
+        self.child.as_ref().expect("the process is running").id()
     }
 
-    /// kill -9, and gone when this returns.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -261,34 +260,34 @@ impl Member {
         }
     }
 
-    /// Sends a signal; the process goes on being ours.
+    /// Sends a signal without waiting for the process.
     pub fn signal(&self, signal: rustix::process::Signal) {
-        let child = self.child.as_ref().expect("it runs");
+        let child = self.child.as_ref().expect("the process is running");
         let pid = rustix::process::Pid::from_child(child);
         rustix::process::kill_process(pid, signal).expect("a child can be signalled");
     }
 
-    /// Waits until the process has ended by itself.
+    /// Waits for the process to exit.
     pub async fn ended(&mut self) -> ExitStatus {
-        let child = self.child.take().expect("it runs");
-        let ended = tokio::task::spawn_blocking(move || end_of(child)).await.expect("waiting does not panic");
-        ended.unwrap_or_else(|| panic!("waited {PATIENCE:?} in vain until {} ended", self.name))
+        let child = self.child.take().expect("the process is running");
+        let ended = tokio::task::spawn_blocking(move || wait_for_exit(child)).await.expect("waiting does not panic");
+        ended.unwrap_or_else(|| panic!("waited {TIMEOUT:?} in vain until {} ended", self.name))
     }
 
-    /// All it has said so far.
-    pub fn said(&self) -> String {
+    /// Its stdout and stderr so far, across restarts.
+    pub fn output(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
     /// A client of this member alone.
     pub fn client(&self) -> Client {
         let mut config = Config::to([format!("127.0.0.1:{}", self.client_port)]);
-        config.timeout = Some(PATIENCE);
+        config.timeout = Some(TIMEOUT);
         config.tls = self.tls.clone();
         Client::new(config).expect("the endpoint is well-formed")
     }
 
-    /// What it says of itself, if it answers at once.
+    /// Its status, if it responds within a second.
     pub async fn status(&self) -> Option<StatusResponse> {
         let client = self.client().with_timeout(Some(Duration::from_secs(1)));
         client.status().await.ok()
@@ -325,7 +324,7 @@ impl Cluster {
         let pairs = pairs.join(",");
         let (heartbeat, election) = (HEARTBEAT.as_millis().to_string(), ELECTION.as_millis().to_string());
         for member in &mut members {
-            member.place();
+            member.add_identity_flags();
             member.flags(&["--initial-cluster", &pairs, "--initial-cluster-token", title]);
             member.flags(&["--heartbeat-interval", &heartbeat, "--election-timeout", &election]);
             member.flags(flags);
@@ -333,7 +332,7 @@ impl Cluster {
         Cluster { directory, members, _ports: ports }
     }
 
-    /// A running cluster with a leader that all know.
+    /// Starts a cluster and waits until all members agree on a leader.
     pub async fn start(title: &str, count: u16, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::plan(title, count, flags);
         cluster.start_all();
@@ -341,7 +340,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts whoever is not running.
+    /// Starts the members that are not running.
     pub fn start_all(&mut self) {
         self.members.iter_mut().filter(|member| !member.is_running()).for_each(Member::start);
     }
@@ -359,12 +358,12 @@ impl Cluster {
     pub fn client_of(&self, which: &[usize]) -> Client {
         let endpoints = which.iter().map(|&number| format!("127.0.0.1:{}", self.members[number].client_port));
         let mut config = Config::to(endpoints);
-        config.timeout = Some(PATIENCE);
+        config.timeout = Some(TIMEOUT);
         Client::new(config).expect("the endpoints are well-formed")
     }
 
     /// Waits until all running members serve and name the same leader, one of
-    /// them. Returns its number.
+    /// them. Returns its index.
     pub async fn leader(&self) -> usize {
         until("all running members agree on a leader", async || {
             let mut leader = None;
@@ -387,17 +386,17 @@ impl Cluster {
     /// The id of a running member.
     pub async fn id(&self, number: usize) -> u64 {
         let member = &self.members[number];
-        until("a member says its id", async || Some(member.status().await?.header?.member_id)).await
+        until("a member reports its id", async || Some(member.status().await?.header?.member_id)).await
     }
 
-    /// The numbers of all others.
+    /// The indexes of all other members.
     pub fn others(&self, number: usize) -> Vec<usize> {
         (0..self.members.len()).filter(|&other| other != number).collect()
     }
 
-    /// Waits until all running members have applied the same and have the same
-    /// hash of their whole history. For a cluster that nobody writes to.
-    pub async fn same_everywhere(&self) {
+    /// Waits until all running members have the same revision and the same hash of their history. The cluster must not
+    /// be written to meanwhile.
+    pub async fn wait_until_consistent(&self) {
         let mut differed = None;
         until("all members have applied the same", async || {
             let mut answers = Vec::new();
@@ -423,7 +422,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for member in self.members.iter_mut().filter(|_| std::thread::panicking()) {
-            // `cargo x check` knows a crash by these words.
+            // `cargo x check` recognizes a crash by this text.
             if let Some(Ok(Some(status))) = member.child.as_mut().map(Child::try_wait) {
                 println!("{} has ended by itself: {status}", member.name);
             }
@@ -434,9 +433,9 @@ impl Drop for Cluster {
             return;
         }
         for member in &self.members {
-            let said = member.said();
-            let lines: Vec<&str> = said.lines().collect();
-            println!("\n--- the end of what {} said ({})", member.name, member.log.display());
+            let output = member.output();
+            let lines: Vec<&str> = output.lines().collect();
+            println!("\n--- the end of the log of {} ({})", member.name, member.log.display());
             lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].iter().for_each(|line| println!("{line}"));
         }
     }

@@ -1,11 +1,11 @@
-//! What a member looks at before it joins a cluster, told by a member that is only played.
+//! The checks that a member makes before it joins a cluster, tested against a mock member.
 
 use crate::harness::{self, Cluster};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 /// Answers every request with this list of members.
-async fn play(listener: TcpListener, members: String) {
+async fn serve_members(listener: TcpListener, members: String) {
     loop {
         let Ok((mut stream, _)) = listener.accept().await else { return };
         let length = members.len();
@@ -18,7 +18,7 @@ async fn play(listener: TcpListener, members: String) {
     }
 }
 
-/// With another limit than the others it would refuse changes that they carry out, and count other majorities.
+/// With a different limit, the member would refuse changes that the others apply, and compute different quorums.
 #[tokio::test]
 async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
     let _turn = harness::together().await;
@@ -28,20 +28,21 @@ async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
             format!(r#"{{"id":{},"peerURLs":["{}"],"isLearner":{}}}"#, at + 1, member.peer_url(), at > 0)
         })
         .collect();
-    let listener = TcpListener::bind(("127.0.0.1", cluster.members[0].peer_port)).await.expect("a port of ours");
-    let played = tokio::spawn(play(listener, format!("[{}]", members.join(","))));
+    let listener =
+        TcpListener::bind(("127.0.0.1", cluster.members[0].peer_port)).await.expect("the reserved port is free");
+    let mock = tokio::spawn(serve_members(listener, format!("[{}]", members.join(","))));
 
     let member = &mut cluster.members[1];
     member.start();
     assert_eq!(member.ended().await.code(), Some(1));
-    let said = member.said();
-    let last = said.lines().next_back().expect("a reason");
-    for words in ["membership: too many learner members in cluster", "it has 2", "--max-learners is 1"] {
-        assert!(last.contains(words), "{words:?} is not in {last}");
+    let output = member.output();
+    let last = output.lines().next_back().expect("a reason");
+    for fragment in ["membership: too many learner members in cluster", "it has 2", "--max-learners is 1"] {
+        assert!(last.contains(fragment), "{fragment:?} is not in {last}");
     }
     assert!(!member.data.exists(), "something was written");
     member.flags(&["--max-learners", "2"]);
     member.start();
-    harness::until("it joins", async || member.said().contains("starting an etcd server").then_some(())).await;
-    played.abort();
+    harness::until("it joins", async || member.output().contains("starting an etcd server").then_some(())).await;
+    mock.abort();
 }

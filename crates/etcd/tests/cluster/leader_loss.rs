@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 /// Leaders killed one after the other.
 const KILLS: usize = 5;
 
-/// A follower asks for votes when it has heard nothing for a time drawn from
-/// one to two election timeouts, in whole ticks, so the first of several asks
-/// before two have passed. What comes on top: the answers to pre-vote and vote
-/// (two round trips, one of them with a sync) and the look that notices.
+/// A follower campaigns after a random silence of one to two election timeouts, in whole ticks, so the first of several
+/// does so within two. This is the additional time for pre-vote and vote (two round trips, one with a sync) and for the
+/// status request that sees the result.
 const ROUND_TRIPS: Duration = Duration::from_millis(50);
 
 #[tokio::test]
@@ -21,7 +20,7 @@ async fn a_new_leader_within_two_election_timeouts() {
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     let mut took = Vec::new();
     for _ in 0..KILLS {
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         let lost = cluster.leader().await;
         let lost_id = cluster.id(lost).await;
         cluster.members[lost].kill();
@@ -37,18 +36,17 @@ async fn a_new_leader_within_two_election_timeouts() {
         })
         .await;
         took.push(killed.elapsed());
-        load.goes_on(20).await;
+        load.wait_for_writes(20).await;
         cluster.members[lost].start();
         cluster.leader().await;
     }
     println!("from the kill to another leader: {took:?}");
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     let bound = 2 * ELECTION + ROUND_TRIPS + POLL;
     took.sort_unstable();
     assert!(took[KILLS / 2] <= bound, "the bound is {bound:?}, elections took {took:?}");
-    // Two that ask in the same tick share the votes and ask again: rare, and
-    // once more is all it may cost.
+    // Two candidates in the same tick split the vote. That is rare, and may cost one more election.
     assert!(took[KILLS - 1] <= 2 * bound, "the bound is twice {bound:?}, elections took {took:?}");
 }

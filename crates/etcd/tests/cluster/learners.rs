@@ -1,6 +1,6 @@
-//! What a learner is asked: it takes little, and says so as the real one does. Members are added by the real etcd.
+//! A learner serves few RPCs and refuses the rest as etcd does. An etcd member adds the learners.
 
-use crate::harness::{self, Cluster, Member, PATIENCE};
+use crate::harness::{self, Cluster, Member, TIMEOUT};
 use crate::raw;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
@@ -22,10 +22,10 @@ async fn with_learner(title: &str, program: PathBuf) -> Cluster {
 /// A cluster of all but the last of these programs, which is ready to join it.
 async fn without_last(title: &str, programs: Vec<PathBuf>) -> Cluster {
     let mut cluster = Cluster::plan_of(title, programs, &[]);
-    let (last, first) = cluster.members.split_last_mut().expect("there are some");
+    let (last, first) = cluster.members.split_last_mut().expect("there are members");
     let pairs = first.iter().map(Member::pair).collect::<Vec<_>>().join(",");
     for member in first {
-        let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").expect("it is given");
+        let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").expect("the flag is set");
         pairs.clone_into(&mut member.arguments[at + 1]);
         member.start();
     }
@@ -39,18 +39,18 @@ async fn add_last(cluster: &mut Cluster, through: usize) {
     let last = cluster.members.len() - 1;
     let add = MemberAddRequest { peer_urls: vec![cluster.members[last].peer_url()], is_learner: true };
     let voter = raw::channel(&cluster.members[through]);
-    // With several voters not before they have known each other for five seconds.
+    // With several voters, etcd refuses until they have been connected for five seconds.
     let added = async || raw::unary::<_, MemberAddResponse>(&voter, path::MEMBER_ADD, add.clone()).await.ok();
     harness::until("it is added", added).await;
     cluster.members[last].start();
     cluster.leader().await;
 }
 
-fn said<R>(answer: Result<R, Status>) -> (i32, String) {
+fn outcome<R>(answer: Result<R, Status>) -> (i32, String) {
     answer.map_or_else(|status| (status.code() as i32, status.message().to_owned()), |_| (0, String::new()))
 }
 
-/// Each call to a learner, and what it says.
+/// Sends each kind of call to a learner and returns the statuses.
 async fn asked(channel: &Channel) -> Vec<(&'static str, (i32, String))> {
     let range = |serializable| RangeRequest { key: "k".into(), serializable, ..RangeRequest::default() };
     let read = RequestOp { request: Some(request_op::Request::RequestRange(range(true))) };
@@ -60,7 +60,7 @@ async fn asked(channel: &Channel) -> Vec<(&'static str, (i32, String))> {
     let keep = LeaseKeepAliveRequest { id: 1 };
     macro_rules! ask {
         ($answer:ty, $path:expr, $request:expr) => {
-            ($path, said(raw::unary::<_, $answer>(channel, $path, $request).await))
+            ($path, outcome(raw::unary::<_, $answer>(channel, $path, $request).await))
         };
     }
     vec![
@@ -81,38 +81,38 @@ async fn asked(channel: &Channel) -> Vec<(&'static str, (i32, String))> {
 }
 
 #[tokio::test]
-async fn a_learner_takes_little_and_says_so() {
+async fn a_learner_refuses_most_calls() {
     let _turn = harness::together().await;
     let mut cluster = with_learner("learner", harness::our_program()).await;
     let learner = &cluster.members[1];
     assert!(learner.status().await.expect("a status").is_learner);
     let client = learner.client();
     let stale = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
-    harness::until("the learner has learned", async || {
+    harness::until("the learner has the key", async || {
         client.range(stale.clone()).await.ok()?.kvs.first().map(|kv| assert_eq!(kv.value, "v"))
     })
     .await;
     let channel = raw::channel(learner);
     let ours = asked(&channel).await;
     let refusal = (Code::FailedPrecondition as i32, "etcdserver: rpc not supported for learner".to_owned());
-    for (number, (path, said)) in ours.iter().enumerate() {
+    for (number, (path, outcome)) in ours.iter().enumerate() {
         let expected = if number < 2 { (0, String::new()) } else { refusal.clone() };
-        assert_eq!(*said, expected, "{path}, call {number}");
+        assert_eq!(*outcome, expected, "{path}, call {number}");
     }
     let parts = raw::unary::<_, RangeStreamResponse>(&channel, path::RANGE_STREAM, stale.clone()).await;
-    assert_eq!(said(parts), refusal, "etcd 3.7's own");
+    assert_eq!(outcome(parts), refusal, "as in etcd 3.7");
     drop(channel);
 
-    // Who is removed ends by itself, and says why.
+    // A removed member exits and logs the reason.
     let id = cluster.id(1).await;
     let voter = raw::channel(&cluster.members[0]);
     let remove = MemberRemoveRequest { id };
     let _: MemberRemoveResponse = raw::unary(&voter, path::MEMBER_REMOVE, remove).await.expect("it is removed");
     assert_eq!(cluster.members[1].ended().await.code(), Some(0));
-    assert!(cluster.members[1].said().contains("permanently removed from the cluster"));
+    assert!(cluster.members[1].output().contains("permanently removed from the cluster"));
 
     let real = with_learner("learner-real", harness::real_program()).await;
-    // The words are the same; their code was Unavailable before 3.6.
+    // The message is the same. Its code was Unavailable before 3.6.
     let mut theirs = asked(&raw::channel(&real.members[1])).await;
     for (_, (code, _)) in &mut theirs {
         if *code == Code::Unavailable as i32 {
@@ -122,7 +122,7 @@ async fn a_learner_takes_little_and_says_so() {
     assert_eq!(theirs, ours);
 }
 
-/// Only the leader knows whether a learner is ready: the follower that is asked asks there.
+/// Only the leader knows whether a learner is ready, so a follower forwards the request.
 #[tokio::test]
 async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
     let _turn = harness::together().await;
@@ -146,7 +146,7 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
             assert_eq!(raw::promote(member, &voter).await, (412, votes));
         }
         if leader == 0 {
-            // As `etcdctl member promote` asks.
+            // The request of `etcdctl member promote`.
             let follower = raw::channel(&cluster.members[1]);
             let promoted = async || {
                 let asked = MemberPromoteRequest { id: learner };
@@ -163,8 +163,8 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
         } else {
             let promoted = async || match raw::promote(&cluster.members[0], &learner.to_string()).await {
                 (200, members) => Some(members),
-                (status, words) => {
-                    assert!(status == 412 && words.contains("in sync with leader"), "{status} {words}");
+                (status, message) => {
+                    assert!(status == 412 && message.contains("in sync with leader"), "{status} {message}");
                     None
                 }
             };
@@ -178,12 +178,12 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
         })
         .await;
         let address = format!("127.0.0.1:{}", cluster.members[leader].client_port);
-        let page = etcd::ask::get(&address, "/metrics", PATIENCE).await.expect("an answer").body;
+        let page = etcd::ask::get(&address, "/metrics", TIMEOUT).await.expect("a response").body;
         let page = String::from_utf8_lossy(&page);
         assert!(page.contains("\netcd_server_learner_promote_successes 1\n"), "the leader counts them");
         for reason in ["membership: ID not found", "membership: can only promote a learner member"] {
             assert!(page.contains(&format!("etcd_server_learner_promote_failures{{Reason=\"{reason}\"}}")), "{reason}");
         }
-        cluster.same_everywhere().await;
+        cluster.wait_until_consistent().await;
     }
 }

@@ -1,7 +1,6 @@
-//! Keys live as long as their lease, on every member, whoever is asked to
-//! keep it.
+//! Keys live as long as their lease on every member, whichever member receives the renewals.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use client::{Client, Error};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
 use rustix::process::Signal;
@@ -30,7 +29,7 @@ async fn count_here(client: &Client, prefix: &str) -> i64 {
 }
 
 #[tokio::test]
-async fn expires_everywhere_and_is_kept_through_a_follower() {
+async fn expires_everywhere_and_is_renewed_through_a_follower() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("lease-expires", 3, &[]).await;
     let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
@@ -49,8 +48,8 @@ async fn expires_everywhere_and_is_kept_through_a_follower() {
     let keeping = tokio::spawn(async move {
         let mut keep_alive = kept.lease_keep_alive(7);
         while granted.elapsed() < Duration::from_secs(5) {
-            let renewed = tokio::time::timeout(PATIENCE, keep_alive.next()).await.expect("in time");
-            let renewed = renewed.expect("it can be kept").expect("it is there");
+            let renewed = tokio::time::timeout(TIMEOUT, keep_alive.next()).await.expect("in time");
+            let renewed = renewed.expect("the renewal succeeds").expect("it exists");
             assert_eq!((renewed.id, renewed.ttl), (7, 2));
         }
     });
@@ -60,33 +59,32 @@ async fn expires_everywhere_and_is_kept_through_a_follower() {
     let took = granted.elapsed();
     assert!(took >= Duration::from_millis(1500), "a lease of 2 s ended after {took:?}");
     assert!(took <= Duration::from_secs(5), "a lease of 2 s ended after {took:?}");
-    keeping.await.expect("kept all the time");
+    keeping.await.expect("all renewals succeed");
     for (number, client) in clients.iter().enumerate() {
         assert_eq!(count_here(client, "kept/").await, 2, "through member {number}");
         let request = LeaseTimeToLiveRequest { id: 7, keys: true };
-        let left = client.lease_time_to_live(request).await.expect("what is left");
+        let left = client.lease_time_to_live(request).await.expect("the remaining TTL");
         assert!((0..=2).contains(&left.ttl) && left.granted_ttl == 2, "{left:?}");
         assert_eq!(left.keys, ["kept/a", "kept/b"]);
         assert_eq!(client.lease_list().await.expect("a list").leases.len(), 1);
     }
 
-    // What does not exist cannot be kept, and that is an answer, not a failure.
+    // Renewing an unknown lease returns "not found".
     let unknown = clients[one].lease_keep_alive_once(99).await.expect_err("no such lease");
     assert!(
         matches!(&unknown, Error::Status(status) if status.message.contains("requested lease not found")),
         "{unknown}"
     );
     let left =
-        clients[one].lease_time_to_live(LeaseTimeToLiveRequest { id: 99, keys: false }).await.expect("an answer");
+        clients[one].lease_time_to_live(LeaseTimeToLiveRequest { id: 99, keys: false }).await.expect("a response");
     assert_eq!(left.ttl, -1);
 
     clients[other].lease_revoke(7).await.expect("a revocation");
-    assert_eq!(count_here(&clients[other], "kept/").await, 0, "gone where it was revoked when the answer came");
-    cluster.same_everywhere().await;
+    assert_eq!(count_here(&clients[other], "kept/").await, 0, "the keys are deleted before the response");
+    cluster.wait_until_consistent().await;
 }
 
-/// The leader that counted the time is gone: the next one gives the whole time
-/// again, and then the lease ends all the same.
+/// After a leader change, the lease gets its full TTL again and then expires.
 #[tokio::test]
 async fn outlives_its_leader() {
     let _turn = harness::together().await;
@@ -98,27 +96,27 @@ async fn outlives_its_leader() {
     put(&client, "leased/key", 5).await;
     let granted = Instant::now();
     cluster.members[leader].kill();
-    let renewed = client.lease_keep_alive_once(5).await.expect("kept with the next leader");
+    let renewed = client.lease_keep_alive_once(5).await.expect("the next leader renews it");
     assert_eq!(renewed.ttl, 3);
     let kept = Instant::now();
     harness::keys_below(&client, "leased/", 0).await;
     assert!(
         kept.elapsed() >= Duration::from_millis(2_500),
-        "a lease of 3 s ended {:?} after it was kept",
+        "a lease of 3 s ended {:?} after it was renewed",
         kept.elapsed()
     );
     assert!(granted.elapsed() < Duration::from_secs(12), "it ended after {:?}", granted.elapsed());
-    // The one that was away hears of it.
+    // The old leader applies the expiry after its restart.
     cluster.members[leader].start();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     assert_eq!(count_here(&cluster.members[leader].client(), "leased/").await, 0);
 }
 
-/// A leader is stopped while renewals are on their way in it; another leads, and the lease is kept there. When the first goes on,
-/// the time that it had counted is over: that is no answer to anybody.
+/// A leader is paused with renewals in flight, and the lease is renewed at the next leader. When the old leader
+/// resumes, its own deadline has passed. It must not report the lease as expired.
 #[tokio::test]
-async fn a_leader_that_was_stopped_does_not_say_that_a_lease_has_ended() {
+async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("lease-stopped-leader", 3, &[]).await;
     let leader = cluster.leader().await;
@@ -129,7 +127,7 @@ async fn a_leader_that_was_stopped_does_not_say_that_a_lease_has_ended() {
         .map(|_| {
             let stopped = stopped.clone();
             tokio::spawn(async move {
-                // Until the leader is stopped they are answered one after the other.
+                // Renews in a loop until a request spans the pause.
                 loop {
                     let asked = Instant::now();
                     let renewed = stopped.lease_keep_alive_once(9).await;
@@ -140,19 +138,19 @@ async fn a_leader_that_was_stopped_does_not_say_that_a_lease_has_ended() {
             })
         })
         .collect();
-    kept.lease_keep_alive_once(9).await.expect("kept through a follower");
+    kept.lease_keep_alive_once(9).await.expect("renewed through a follower");
     cluster.members[leader].signal(Signal::STOP);
     let since = Instant::now();
     let mut keep_alive = kept.lease_keep_alive(9);
     while since.elapsed() < Duration::from_secs(5) {
-        let renewed = tokio::time::timeout(PATIENCE, keep_alive.next()).await.expect("in time");
-        assert_eq!(renewed.expect("it can be kept").expect("it is there").ttl, 3);
+        let renewed = tokio::time::timeout(TIMEOUT, keep_alive.next()).await.expect("in time");
+        assert_eq!(renewed.expect("the renewal succeeds").expect("it exists").ttl, 3);
     }
     cluster.members[leader].signal(Signal::CONT);
     for renewal in renewals {
         match renewal.await.expect("no panic") {
             Ok(renewed) => assert_eq!(renewed.ttl, 3),
-            Err(error) => assert!(!error.to_string().contains("not found"), "it is kept elsewhere: {error}"),
+            Err(error) => assert!(!error.to_string().contains("not found"), "the lease still exists: {error}"),
         }
     }
 }

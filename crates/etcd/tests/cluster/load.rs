@@ -1,8 +1,6 @@
-//! Writers that remember what was acknowledged to them, and the judgement
-//! afterwards: every acknowledged write is there, at the revision it was
-//! acknowledged with.
+//! Writers that record their acknowledged writes, and the check that each of these exists at its acknowledged revision.
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use client::range::prefix_end;
 use client::{Client, Config};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
@@ -13,15 +11,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// How long one write may take before its writer gives it up and goes on.
-const WRITE_PATIENCE: Duration = Duration::from_secs(1);
+/// The timeout of one write.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a write that failed.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Key and the revision it was acknowledged with. The value is the key.
 pub type Acknowledged = BTreeMap<String, i64>;
 
-/// Writers at work.
+/// Running writers.
 pub struct Load {
     acknowledged: Arc<Mutex<Acknowledged>>,
     count: watch::Sender<usize>,
@@ -43,7 +41,7 @@ impl Load {
             members.iter().map(|&number| format!("127.0.0.1:{}", cluster.members[number].client_port)).collect();
         for writer in 0..writers {
             let mut config = Config::to(endpoints.clone());
-            config.timeout = Some(WRITE_PATIENCE);
+            config.timeout = Some(WRITE_TIMEOUT);
             let client = Client::new(config).expect("the endpoints are well-formed");
             let (acknowledged, count, stop) = (load.acknowledged.clone(), load.count.clone(), load.stop.clone());
             let prefix = format!("{title}/{writer}");
@@ -58,11 +56,11 @@ impl Load {
     }
 
     /// Waits until this many more writes were acknowledged than now.
-    pub async fn goes_on(&self, more: usize) {
+    pub async fn wait_for_writes(&self, more: usize) {
         let wanted = self.count() + more;
         let mut counts = self.count.subscribe();
-        let reached = tokio::time::timeout(PATIENCE, counts.wait_for(|count| *count >= wanted)).await;
-        assert!(reached.is_ok(), "no {more} writes were acknowledged within {PATIENCE:?}");
+        let reached = tokio::time::timeout(TIMEOUT, counts.wait_for(|count| *count >= wanted)).await;
+        assert!(reached.is_ok(), "no {more} writes were acknowledged within {TIMEOUT:?}");
     }
 
     /// A copy of what was acknowledged so far.
@@ -70,11 +68,11 @@ impl Load {
         self.acknowledged.lock().expect("no writer panics").clone()
     }
 
-    /// Ends the writers and says what they were promised.
+    /// Stops the writers and returns their acknowledged writes.
     pub async fn stop(self) -> Acknowledged {
         self.stop.store(true, Ordering::Relaxed);
         for writer in self.writers {
-            writer.await.expect("a writer ends in order");
+            writer.await.expect("a writer does not panic");
         }
         std::mem::take(&mut *self.acknowledged.lock().expect("no writer panics"))
     }
@@ -89,8 +87,7 @@ async fn write(
 ) {
     let mut number = 0;
     while !stop.load(Ordering::Relaxed) {
-        // A key of its own for every attempt: one that failed may or may not
-        // be there later, and proves nothing.
+        // Every attempt uses a new key, because a failed write may or may not have been applied.
         let key = format!("{prefix}/{number:08}");
         number += 1;
         let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };

@@ -1,5 +1,4 @@
-//! One holder, one leader at a time, in the order in which they came; and who
-//! gives up leaves nothing behind.
+//! Locks and elections have one holder at a time, in arrival order. A cancelled waiter leaves nothing behind.
 
 use crate::harness::{self, Cluster, Member};
 use crate::raw;
@@ -38,7 +37,7 @@ async fn count(client: &Client, prefix: &str) -> i64 {
     client.range(range).await.expect("a count").count
 }
 
-/// How many leases a member knows, which is not asked of a quorum.
+/// The number of leases, read from a member's local state.
 async fn leases_of(client: &Client) -> usize {
     client.lease_list().await.expect("a list").leases.len()
 }
@@ -50,19 +49,20 @@ fn lock(member: &Member, name: &str, lease: i64) -> Waiting<LockResponse> {
 
 async fn unlock(member: &Member, key: &str) -> i64 {
     let request = UnlockRequest { key: key.to_owned().into() };
-    let unlocked: UnlockResponse = raw::unary(&raw::channel(member), path::UNLOCK, request).await.expect("it may");
+    let unlocked: UnlockResponse =
+        raw::unary(&raw::channel(member), path::UNLOCK, request).await.expect("the call succeeds");
     unlocked.header.expect("a header").revision
 }
 
-/// The key held, and the revision at which it was told so.
+/// Waits for the lock. Returns its key and the revision of the response.
 async fn held(waiting: Waiting<LockResponse>) -> (String, i64) {
-    let answer = tokio::time::timeout(harness::PATIENCE, waiting).await.expect("in time").expect("no panic");
+    let answer = tokio::time::timeout(harness::TIMEOUT, waiting).await.expect("in time").expect("no panic");
     let answer = answer.expect("the lock");
     (String::from_utf8(answer.key.to_vec()).expect("text"), answer.header.expect("a header").revision)
 }
 
 async fn refused<R: std::fmt::Debug>(waiting: Waiting<R>) -> String {
-    let answer = tokio::time::timeout(harness::PATIENCE, waiting).await.expect("in time").expect("no panic");
+    let answer = tokio::time::timeout(harness::TIMEOUT, waiting).await.expect("in time").expect("no panic");
     let status = answer.expect_err("a refusal");
     assert_eq!(status.code(), tonic::Code::Unknown);
     status.message().to_owned()
@@ -75,29 +75,29 @@ fn campaign(member: &Member, lease: i64, value: String) -> Waiting<CampaignRespo
 }
 
 async fn elected(waiting: Waiting<CampaignResponse>) -> LeaderKey {
-    let answer = tokio::time::timeout(harness::PATIENCE, waiting).await.expect("in time").expect("no panic");
+    let answer = tokio::time::timeout(harness::TIMEOUT, waiting).await.expect("in time").expect("no panic");
     answer.expect("elected").leader.expect("a key")
 }
 
-/// Waiters on all members, each in the order in which its key was created,
-/// whether the one before unlocks or loses its lease.
+/// Waiters on all members get the lock in the order of their keys' creation, whether the previous holder unlocks or
+/// loses its lease.
 #[tokio::test]
-async fn handed_on_in_the_order_of_arrival() {
+async fn locks_are_granted_in_arrival_order() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("locks-order", 3, &[]).await;
     let client = cluster.client();
     let mut waiting = Vec::new();
-    let mut places = Vec::new();
-    // Names in another order than arrivals.
+    let mut positions = Vec::new();
+    // The key order differs from the arrival order.
     for (number, lease) in [0x90, 0x10, 0x50, 0x30, 0x70, 0x20].into_iter().enumerate() {
         grant(&client, lease).await;
         waiting.push(lock(&cluster.members[number % 3], "order", lease));
-        places.push((lease, appears(&client, &format!("order/{lease:x}")).await));
+        positions.push((lease, appears(&client, &format!("order/{lease:x}")).await));
     }
-    assert!(places.is_sorted_by_key(|(_, created)| *created), "{places:?}");
+    assert!(positions.is_sorted_by_key(|(_, created)| *created), "{positions:?}");
     let mut last = 0;
     let mut waiting = waiting.into_iter();
-    for (number, (lease, created)) in places.into_iter().enumerate() {
+    for (number, (lease, created)) in positions.into_iter().enumerate() {
         let (key, revision) = held(waiting.next().expect("one for each place")).await;
         assert!(waiting.as_slice().iter().all(|later| !later.is_finished()), "one at a time");
         assert_eq!(key, format!("order/{lease:x}"));
@@ -112,10 +112,9 @@ async fn handed_on_in_the_order_of_arrival() {
     assert_eq!(count(&client, "order/").await, 0);
 }
 
-/// The leader of the cluster dies, and members with waiters; nobody loses a
-/// place.
+/// The cluster's leader is killed while it has a waiter. Every waiter keeps its queue position.
 #[tokio::test]
-async fn places_outlive_members() {
+async fn queue_positions_survive_the_loss_of_a_member() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("locks-loss", 3, &[]).await;
     let leader = cluster.leader().await;
@@ -128,29 +127,28 @@ async fn places_outlive_members() {
     let second = lock(&cluster.members[one], "loss", 2);
     appears(&client, "loss/2").await;
     let third = lock(&cluster.members[leader], "loss", 3);
-    let place = appears(&client, "loss/3").await;
+    let position = appears(&client, "loss/3").await;
     let fourth = lock(&cluster.members[other], "loss", 4);
     appears(&client, "loss/4").await;
 
     cluster.members[leader].kill();
-    assert!(third.await.expect("no panic").is_err(), "its member has gone");
+    assert!(third.await.expect("no panic").is_err(), "its member was killed");
     cluster.leader().await;
     unlock(&cluster.members[other], &first).await;
     let (second, _) = held(second).await;
-    // The same lease finds the same place, through any member.
+    // The same lease gets the same position through any member.
     let third = lock(&cluster.members[other], "loss", 3);
     unlock(&cluster.members[one], &second).await;
     let (third, _) = held(third).await;
-    assert_eq!(created(&client, &third).await, Some(place));
+    assert_eq!(created(&client, &third).await, Some(position));
     client.lease_revoke(3).await.expect("a revocation");
     let (fourth, _) = held(fourth).await;
     assert_eq!(fourth, "loss/4");
 }
 
-/// Whose lease ends while it waits is told so then, not when the turn would
-/// have come, and not that it has won.
+/// A waiter whose lease ends gets an error immediately, without waiting for its turn.
 #[tokio::test]
-async fn a_lost_lease_is_told_at_once() {
+async fn a_waiter_whose_lease_ends_fails_immediately() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("locks-lease", 3, &[]).await;
     let client = cluster.client();
@@ -160,14 +158,14 @@ async fn a_lost_lease_is_told_at_once() {
     held(lock(&cluster.members[0], "lease", 1)).await;
     let waiting = lock(&cluster.members[1], "lease", 2);
     appears(&client, "lease/2").await;
-    let behind = lock(&cluster.members[2], "lease", 3);
+    let next = lock(&cluster.members[2], "lease", 3);
     appears(&client, "lease/3").await;
     client.lease_revoke(2).await.expect("a revocation");
     assert_eq!(refused(waiting).await, "mutex: session is expired");
-    // The one behind it waits for the holder now.
-    assert!(!behind.is_finished());
+    // The next waiter now waits for the holder.
+    assert!(!next.is_finished());
     unlock(&cluster.members[0], "lease/1").await;
-    assert_eq!(held(behind).await.0, "lease/3");
+    assert_eq!(held(next).await.0, "lease/3");
 
     elected(campaign(&cluster.members[0], 1, "one".into())).await;
     let waiting = campaign(&cluster.members[1], 4, "four".into());
@@ -177,10 +175,9 @@ async fn a_lost_lease_is_told_at_once() {
     assert_eq!(count(&client, "e/").await, 1);
 }
 
-/// A client that goes away while it waits leaves no key and no lease that was
-/// made for it, and those behind it do not notice.
+/// A cancelled waiter leaves no key and no server-granted lease. Later waiters are unaffected.
 #[tokio::test]
-async fn who_gives_up_leaves_nothing() {
+async fn a_cancelled_waiter_leaves_nothing() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("locks-leave", 3, &[]).await;
     let client = cluster.client();
@@ -188,8 +185,8 @@ async fn who_gives_up_leaves_nothing() {
         grant(&client, lease).await;
     }
     held(lock(&cluster.members[0], "leave", 1)).await;
-    // A holder that asks again, and gives that up, holds on.
-    let place = created(&client, "leave/1").await;
+    // A holder that repeats its request and cancels it keeps the lock.
+    let position = created(&client, "leave/1").await;
     let channel = raw::channel(&cluster.members[0]);
     for moment in 0..200 {
         let (channel, request) = (channel.clone(), LockRequest { name: "leave".into(), lease: 1 });
@@ -202,20 +199,20 @@ async fn who_gives_up_leaves_nothing() {
     for member in &cluster.members {
         held(lock(member, "leave", 1)).await;
     }
-    assert_eq!(created(&client, "leave/1").await, place);
+    assert_eq!(created(&client, "leave/1").await, position);
     let leaving = lock(&cluster.members[1], "leave", 2);
     appears(&client, "leave/2").await;
     let staying = lock(&cluster.members[2], "leave", 3);
     appears(&client, "leave/3").await;
     leaving.abort();
-    harness::goes(&client, "leave/2").await;
+    harness::disappears(&client, "leave/2").await;
     let left = client.lease_time_to_live(LeaseTimeToLiveRequest { id: 2, keys: true }).await.expect("its lease");
     assert!(left.ttl > 0 && left.keys.is_empty(), "the client's own lease stays: {left:?}");
 
     let leases = leases_of(&client).await;
     let without = lock(&cluster.members[1], "leave", 0);
     harness::keys_below(&client, "leave/", 3).await;
-    // Its key outlives the lease when somebody writes it without; it goes all the same.
+    // A put without a lease detaches the key. It must still be deleted on cancellation.
     let newest = RangeRequest {
         key: "leave/".into(),
         range_end: "leave0".into(),
@@ -237,11 +234,10 @@ async fn who_gives_up_leaves_nothing() {
     let leaving = campaign(&cluster.members[1], 2, "two".into());
     appears(&client, "e/2").await;
     leaving.abort();
-    harness::goes(&client, "e/2").await;
+    harness::disappears(&client, "e/2").await;
     assert_eq!(count(&client, "e/").await, 1);
 }
 
-/// What waits does not care what is compacted meanwhile.
 #[tokio::test]
 async fn compactions_disturb_no_waiter() {
     let _turn = harness::together().await;
@@ -261,7 +257,7 @@ async fn compactions_disturb_no_waiter() {
     assert_eq!(held(waiting).await.0, "compacted/2");
 }
 
-/// Hundreds wait for one lock; their client goes, and so do they.
+/// Hundreds wait for one lock. Their keys and leases are deleted when their client disconnects.
 #[tokio::test]
 async fn many_wait() {
     const WAITERS: i64 = 500;
@@ -286,9 +282,8 @@ async fn many_wait() {
     harness::until("their leases are gone", async || (leases_of(&client).await == 1).then_some(())).await;
 }
 
-/// Leaders follow each other as fast as they can, and the leader of the
-/// cluster dies meanwhile: on every member an observer sees each of them once,
-/// in order, with all that it proclaims.
+/// Election leaders change rapidly, and the cluster's leader is killed meanwhile. On every member, an observer sees
+/// each election leader once, in order, with all its proclamations.
 #[tokio::test]
 async fn observers_see_every_leader_once() {
     const LEADERS: i64 = 24;
@@ -306,9 +301,9 @@ async fn observers_see_every_leader_once() {
             let mut values = Vec::new();
             let mut last = 0;
             while values.len() < 2 * LEADERS as usize {
-                let told = seen.message().await?.expect("the stream goes on");
-                let kv = told.kv.expect("a leader");
-                let revision = told.header.expect("a header").revision;
+                let response = seen.message().await?.expect("the stream is open");
+                let kv = response.kv.expect("a leader");
+                let revision = response.header.expect("a header").revision;
                 assert!(revision > last && revision >= kv.mod_revision, "at {revision} after {last}: {kv:?}");
                 last = revision;
                 values.push(String::from_utf8(kv.value.to_vec()).expect("text"));
@@ -335,15 +330,15 @@ async fn observers_see_every_leader_once() {
         let _: ProclaimResponse = raw::unary(&channel, path::ELECTION_PROCLAIM, proclaim).await.expect("it leads");
         expected.extend([format!("{number}"), format!("{number} again")]);
         let resign = ResignRequest { leader: Some(own.clone()) };
-        let _: ResignResponse = raw::unary(&channel, path::ELECTION_RESIGN, resign).await.expect("it may");
-        // Who has resigned leads no more, and resigning again changes nothing.
+        let _: ResignResponse = raw::unary(&channel, path::ELECTION_RESIGN, resign).await.expect("the call succeeds");
+        // A leader that has resigned cannot proclaim.
         let proclaim = ProclaimRequest { leader: Some(own), value: "too late".into() };
         let refused = raw::unary::<_, ProclaimResponse>(&channel, path::ELECTION_PROCLAIM, proclaim).await;
-        let refused = refused.expect_err("it leads no more");
+        let refused = refused.expect_err("it has resigned");
         assert_eq!((refused.code(), refused.message()), (tonic::Code::Unknown, "election: not leader"));
     }
     for observer in observers {
-        let seen = tokio::time::timeout(harness::PATIENCE, observer).await.expect("in time").expect("in order");
+        let seen = tokio::time::timeout(harness::TIMEOUT, observer).await.expect("in time").expect("in order");
         assert_eq!(seen.expect("the stream outlives the leader"), expected);
     }
 }

@@ -1,9 +1,7 @@
-//! What a cluster promises, seen from outside: real processes of the program
-//! on loopback, real disks, real kills.
+//! Black-box tests of a cluster's guarantees, with real processes on loopback, real disks and real kills.
 //!
-//! `harness` starts and ends processes and never judges; `load` writes and
-//! remembers what was acknowledged; every other file is one promise. Nothing
-//! here waits for a fixed time: it waits for a condition, with a bound.
+//! `harness` starts and stops processes. `load` writes and records acknowledged writes. Each test file covers one
+//! guarantee. Tests wait for conditions with a timeout, never for a fixed time.
 
 mod harness;
 mod load;
@@ -21,6 +19,7 @@ mod damage;
 mod fenced;
 mod first_quorum;
 mod full_disk;
+mod invalid_peers;
 mod joining;
 mod leader_loss;
 #[cfg(feature = "real-etcd")]
@@ -47,7 +46,6 @@ mod since_3_5;
 mod space;
 mod stopped;
 mod stopping;
-mod strangers;
 mod timeouts;
 mod wal_dir;
 mod watching;

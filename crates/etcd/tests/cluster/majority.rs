@@ -1,7 +1,7 @@
-//! With its majority gone a member writes nothing and promises nothing, but
-//! shows what it has; with the majority back it goes on by itself.
+//! Without a majority, a member serves neither writes nor linearizable reads, but still serves local reads. It recovers
+//! automatically when the majority returns.
 
-use crate::harness::{self, Cluster, ELECTION, PATIENCE};
+use crate::harness::{self, Cluster, ELECTION, TIMEOUT};
 use crate::raw;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
@@ -11,9 +11,9 @@ use proto::methods::path;
 use std::time::{Duration, Instant};
 use tonic::Code;
 
-/// etcd's: five seconds and two elections.
+/// As in etcd: five seconds plus two election timeouts.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5).saturating_add(ELECTION.saturating_mul(2));
-/// For the way to the client and back, and a coarse clock.
+/// Allows for the round trip and a coarse clock.
 const SLACK: Duration = Duration::from_millis(500);
 
 fn put(key: &'static str) -> PutRequest {
@@ -24,17 +24,17 @@ fn get(key: &'static str, serializable: bool) -> RangeRequest {
     RangeRequest { key: key.into(), serializable, ..RangeRequest::default() }
 }
 
-/// `leads`: whether the one that is left was the leader.
+/// `leads`: whether the surviving member was the leader.
 async fn lose_the_majority(title: &str, leads: bool) {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start(title, 3, &[]).await;
     let leader = cluster.leader().await;
-    let left = if leads { leader } else { cluster.others(leader)[0] };
-    cluster.members[left].client().put(put("before")).await.expect("the cluster is whole");
+    let survivor = if leads { leader } else { cluster.others(leader)[0] };
+    cluster.members[survivor].client().put(put("before")).await.expect("all members are up");
 
-    let lost = cluster.others(left);
+    let lost = cluster.others(survivor);
     lost.iter().for_each(|&number| cluster.members[number].kill());
-    let channel = raw::channel(&cluster.members[left]);
+    let channel = raw::channel(&cluster.members[survivor]);
     let begun = Instant::now();
     let write = async {
         let answer = raw::unary::<_, PutResponse>(&channel, path::PUT, put("lost")).await;
@@ -53,15 +53,15 @@ async fn lose_the_majority(title: &str, leads: bool) {
             raw::stream(&channel, path::LEASE_KEEP_ALIVE, LeaseKeepAliveRequest { id: 7 }).await?;
         answers.message().await
     };
-    let left_of_it = raw::unary::<_, LeaseTimeToLiveResponse>(
+    let time_to_live = raw::unary::<_, LeaseTimeToLiveResponse>(
         &channel,
         path::LEASE_TIME_TO_LIVE,
         LeaseTimeToLiveRequest { id: 7, keys: false },
     );
-    let (write, read, stale, renewal, left_of_it) = tokio::join!(write, read, stale, renewal, left_of_it);
+    let (write, read, stale, renewal, time_to_live) = tokio::join!(write, read, stale, renewal, time_to_live);
     if !leads {
-        // Only a leader knows; nobody is found to be asked.
-        for status in [renewal.expect_err("a renewal"), left_of_it.expect_err("what is left")] {
+        // Only a leader knows lease deadlines, and there is none.
+        for status in [renewal.expect_err("a renewal"), time_to_live.expect_err("the remaining TTL")] {
             assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
         }
     }
@@ -71,28 +71,28 @@ async fn lose_the_majority(title: &str, leads: bool) {
         assert!(took <= REQUEST_TIMEOUT + SLACK, "the {what} took {took:?}");
     }
     let (answer, took) = stale;
-    assert_eq!(answer.expect("a serializable read needs nobody").kvs[0].value, "value");
+    assert_eq!(answer.expect("a serializable read needs no quorum").kvs[0].value, "value");
     assert!(took < Duration::from_secs(1), "a serializable read took {took:?}");
-    let status = cluster.members[left].status().await.expect("a status needs nobody");
+    let status = cluster.members[survivor].status().await.expect("a status needs no quorum");
     assert_eq!((status.leader, status.errors), (0, vec!["etcdserver: no leader".to_owned()]));
 
-    let leases = cluster.members[left].client().lease_list().await.expect("a list needs nobody");
+    let leases = cluster.members[survivor].client().lease_list().await.expect("a list needs no quorum");
     assert_eq!(leases.leases, []);
 
-    // Asked before the majority is back, answered once it is.
-    let client = cluster.members[left].client();
+    // A request sent before the majority returns succeeds afterwards.
+    let client = cluster.members[survivor].client();
     let waiting = tokio::spawn(async move { client.range(get("before", false)).await });
     cluster.members[lost[0]].start();
-    let answer = tokio::time::timeout(PATIENCE, waiting).await.expect("in time").expect("no panic");
+    let answer = tokio::time::timeout(TIMEOUT, waiting).await.expect("in time").expect("no panic");
     assert_eq!(answer.expect("the majority is back").kvs[0].value, "value");
-    cluster.members[left].client().put(put("after")).await.expect("the majority is back");
+    cluster.members[survivor].client().put(put("after")).await.expect("the majority is back");
     cluster.members[lost[1]].start();
     cluster.leader().await;
     for member in &cluster.members {
-        let found = member.client().range(get("after", false)).await.expect("the cluster is whole");
+        let found = member.client().range(get("after", false)).await.expect("all members are up");
         assert_eq!(found.count, 1);
     }
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The members of a cluster change while clients write: nothing acknowledged is lost, and every change has an answer.
+//! Membership changes while clients write: no acknowledged write is lost, and every change gets a response.
 
 use crate::harness::{self, Cluster, Member};
 use crate::load::{self, Load};
@@ -29,7 +29,7 @@ async fn of_one(title: &str, count: u16, flags: &[&str]) -> Cluster {
 }
 
 fn set_cluster(member: &mut Member, pairs: &str) {
-    let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").expect("it is given");
+    let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").expect("the flag is set");
     pairs.clone_into(&mut member.arguments[at + 1]);
 }
 
@@ -46,7 +46,7 @@ async fn promote(cluster: &Cluster, through: usize, id: u64) -> Result<MemberPro
     raw::unary(&raw::channel(&cluster.members[through]), path::MEMBER_PROMOTE, MemberPromoteRequest { id }).await
 }
 
-/// Adds a member as a learner, starts it and makes it a voter; its id. What is not ready yet is asked for again.
+/// Adds a learner, starts it and promotes it, retrying until the cluster is ready. Returns its id.
 async fn join(cluster: &mut Cluster, number: usize) -> u64 {
     let through = number - 1;
     let added = harness::until("the learner is added", async || match add(cluster, through, number, true).await {
@@ -64,8 +64,8 @@ async fn join(cluster: &mut Cluster, number: usize) -> u64 {
     harness::until("the learner is promoted", async || match promote(cluster, through, id).await {
         Ok(_) => Some(()),
         Err(status) => {
-            let words = "etcdserver: can only promote a learner member which is in sync with leader";
-            assert_eq!((status.code(), status.message()), (Code::FailedPrecondition, words));
+            let message = "etcdserver: can only promote a learner member which is in sync with leader";
+            assert_eq!((status.code(), status.message()), (Code::FailedPrecondition, message));
             None
         }
     })
@@ -78,33 +78,33 @@ async fn a_cluster_grows_to_five_and_shrinks_to_one_under_load() {
     let _turn = harness::together().await;
     let mut cluster = of_one("grows", 5, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2, 3, 4]);
-    load.goes_on(50).await;
+    load.wait_for_writes(50).await;
     let mut ids = vec![cluster.id(0).await];
     for number in 1..5 {
         ids.push(join(&mut cluster, number).await);
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
     }
-    // The oldest ones go, the first leader too.
+    // Remove the oldest members, including the first leader.
     for (number, &id) in ids[..4].iter().enumerate() {
         harness::until("a member is removed", async || remove(&cluster, 4, id).await.ok()).await;
         assert_eq!(cluster.members[number].ended().await.code(), Some(0));
-        assert!(cluster.members[number].said().contains("permanently removed from the cluster"));
-        load.goes_on(50).await;
+        assert!(cluster.members[number].output().contains("permanently removed from the cluster"));
+        load.wait_for_writes(50).await;
     }
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.members[4].client(), "load", &acknowledged).await;
 
-    // What was removed does not come back.
+    // A removed member cannot rejoin.
     cluster.members[1].start();
     cluster.members[1].ended().await;
     let last = remove(&cluster, 4, ids[4]).await.expect_err("one member must stay");
-    let words = "etcdserver: re-configuration failed due to not enough started members";
-    assert_eq!((last.code(), last.message()), (Code::Unknown, words));
+    let message = "etcdserver: re-configuration failed due to not enough started members";
+    assert_eq!((last.code(), last.message()), (Code::Unknown, message));
 }
 
-/// Raft makes one change at a time. The others wait for it, through whichever member they come.
+/// Raft makes one change at a time. The others are queued, whichever member receives them.
 #[tokio::test]
-async fn changes_at_the_same_time_are_all_answered() {
+async fn concurrent_changes_all_succeed() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("changes-together", 3, &["--strict-reconfig-check=false", "--max-learners=9"]).await;
     let add = |number: usize| {
@@ -124,10 +124,10 @@ async fn changes_at_the_same_time_are_all_answered() {
 }
 
 #[tokio::test]
-async fn what_would_harm_is_refused_as_in_etcd() {
+async fn invalid_and_unsafe_changes_are_refused_as_in_etcd() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("members-refused", 3, &[]).await;
-    let said = |status: Status| (status.code(), status.message().to_owned());
+    let outcome = |status: Status| (status.code(), status.message().to_owned());
     let id = cluster.id(1).await;
     let channel = raw::channel(&cluster.members[0]);
     let change = async |id: u64, urls: &[&str]| {
@@ -138,20 +138,20 @@ async fn what_would_harm_is_refused_as_in_etcd() {
     let not_found = (Code::NotFound, "etcdserver: member not found".to_owned());
     let bad = (Code::InvalidArgument, "etcdserver: given member URLs are invalid".to_owned());
     let taken = (Code::FailedPrecondition, "etcdserver: Peer URLs already exists".to_owned());
-    assert_eq!(said(change(7, &["http://127.0.0.1:1"]).await.unwrap_err()), not_found);
-    assert_eq!(said(change(id, &["127.0.0.1:1"]).await.unwrap_err()), bad);
-    assert_eq!(said(change(id, &[]).await.unwrap_err()), bad);
-    assert_eq!(said(change(id, &[&cluster.members[0].peer_url()]).await.unwrap_err()), taken);
-    assert_eq!(said(promote(&cluster, 0, 7).await.unwrap_err()), not_found);
+    assert_eq!(outcome(change(7, &["http://127.0.0.1:1"]).await.unwrap_err()), not_found);
+    assert_eq!(outcome(change(id, &["127.0.0.1:1"]).await.unwrap_err()), bad);
+    assert_eq!(outcome(change(id, &[]).await.unwrap_err()), bad);
+    assert_eq!(outcome(change(id, &[&cluster.members[0].peer_url()]).await.unwrap_err()), taken);
+    assert_eq!(outcome(promote(&cluster, 0, 7).await.unwrap_err()), not_found);
     let votes = (Code::FailedPrecondition, "etcdserver: can only promote a learner member".to_owned());
-    assert_eq!(said(promote(&cluster, 0, id).await.unwrap_err()), votes);
+    assert_eq!(outcome(promote(&cluster, 0, id).await.unwrap_err()), votes);
 
     // Voters that have not started count for the majority: with two of them, all others are needed.
     harness::until("a voter is added", async || add_voter(&cluster, 1).await.ok()).await;
     add_voter(&cluster, 2).await.expect("three of five have started");
     let few = (Code::Unknown, "etcdserver: re-configuration failed due to not enough started members".to_owned());
-    assert_eq!(said(add_voter(&cluster, 3).await.unwrap_err()), few);
-    assert_eq!(said(remove(&cluster, 0, id).await.unwrap_err()), few);
+    assert_eq!(outcome(add_voter(&cluster, 3).await.unwrap_err()), few);
+    assert_eq!(outcome(remove(&cluster, 0, id).await.unwrap_err()), few);
 }
 
 async fn add_voter(cluster: &Cluster, port: u16) -> Result<MemberAddResponse, Status> {
@@ -185,11 +185,11 @@ async fn a_member_moves_to_another_address() {
     }
     cluster.members[2].start();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
 #[tokio::test]
-async fn learners_are_promoted_by_themselves_if_asked_for() {
+async fn learners_are_promoted_automatically_with_the_flag() {
     let _turn = harness::together().await;
     let mut cluster = of_one("promoted-by-itself", 2, &["--auto-promote-learners"]).await;
     let id = add(&cluster, 0, 1, true).await.expect("it is added").member.expect("the new member").id;
@@ -201,9 +201,10 @@ async fn learners_are_promoted_by_themselves_if_asked_for() {
     .await;
 }
 
-/// Two of three are lost for good. The third goes on alone, with all that was acknowledged, and the cluster grows again.
+/// Two of three members are lost permanently. The third continues alone with all acknowledged writes, and the cluster
+/// grows again.
 #[tokio::test]
-async fn the_last_member_goes_on_alone_and_gets_new_ones() {
+async fn the_last_member_forms_a_new_cluster_and_grows() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("alone", 4, &[]);
     let pairs: Vec<String> = cluster.members[..3].iter().map(Member::pair).collect();
@@ -213,9 +214,9 @@ async fn the_last_member_goes_on_alone_and_gets_new_ones() {
     }
     cluster.leader().await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
-    load.goes_on(200).await;
+    load.wait_for_writes(200).await;
     let acknowledged = load.stop().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     cluster.kill_all();
 
     cluster.members[0].flags(&["--force-new-cluster"]);
@@ -236,5 +237,5 @@ async fn the_last_member_goes_on_alone_and_gets_new_ones() {
     cluster.members[3].start();
     cluster.leader().await;
     load::expect_all(&cluster.members[3].client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }

@@ -1,9 +1,8 @@
-//! Members of the real etcd and ours form one cluster: every kind leads in
-//! turn and is killed while it leads, every request goes through every member,
-//! every watcher is told the same, and the hash of the history is the same on
-//! all at every revision that is looked at.
+//! etcd and Quorate members form one cluster. Each member leads in turn and is killed as leader. Every kind of request
+//! goes through every member. All watchers receive the same events, and all members have the same hash at every checked
+//! revision.
 
-use crate::harness::{self, Cluster, Member, PATIENCE};
+use crate::harness::{self, Cluster, Member, TIMEOUT};
 use crate::load::{Load, expect_all};
 use crate::raw;
 use client::{Client, Watcher};
@@ -23,7 +22,7 @@ fn put(key: String, value: String, lease: i64) -> PutRequest {
     PutRequest { key: key.into(), value: value.into(), lease, ..PutRequest::default() }
 }
 
-/// One of every kind through this member. `tag` keeps rounds apart.
+/// Sends every kind of request through this member. `tag` separates the keys of different rounds.
 async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     let found = async |key: String| {
         let range = RangeRequest { key: key.into(), ..RangeRequest::default() };
@@ -69,7 +68,8 @@ async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     client.put(put(format!("{tag}/leased"), "with a lease".to_owned(), lease)).await.expect("a put");
     let renewed = client.lease_keep_alive_once(lease).await.expect("a renewal");
     assert_eq!((renewed.id, renewed.ttl), (lease, 600));
-    let left = client.lease_time_to_live(LeaseTimeToLiveRequest { id: lease, keys: true }).await.expect("what is left");
+    let left =
+        client.lease_time_to_live(LeaseTimeToLiveRequest { id: lease, keys: true }).await.expect("the remaining TTL");
     assert_eq!(left.keys, [format!("{tag}/leased")]);
     if lease % 2 == 0 {
         client.lease_revoke(lease).await.expect("a revocation");
@@ -77,35 +77,36 @@ async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     }
 }
 
-/// One watcher of everything through each member, and what it was told.
-struct Witnesses(Vec<(Watcher, Vec<Event>)>);
+/// One watcher of all keys on each member, with the events that it received.
+struct Watchers(Vec<(Watcher, Vec<Event>)>);
 
-impl Witnesses {
-    fn of(clients: &[Client]) -> Witnesses {
+impl Watchers {
+    fn of(clients: &[Client]) -> Watchers {
         let everything = WatchCreateRequest {
             range_end: "\0".into(),
             start_revision: 2,
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        Witnesses(clients.iter().map(|client| (client.watch(everything.clone()), Vec::new())).collect())
+        Watchers(clients.iter().map(|client| (client.watch(everything.clone()), Vec::new())).collect())
     }
 
-    /// All were told the same up to this revision, and every revision.
+    /// Checks that all watchers received the same events up to this revision, without gaps.
     async fn agree(&mut self, revision: i64) {
         let last = |seen: &[Event]| seen.last().and_then(|event| event.kv.as_ref()).map_or(1, |kv| kv.mod_revision);
         for (watcher, seen) in &mut self.0 {
             while last(seen) < revision {
-                let response = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("a response in time");
-                seen.extend(response.expect("the watch goes on").expect("the watch goes on").events);
+                let response = tokio::time::timeout(TIMEOUT, watcher.next()).await.expect("a response in time");
+                seen.extend(response.expect("the watch is open").expect("the watch is open").events);
             }
         }
-        let mut told: Vec<i64> = self.0[0].1.iter().flat_map(|event| &event.kv).map(|kv| kv.mod_revision).collect();
-        assert!(told.is_sorted());
-        told.dedup();
-        assert_eq!(told, (2..=revision).collect::<Vec<_>>());
+        let mut revisions: Vec<i64> =
+            self.0[0].1.iter().flat_map(|event| &event.kv).map(|kv| kv.mod_revision).collect();
+        assert!(revisions.is_sorted());
+        revisions.dedup();
+        assert_eq!(revisions, (2..=revision).collect::<Vec<_>>());
         for (number, (_, seen)) in self.0.iter().enumerate() {
-            assert!(seen == &self.0[0].1, "through {number} other events were told than through 0");
+            assert!(seen == &self.0[0].1, "members {number} and 0 sent different events");
         }
     }
 }
@@ -143,7 +144,7 @@ async fn three(title: &str, ours: usize) {
     cluster.start_all();
     cluster.leader().await;
     let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
-    let mut witnesses = Witnesses::of(&clients);
+    let mut watchers = Watchers::of(&clients);
     let mut lease = 100;
     for leader in 0..3 {
         let now = cluster.leader().await;
@@ -157,36 +158,36 @@ async fn three(title: &str, ours: usize) {
             one_of_each(client, &format!("led by {leader} through {number}"), lease).await;
             checked.push(present(client).await);
         }
-        witnesses.agree(*checked.last().expect("three")).await;
+        watchers.agree(*checked.last().expect("three")).await;
         agree_at(&clients, &checked).await;
-        // Through each member once, some waiting for the rows to be gone.
+        // Compact once through each member, physically on the followers.
         for (number, client) in clients.iter().enumerate() {
             let revision = checked[number] - 1;
             client.compact(CompactionRequest { revision, physical: number != leader }).await.expect("a compaction");
             agree_at(&clients, &[0, revision + 1, *checked.last().expect("three")]).await;
         }
-        // This leader is lost, and nothing with it.
+        // Killing the leader loses no write.
         let load = Load::start(&cluster, &format!("after {leader}"), 2, &[0, 1, 2]);
-        load.goes_on(20).await;
+        load.wait_for_writes(20).await;
         cluster.members[leader].kill();
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         cluster.members[leader].start();
         cluster.leader().await;
-        load.goes_on(20).await;
+        load.wait_for_writes(20).await;
         let acknowledged = load.stop().await;
         for client in &clients {
             expect_all(client, &format!("after {leader}"), &acknowledged).await;
         }
-        cluster.same_everywhere().await;
+        cluster.wait_until_consistent().await;
         let now = present(&clients[leader]).await;
-        witnesses.agree(now).await;
+        watchers.agree(now).await;
         agree_at(&clients, &[0, checked[2] + 1, (checked[2] + now) / 2, now]).await;
     }
-    // Everybody has everything, also after its own restart.
+    // All data survives a restart of all members.
     cluster.kill_all();
     cluster.start_all();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     let now = present(&clients[0]).await;
     agree_at(&clients, &[0, now - 1, now]).await;
 }
@@ -201,7 +202,7 @@ async fn two_of_ours_with_one_of_etcd() {
     three("mixed-two", 2).await;
 }
 
-/// A member that was away gets a snapshot from a leader of the other kind.
+/// A member that was down gets a snapshot from a leader of the other kind.
 async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     let _turn = harness::together().await;
     let program = |ours| if ours { harness::our_program() } else { harness::real_program() };
@@ -219,8 +220,8 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
         client.put(put(format!("key{}", number % 40), format!("value{number}"), 0)).await.expect("a put");
     }
     one_of_each(&client, "before", 33).await;
-    // The real one keeps 5000 entries in memory for those that lag, whatever it
-    // is told; after a restart it has only those since its last snapshot.
+    // etcd keeps 5000 entries in memory for slow followers, regardless of flags. After a restart it has only those
+    // since its last snapshot.
     cluster.kill_all();
     for member in cluster.others(to) {
         cluster.members[member].start();
@@ -232,19 +233,19 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     assert_eq!(cluster.leader().await, from);
     cluster.members[to].start();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     one_of_each(&cluster.members[to].client(), "after", 34).await;
-    // Who is who was in it too.
+    // The snapshot includes the membership.
     let members = cluster.members[to].client().member_list(MemberListRequest { linearizable: false }).await;
     for member in members.expect("a list").members {
         let named = cluster.members.iter().find(|one| one.name == member.name);
-        let named = named.unwrap_or_else(|| panic!("nobody here is called {:?}", member.name));
+        let named = named.unwrap_or_else(|| panic!("no member is called {:?}", member.name));
         assert_eq!(member.peer_urls, [named.peer_url()]);
-        // 3.5 has the client URLs beside its image.
+        // 3.5 sends the client URLs outside the database file.
         assert_eq!(member.client_urls, [named.client_url()]);
     }
-    cluster.same_everywhere().await;
-    assert!(cluster.members[to].said().contains("applied snapshot"), "it was brought up to date some other way");
+    cluster.wait_until_consistent().await;
+    assert!(cluster.members[to].output().contains("applied snapshot"), "it was brought up to date some other way");
 }
 
 #[tokio::test]
@@ -259,12 +260,12 @@ async fn a_snapshot_from_ours_to_etcd() {
 
 /// What the cluster version of this member is now.
 async fn cluster_version(member: &Member) -> String {
-    let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/version", PATIENCE).await;
-    let page: serde_json::Value = serde_json::from_slice(&page.expect("an answer").body).expect("JSON");
+    let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/version", TIMEOUT).await;
+    let page: serde_json::Value = serde_json::from_slice(&page.expect("a response").body).expect("JSON");
     page["etcdcluster"].as_str().expect("a version").to_owned()
 }
 
-/// Begun through a member of etcd, carried out by ours, which leads; and taken back.
+/// A downgrade is enabled through an etcd member, carried out by a Quorate leader, and cancelled.
 async fn downgrade(title: &str, real: PathBuf) {
     let _turn = harness::together().await;
     let programs = vec![harness::our_program(), real.clone(), real];
@@ -275,21 +276,21 @@ async fn downgrade(title: &str, real: PathBuf) {
         cluster.members[now].client().move_leader(cluster.id(0).await).await.expect("leadership moves");
     }
     assert_eq!(cluster.leader().await, 0);
-    // Of the oldest member.
+    // The cluster version is that of the oldest member.
     let real = cluster.members[1].status().await.expect("a status").version;
     let mut numbers = real.split('.').map(|number| number.parse::<u32>().expect("a number"));
     let (major, minor) = (numbers.next().expect("a major version"), numbers.next().expect("a minor version"));
     let (present, target) = (format!("{major}.{minor}.0"), format!("{major}.{}.0", minor - 1));
-    let comes_to = async |version: &str| {
+    let wait_for_version = async |version: &str| {
         for member in &cluster.members {
             harness::until(version, async || (cluster_version(member).await == version).then_some(())).await;
         }
     };
-    comes_to(&present).await;
+    wait_for_version(&present).await;
 
     let enabled = async || {
         let address = format!("127.0.0.1:{}", cluster.members[0].peer_port);
-        let page = etcd::ask::get(&address, "/downgrade/enabled", PATIENCE).await.expect("an answer");
+        let page = etcd::ask::get(&address, "/downgrade/enabled", TIMEOUT).await.expect("a response");
         String::from_utf8_lossy(&page.body).into_owned()
     };
     assert_eq!(enabled().await, "false");
@@ -297,23 +298,23 @@ async fn downgrade(title: &str, real: PathBuf) {
     let ask = async |action: DowngradeAction| {
         let asked = DowngradeRequest { action: action.into(), version: format!("{major}.{}", minor - 1) };
         let answer = raw::unary::<_, DowngradeResponse>(&follower, path::DOWNGRADE, asked).await;
-        // 3.5.1 carries it out, and its answer never comes.
+        // 3.5.1 applies the request but never responds.
         assert!(answer.is_ok() || minor < 6, "{answer:?}");
     };
     ask(DowngradeAction::Enable).await;
     assert_eq!(enabled().await, "true");
     if minor < 6 {
-        // Members of 3.5 would end of a lower cluster version.
-        let refused = async || cluster.members[0].said().contains("invalid downgrade target").then_some(());
+        // Members of 3.5 would exit on a lower cluster version.
+        let refused = async || cluster.members[0].output().contains("invalid downgrade target").then_some(());
         harness::until("the leader refuses", refused).await;
-        comes_to(&present).await;
+        wait_for_version(&present).await;
     } else {
-        comes_to(&target).await;
+        wait_for_version(&target).await;
     }
     ask(DowngradeAction::Cancel).await;
     assert_eq!(enabled().await, "false");
-    comes_to(&present).await;
-    cluster.same_everywhere().await;
+    wait_for_version(&present).await;
+    cluster.wait_until_consistent().await;
 }
 
 #[tokio::test]

@@ -1,13 +1,13 @@
-//! A member of a cluster that has never had a majority takes no calls yet: connections wait until it serves.
+//! A member of a cluster that has never had a majority does not serve yet. Connections wait until it does.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use crate::raw;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::methods::path;
 use std::time::Duration;
 
 #[tokio::test]
-async fn alone_of_three_from_the_beginning() {
+async fn calls_wait_for_the_first_quorum() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("not-ready", 3, &[]);
     cluster.members[0].start();
@@ -24,6 +24,6 @@ async fn alone_of_three_from_the_beginning() {
     assert!(early.is_err(), "answered without a cluster: {early:?}");
 
     cluster.start_all();
-    let answer = tokio::time::timeout(PATIENCE, waiting).await.expect("served in time").expect("no panic");
-    assert_eq!(answer.expect("the cluster is there").count, 0);
+    let answer = tokio::time::timeout(TIMEOUT, waiting).await.expect("served in time").expect("no panic");
+    assert_eq!(answer.expect("the cluster has a quorum").count, 0);
 }

@@ -3,10 +3,8 @@
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// A block of ports that is ours as long as this lives, also among other
-/// processes that take theirs here. Below the range from which the system
-/// gives ports to outgoing connections: a member that is down must find its
-/// port free again.
+/// A block of ports, reserved until dropped, also against other processes that use this type. The ports are below the
+/// ephemeral range, so that a restarting member finds its port free.
 pub struct Ports {
     _reserved: TcpListener,
     first: u16,

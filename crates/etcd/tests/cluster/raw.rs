@@ -1,8 +1,7 @@
-//! One call as it is on the wire: sent once, answered with the status that the
-//! member gave. The client library repeats and corrects; here that would hide
-//! what is looked at.
+//! Raw gRPC calls: each is sent once and returns the member's status. The client library retries and adjusts calls,
+//! which would hide the behaviour under test.
 
-use crate::harness::{Member, PATIENCE};
+use crate::harness::{Member, TIMEOUT};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -43,21 +42,21 @@ where
     .await
 }
 
-/// Nothing here waits longer than a request and the one that it waits for.
+/// The timeout allows for the request itself and one that it waits for.
 async fn answered<T>(path: &str, call: impl Future<Output = T>) -> T {
-    let answer = tokio::time::timeout(2 * PATIENCE, call).await;
+    let answer = tokio::time::timeout(2 * TIMEOUT, call).await;
     answer.unwrap_or_else(|_| panic!("{path} is not answered"))
 }
 
-/// As [`unary`], of a client that insists on a leader. A stream is begun, and its first response is the one.
-pub async fn insisting<M, R>(channel: &Channel, path: &'static str, message: M) -> Result<R, Status>
+/// Like [`unary`], with the `hasleader` metadata. For a stream, returns the first response.
+pub async fn requiring_leader<M, R>(channel: &Channel, path: &'static str, message: M) -> Result<R, Status>
 where
     M: Message + 'static,
     R: Message + Default + 'static,
 {
-    let mut insisting = Request::new(message);
-    insisting.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-    request(channel, path, insisting).await
+    let mut requiring_leader = Request::new(message);
+    requiring_leader.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    request(channel, path, requiring_leader).await
 }
 
 /// One request, any number of responses.
@@ -76,7 +75,7 @@ where
     .await
 }
 
-/// Asks a member for a promotion, as members ask each other. The status and the body.
+/// Requests a promotion on the peer port. Returns the HTTP status and the body.
 #[allow(dead_code, reason = "for tests beside the real etcd, and for those of the metrics")]
 pub async fn promote(member: &Member, id: &str) -> (u16, String) {
     let exchange = async {
@@ -88,7 +87,7 @@ pub async fn promote(member: &Member, id: &str) -> (u16, String) {
         stream.read_to_string(&mut answer).await?;
         Ok::<_, std::io::Error>(answer)
     };
-    let answer = tokio::time::timeout(PATIENCE, exchange).await.expect("an answer in time").expect("an answer");
+    let answer = tokio::time::timeout(TIMEOUT, exchange).await.expect("a response in time").expect("a response");
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
     (status, body.to_owned())

@@ -1,5 +1,5 @@
-//! A request that cannot be right gets etcd's code and etcd's words, and
-//! changes nothing. With the feature `real-etcd` the real one is asked the same.
+//! An invalid request gets etcd's code and message, and changes nothing. With the feature `real-etcd`, the same
+//! requests are sent to etcd.
 
 use crate::harness::{self, Cluster, Member};
 use crate::raw;
@@ -22,7 +22,7 @@ enum Call {
     Revoke(LeaseRevokeRequest),
     HashKv(HashKvRequest),
     MoveLeader(MoveLeaderRequest),
-    Nowhere(&'static str),
+    Unknown(&'static str),
 }
 
 async fn send(channel: &Channel, call: Call) -> Result<(), Status> {
@@ -44,7 +44,7 @@ async fn send(channel: &Channel, call: Call) -> Result<(), Status> {
         Call::MoveLeader(request) => {
             raw::unary::<_, MoveLeaderResponse>(channel, path::MOVE_LEADER, request).await.map(drop)
         }
-        Call::Nowhere(path) => raw::unary::<_, PutResponse>(channel, path, PutRequest::default()).await.map(drop),
+        Call::Unknown(path) => raw::unary::<_, PutResponse>(channel, path, PutRequest::default()).await.map(drop),
     }
 }
 
@@ -92,7 +92,7 @@ const TOO_MANY: &str = "etcdserver: too many operations in txn request";
 const TOO_LARGE: &str = "etcdserver: request is too large";
 const ABSENT: &str = "etcdserver: key not found";
 
-/// Title, request, code, words.
+/// Title, request, code, message.
 fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
     let large =
         |bytes: usize| PutRequest { key: "large".into(), value: vec![7; bytes].into(), ..PutRequest::default() };
@@ -111,15 +111,15 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
         ("range in the compacted past", Call::Range(range("key", 3)), 11, COMPACTED),
         ("put without key", Call::Put(put("")), 3, NO_KEY),
         ("put too large for the log", Call::Put(large(1_572_864)), 3, TOO_LARGE),
-        ("put with a lease that is not", Call::Put(PutRequest { lease: 99, ..put("key") }), 5, NO_LEASE),
+        ("put with an unknown lease", Call::Put(PutRequest { lease: 99, ..put("key") }), 5, NO_LEASE),
         (
-            "put that keeps the value of nothing",
+            "put that keeps the value of a missing key",
             Call::Put(PutRequest { value: "".into(), ignore_value: true, ..put("absent") }),
             3,
             ABSENT,
         ),
         (
-            "put that keeps the lease of nothing",
+            "put that keeps the lease of a missing key",
             Call::Put(PutRequest { ignore_lease: true, ..put("absent") }),
             3,
             ABSENT,
@@ -165,7 +165,7 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
         ),
         ("txn that puts no key", txn(vec![Request::RequestPut(put(""))]), 3, NO_KEY),
         (
-            "txn with nothing for an operation",
+            "txn with an empty operation",
             Call::Txn(TxnRequest { success: vec![RequestOp { request: None }], ..TxnRequest::default() }),
             3,
             ABSENT,
@@ -179,7 +179,7 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
             FUTURE,
         ),
         (
-            "txn with a lease that is not",
+            "txn with an unknown lease",
             txn(vec![Request::RequestPut(PutRequest { lease: 99, ..put("a") })]),
             5,
             NO_LEASE,
@@ -193,36 +193,36 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
             11,
             "etcdserver: too large lease TTL",
         ),
-        ("revocation of nothing", Call::Revoke(LeaseRevokeRequest { id: 99 }), 5, NO_LEASE),
+        ("revocation of an unknown lease", Call::Revoke(LeaseRevokeRequest { id: 99 }), 5, NO_LEASE),
         ("hash of the future", Call::HashKv(HashKvRequest { revision: 7 }), 11, FUTURE),
         ("hash of the compacted past", Call::HashKv(HashKvRequest { revision: 3 }), 11, COMPACTED),
         (
-            "leadership for nobody",
+            "leadership for an unknown member",
             Call::MoveLeader(MoveLeaderRequest { target_id: 99 }),
             9,
             "etcdserver: bad leader transferee",
         ),
         (
-            "a method that is not",
-            Call::Nowhere("/etcdserverpb.KV/Nothing"),
+            "an unknown method",
+            Call::Unknown("/etcdserverpb.KV/Nothing"),
             12,
             "unknown method Nothing for service etcdserverpb.KV",
         ),
-        ("a service that is not", Call::Nowhere("/nothing.At/All"), 12, "unknown service nothing.At"),
+        ("an unknown service", Call::Unknown("/nothing.At/All"), 12, "unknown service nothing.At"),
     ]
 }
 
-/// What a member answers to all of them, as (title, code, words).
+/// A member's responses to all of them, as (title, code, message).
 async fn answers(member: &Member) -> Vec<(&'static str, i32, String)> {
     let channel = raw::channel(member);
     prepare(&channel).await;
     let mut answers = Vec::new();
     for (title, call, ..) in bad_requests() {
-        let (code, words) = match send(&channel, call).await {
+        let (code, message) = match send(&channel, call).await {
             Ok(()) => (0, String::new()),
             Err(status) => (status.code() as i32, status.message().to_owned()),
         };
-        answers.push((title, code, words));
+        answers.push((title, code, message));
     }
     let now = raw::unary::<_, RangeResponse>(&channel, path::RANGE, range("key", 0)).await.expect("a range");
     assert_eq!(now.header.expect("a header").revision, 6, "a refused request changed something");
@@ -231,17 +231,17 @@ async fn answers(member: &Member) -> Vec<(&'static str, i32, String)> {
 }
 
 #[tokio::test]
-async fn refused_with_the_words_of_etcd() {
+async fn refused_with_etcds_messages() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("requests", 1, &[]).await;
     let expected: Vec<_> =
-        bad_requests().into_iter().map(|(title, _, code, words)| (title, code, words.to_owned())).collect();
+        bad_requests().into_iter().map(|(title, _, code, message)| (title, code, message.to_owned())).collect();
     for (answer, expected) in answers(&cluster.members[0]).await.into_iter().zip(expected) {
         assert_eq!(answer, expected);
     }
 }
 
-/// Newer than the etcd that the tests compare with, or told by the transport.
+/// These errors are newer than the etcd that the tests compare with, or come from the transport.
 #[tokio::test]
 async fn refused_before_it_is_read() {
     let _turn = harness::together().await;
@@ -251,23 +251,23 @@ async fn refused_before_it_is_read() {
     let status = send(&channel, Call::Range(sorted)).await.expect_err("no such order");
     assert_eq!((status.code() as i32, status.message()), (3, "etcdserver: invalid sort option"));
     let huge = PutRequest { key: "huge".into(), value: vec![7; 3 << 20].into(), ..PutRequest::default() };
-    let status = send(&channel, Call::Put(huge)).await.expect_err("beyond what the edge takes");
+    let status = send(&channel, Call::Put(huge)).await.expect_err("above the message size limit");
     assert_eq!(status.code() as i32, 8);
     assert!(status.message().starts_with("grpc: received message larger than max"), "{}", status.message());
 }
 
-/// Through a follower the answers are the same.
+/// Through a follower the responses are the same.
 #[tokio::test]
 async fn refused_by_a_follower_too() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("requests-follower", 3, &[]).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let answers = answers(&cluster.members[follower]).await;
-    for ((title, call, code, words), answer) in bad_requests().into_iter().zip(answers) {
-        // Only a leader can say who may lead.
+    for ((title, call, code, message), answer) in bad_requests().into_iter().zip(answers) {
+        // Only the leader checks the target of a transfer.
         let expected = match call {
             Call::MoveLeader(_) => (title, 9, "etcdserver: not leader".to_owned()),
-            _ => (title, code, words.to_owned()),
+            _ => (title, code, message.to_owned()),
         };
         assert_eq!(answer, expected);
     }
@@ -275,13 +275,13 @@ async fn refused_by_a_follower_too() {
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_says_the_same() {
+async fn etcd_returns_the_same_errors() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan_of("requests-real", vec![harness::real_program()], &[]);
     cluster.start_all();
     cluster.leader().await;
-    let said = answers(&cluster.members[0]).await;
-    for (answer, (title, _, code, words)) in said.into_iter().zip(bad_requests()) {
-        assert_eq!(answer, (title, code, words.to_owned()));
+    let actual = answers(&cluster.members[0]).await;
+    for (answer, (title, _, code, message)) in actual.into_iter().zip(bad_requests()) {
+        assert_eq!(answer, (title, code, message.to_owned()));
     }
 }

@@ -1,6 +1,6 @@
-//! Clients may insist on a leader (`hasleader`): without one they are refused at once, and get no streams.
+//! Calls and streams that require a leader (`hasleader`) are refused immediately if there is none.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use crate::raw;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
@@ -27,16 +27,16 @@ fn watch() -> WatchCreateRequest {
 }
 
 #[tokio::test]
-async fn without_a_leader_who_insists_is_refused_at_once() {
+async fn calls_that_require_a_leader_fail_immediately_without_one() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("require-leader", 3, &[]).await;
     let (client, channel) = (cluster.members[0].client(), raw::channel(&cluster.members[0]));
     client.put(put("before")).await.expect("a put");
-    let found: RangeResponse = raw::insisting(&channel, path::RANGE, get()).await.expect("there is a leader");
+    let found: RangeResponse = raw::requiring_leader(&channel, path::RANGE, get()).await.expect("there is a leader");
     assert_eq!(found.count, 1);
     let mut watched = client.watch_stream(watch()).await.expect("a stream");
-    let created = tokio::time::timeout(PATIENCE, watched.next()).await.expect("in time");
-    assert!(created.expect("it goes on").expect("it goes on").created);
+    let created = tokio::time::timeout(TIMEOUT, watched.next()).await.expect("in time");
+    assert!(created.expect("the stream is open").expect("the stream is open").created);
 
     cluster.members[1].kill();
     cluster.members[2].kill();
@@ -45,13 +45,19 @@ async fn without_a_leader_who_insists_is_refused_at_once() {
     let begun = Instant::now();
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) };
     let refused: [Option<Status>; 5] = [
-        raw::insisting::<_, RangeResponse>(&channel, path::RANGE, get()).await.err(),
-        raw::insisting::<_, PutResponse>(&channel, path::PUT, put("lost")).await.err(),
-        raw::insisting::<_, LeaseLeasesResponse>(&channel, path::LEASE_LEASES, LeaseLeasesRequest {}).await.err(),
-        raw::insisting::<_, WatchResponse>(&channel, path::WATCH, create).await.err(),
-        raw::insisting::<_, LeaseKeepAliveResponse>(&channel, path::LEASE_KEEP_ALIVE, LeaseKeepAliveRequest { id: 7 })
+        raw::requiring_leader::<_, RangeResponse>(&channel, path::RANGE, get()).await.err(),
+        raw::requiring_leader::<_, PutResponse>(&channel, path::PUT, put("lost")).await.err(),
+        raw::requiring_leader::<_, LeaseLeasesResponse>(&channel, path::LEASE_LEASES, LeaseLeasesRequest {})
             .await
             .err(),
+        raw::requiring_leader::<_, WatchResponse>(&channel, path::WATCH, create).await.err(),
+        raw::requiring_leader::<_, LeaseKeepAliveResponse>(
+            &channel,
+            path::LEASE_KEEP_ALIVE,
+            LeaseKeepAliveRequest { id: 7 },
+        )
+        .await
+        .err(),
     ];
     for (number, status) in refused.into_iter().enumerate() {
         let status = status.unwrap_or_else(|| panic!("call {number} was answered"));
@@ -59,19 +65,19 @@ async fn without_a_leader_who_insists_is_refused_at_once() {
     }
     assert!(begun.elapsed() < Duration::from_secs(3), "refused after {:?}", begun.elapsed());
 
-    // Who does not insist is served as far as that goes, and keeps the stream.
+    // Other clients still get serializable reads, and keep their streams.
     let found: RangeResponse = raw::unary(&channel, path::RANGE, get()).await.expect("it may be stale");
     assert_eq!(&found.kvs[0].value[..], b"before");
     cluster.members[1].start();
     cluster.leader().await;
     client.put(put("after")).await.expect("a put");
-    let told = tokio::time::timeout(PATIENCE, watched.next()).await.expect("in time");
-    let told = told.expect("it goes on").expect("it goes on");
-    assert_eq!(&told.events[0].kv.as_ref().expect("a key").value[..], b"after");
+    let response = tokio::time::timeout(TIMEOUT, watched.next()).await.expect("in time");
+    let response = response.expect("the stream is open").expect("the stream is open");
+    assert_eq!(&response.events[0].kv.as_ref().expect("a key").value[..], b"after");
 }
 
-/// A watch of a client that insists on a leader.
-async fn insisting_watch(channel: &Channel) -> Streaming<WatchResponse> {
+/// Opens a watch that requires a leader.
+async fn watch_requiring_leader(channel: &Channel) -> Streaming<WatchResponse> {
     let mut create = Request::new(WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) });
     create.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
     let mut grpc = Grpc::new(channel.clone());
@@ -81,9 +87,9 @@ async fn insisting_watch(channel: &Channel) -> Streaming<WatchResponse> {
     response.expect("a stream").into_inner()
 }
 
-/// Go's client resumes a watch elsewhere whatever it ended with, but for "no leader". Then it gives it up.
+/// The Go client resumes a watch on another member after any error except "no leader".
 #[tokio::test]
-async fn a_member_that_stops_does_not_say_that_nobody_leads() {
+async fn shutdown_does_not_end_watches_with_no_leader() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("require-leader-stop", 3, &[]).await;
     let leader = cluster.leader().await;
@@ -92,14 +98,14 @@ async fn a_member_that_stops_does_not_say_that_nobody_leads() {
         let channel = raw::channel(&cluster.members[chosen]);
         let mut watches = Vec::new();
         for _ in 0..20 {
-            let mut watching = insisting_watch(&channel).await;
-            let created = tokio::time::timeout(PATIENCE, watching.message()).await.expect("in time");
-            assert!(created.expect("it goes on").expect("it goes on").created);
+            let mut watching = watch_requiring_leader(&channel).await;
+            let created = tokio::time::timeout(TIMEOUT, watching.message()).await.expect("in time");
+            assert!(created.expect("the stream is open").expect("the stream is open").created);
             watches.push(watching);
         }
         cluster.members[chosen].signal(Signal::TERM);
         for mut watching in watches {
-            let ended = tokio::time::timeout(PATIENCE, watching.message()).await.expect("in time");
+            let ended = tokio::time::timeout(TIMEOUT, watching.message()).await.expect("in time");
             let status = ended.expect_err("a watch ends with an error");
             assert_ne!(status.message(), "etcdserver: no leader");
         }

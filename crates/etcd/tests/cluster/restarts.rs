@@ -15,7 +15,7 @@ const ALL_EVERY: usize = 10;
 #[tokio::test]
 async fn killed_all_at_once_a_hundred_times() {
     let _turn = harness::together().await;
-    // Small numbers, so that segments are released and the two logs part.
+    // Small numbers, so that segments are released and the two logs cover different entries.
     let mut flags = vec!["--snapshot-count", "100", "--snapshot-catchup-entries", "50"];
     // Half of a round is the election.
     flags.extend(["--heartbeat-interval", "20", "--election-timeout", "150"]);
@@ -24,7 +24,7 @@ async fn killed_all_at_once_a_hundred_times() {
     let begun = Instant::now();
     let mut seen = 0;
     for round in 1..=ROUNDS {
-        load.goes_on(WRITES).await;
+        load.wait_for_writes(WRITES).await;
         cluster.kill_all();
         let promised = load.so_far();
         cluster.start_all();
@@ -40,5 +40,5 @@ async fn killed_all_at_once_a_hundred_times() {
     let acknowledged = load.stop().await;
     assert!(acknowledged.len() >= ROUNDS * WRITES, "{} writes were acknowledged", acknowledged.len());
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }

@@ -1,8 +1,7 @@
-//! What differs between releases of etcd and ours: each row of the table "What is
-//! not compared" in COMPAT.md, shown by the real 3.5.1, by the real 3.7.4 and by
-//! ours. A function is named as its row is.
+//! Differences between etcd releases and Quorate. Each row of the table "What is not compared" in COMPAT.md has a test
+//! of the same name, which runs against etcd 3.5.1, etcd 3.7.4 and Quorate.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use crate::raw;
 use client::{Client, WatchStream};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -10,7 +9,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 
-/// Whose members a cluster has.
+/// The implementation that a cluster runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     V3_5,
@@ -39,17 +38,17 @@ async fn sides(title: &str, count: usize, flags: fn(Side) -> &'static [&'static 
     clusters
 }
 
-fn usual(_: Side) -> &'static [&'static str] {
+fn no_flags(_: Side) -> &'static [&'static str] {
     &[]
 }
 
-/// The same story told to a member of each kind; what came of it.
-async fn told<T>(title: &str, story: impl AsyncFn(&Client) -> T) -> Vec<(Side, T)> {
-    let mut came = Vec::new();
-    for (side, cluster) in sides(title, 1, usual).await {
-        came.push((side, story(&cluster.client()).await));
+/// Runs the same scenario against a member of each kind and returns the results.
+async fn run_on_each<T>(title: &str, scenario: impl AsyncFn(&Client) -> T) -> Vec<(Side, T)> {
+    let mut results = Vec::new();
+    for (side, cluster) in sides(title, 1, no_flags).await {
+        results.push((side, scenario(&cluster.client()).await));
     }
-    came
+    results
 }
 
 async fn put(client: &Client, key: &str, lease: i64) -> i64 {
@@ -62,21 +61,21 @@ fn all_keys() -> RangeRequest {
 }
 
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = tokio::time::timeout(PATIENCE, stream.next()).await.expect("a response in time");
-    response.expect("the stream goes on").expect("the stream goes on")
+    let response = tokio::time::timeout(TIMEOUT, stream.next()).await.expect("a response in time");
+    response.expect("the stream is open").expect("the stream is open")
 }
 
 #[tokio::test]
 async fn keys_only_lease() {
     let _turn = harness::together().await;
-    let told = told("keys-only", async |client| {
+    let results = run_on_each("keys-only", async |client| {
         client.lease_grant(LeaseGrantRequest { id: 7, ttl: 600 }).await.expect("a lease");
         put(client, "key", 7).await;
         let found = client.range(RangeRequest { keys_only: true, ..all_keys() }).await.expect("a range");
         let whole = client.range(all_keys()).await.expect("a range");
         (found.kvs[0].lease, whole.kvs[0].lease)
     });
-    for (side, leases) in told.await {
+    for (side, leases) in results.await {
         assert_eq!(leases, if side == V3_5 { (7, 7) } else { (0, 7) }, "{side:?}");
     }
 }
@@ -84,14 +83,14 @@ async fn keys_only_lease() {
 #[tokio::test]
 async fn hash_revision() {
     let _turn = harness::together().await;
-    let told = told("hash-revision", async |client| {
+    let results = run_on_each("hash-revision", async |client| {
         for _ in 0..3 {
             put(client, "key", 0).await;
         }
         let [present, past] = [client.hash_kv(0).await.expect("a hash"), client.hash_kv(2).await.expect("a hash")];
         (present.hash_revision, past.hash_revision)
     });
-    for (side, revisions) in told.await {
+    for (side, revisions) in results.await {
         assert_eq!(revisions, if side == V3_5 { (0, 0) } else { (4, 2) }, "{side:?}");
     }
 }
@@ -99,7 +98,7 @@ async fn hash_revision() {
 #[tokio::test]
 async fn hash_at_compacted() {
     let _turn = harness::together().await;
-    let told = told("hash-compacted", async |client| {
+    let results = run_on_each("hash-compacted", async |client| {
         for _ in 2..=6 {
             put(client, "key", 0).await;
         }
@@ -107,8 +106,8 @@ async fn hash_at_compacted() {
         (client.hash_kv(4).await, client.hash_kv(5).await.expect("a hash").hash)
     })
     .await;
-    for (side, (at_compacted, behind)) in &told {
-        assert_eq!(*behind, told[0].1.1, "{side:?}");
+    for (side, (at_compacted, after)) in &results {
+        assert_eq!(*after, results[0].1.1, "{side:?}");
         if *side == V3_5 {
             let refused = at_compacted.as_ref().expect_err("refused by 3.5");
             assert!(refused.says("etcdserver: mvcc: required revision has been compacted"), "{refused}");
@@ -119,12 +118,12 @@ async fn hash_at_compacted() {
     }
 }
 
-/// etcd takes what lives to be kept from the index, and when that is nothing it
-/// takes it for "no compaction", and hashes whatever rows are still there.
+/// etcd gets the revisions to keep from its index. It treats an empty set as "no compaction", and hashes all rows that
+/// are not deleted yet.
 #[tokio::test]
 async fn hash_while_compacting() {
     let _turn = harness::together().await;
-    // So slow that it is under way for about two seconds.
+    // Slows the compaction down to about two seconds.
     let slow: fn(Side) -> &'static [&'static str] = |side| match side {
         V3_5 => &["--experimental-compaction-batch-limit", "50"],
         V3_7 => &["--compaction-batch-limit", "50"],
@@ -156,8 +155,7 @@ async fn hash_while_compacting() {
     assert_eq!(ours.client().hash_kv(0).await.expect("a hash").hash, at_last);
 }
 
-/// An order that is not known is none to 3.5.1; a target that is not known
-/// ends its process.
+/// 3.5.1 ignores an unknown sort order, and crashes on an unknown sort target.
 #[tokio::test]
 async fn sort_option() {
     let _turn = harness::together().await;
@@ -166,12 +164,12 @@ async fn sort_option() {
     let ask = async |cluster: &Cluster, range: &RangeRequest| {
         raw::unary::<_, RangeResponse>(&raw::channel(&cluster.members[0]), path::RANGE, range.clone()).await
     };
-    for (side, mut cluster) in sides("sort-option", 1, usual).await {
+    for (side, mut cluster) in sides("sort-option", 1, no_flags).await {
         put(&cluster.client(), "a", 0).await;
         put(&cluster.client(), "b", 0).await;
         if side == V3_5 {
-            assert_eq!(ask(&cluster, &order).await.expect("3.5.1 takes it").kvs.len(), 2);
-            ask(&cluster, &target).await.expect_err("nobody is left to answer");
+            assert_eq!(ask(&cluster, &order).await.expect("3.5.1 accepts it").kvs.len(), 2);
+            ask(&cluster, &target).await.expect_err("the member crashes");
             assert!(!cluster.members[0].ended().await.success());
             continue;
         }
@@ -185,11 +183,11 @@ async fn sort_option() {
 #[tokio::test]
 async fn watch_negative_start() {
     let _turn = harness::together().await;
-    let told = told("watch-negative", async |client| {
+    let results = run_on_each("watch-negative", async |client| {
         let create = WatchCreateRequest { key: "key".into(), start_revision: -5, ..WatchCreateRequest::default() };
         next(&mut client.watch_stream(create).await.expect("a stream")).await
     });
-    for (side, response) in told.await {
+    for (side, response) in results.await {
         assert!(response.created && response.canceled == (side != V3_5), "{side:?}: {response:?}");
         if response.canceled {
             assert_eq!(response.watch_id, -1, "{side:?}");
@@ -202,18 +200,18 @@ async fn watch_negative_start() {
 #[tokio::test]
 async fn progress_unsynced() {
     let _turn = harness::together().await;
-    let told = told("progress-unsynced", async |client| {
+    let results = run_on_each("progress-unsynced", async |client| {
         let create = WatchCreateRequest { key: "key".into(), start_revision: 100, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(create).await.expect("a stream");
         let created = next(&mut stream).await;
         stream.request_progress().await;
-        // Its answer would come before this one's.
+        // A progress response would arrive before the cancel response.
         stream.cancel(created.watch_id).await;
         let answer = next(&mut stream).await;
         assert!(answer.canceled || answer.watch_id == -1, "{answer:?}");
         !answer.canceled
     });
-    for (side, answered) in told.await {
+    for (side, answered) in results.await {
         assert_eq!(answered, side == V3_5, "{side:?}");
     }
 }
@@ -221,7 +219,7 @@ async fn progress_unsynced() {
 #[tokio::test]
 async fn sort_ties() {
     let _turn = harness::together().await;
-    let told = told("sort-ties", async |client| {
+    let results = run_on_each("sort-ties", async |client| {
         // Every third key has been put twice.
         for number in (0..40).chain((0..40).step_by(3)) {
             put(client, &format!("{number:02}"), 0).await;
@@ -230,19 +228,19 @@ async fn sort_ties() {
         let found = client.range(by_version).await.expect("a range");
         found.kvs.into_iter().map(|kv| (kv.version, kv.key)).collect::<Vec<_>>()
     });
-    for (side, found) in told.await {
+    for (side, found) in results.await {
         assert!(found.is_sorted_by_key(|(version, _)| *version), "{side:?}");
         assert_eq!(found.is_sorted(), side == Ours, "{side:?}: etcd lets equal keys lose their order");
         assert_eq!(found.len(), 40, "{side:?}");
     }
 }
 
-/// Refusals and answers about progress have -1 as their id. In 3.5 a refusal
-/// also takes that id off the list of those whose events are sent.
+/// Refusals and progress responses have the watch id -1. In 3.5, a refusal also stops the events of a watch with that
+/// id.
 #[tokio::test]
 async fn watch_id_minus_one() {
     let _turn = harness::together().await;
-    let told = told("watch-minus-one", async |client| {
+    let results = run_on_each("watch-minus-one", async |client| {
         let watch = |watch_id| WatchCreateRequest { key: "key".into(), watch_id, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(watch(-1)).await.expect("a stream");
         let created = next(&mut stream).await;
@@ -256,7 +254,7 @@ async fn watch_id_minus_one() {
         stream.create(watch(7)).await;
         let refused = next(&mut stream).await;
         assert_eq!(refused.cancel_reason, "mvcc: duplicate watch ID provided on the WatchStream");
-        // Two events, so that the second says that the first went to all.
+        // The second event proves that the first was sent to all watches.
         put(client, "key", 0).await;
         put(client, "key", 0).await;
         let (mut seven, mut minus_one) = (0, 0);
@@ -268,17 +266,16 @@ async fn watch_id_minus_one() {
         }
         minus_one
     });
-    for (side, events) in told.await {
+    for (side, events) in results.await {
         assert_eq!(events > 0, side != V3_5, "{side:?}: {events}");
     }
 }
 
-/// 3.5 drops the ranges of a transaction on members that do not answer the
-/// client, and with them what they are refused for.
+/// 3.5 skips a txn's ranges on members that do not respond to the client, and so misses their errors.
 #[tokio::test]
 async fn txn_range_refused() {
     let _turn = harness::together().await;
-    for (side, cluster) in sides("txn-range", 3, usual).await {
+    for (side, cluster) in sides("txn-range", 3, no_flags).await {
         let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
         let op = |request| RequestOp { request: Some(request) };
         let future = RangeRequest { key: "key".into(), revision: 100, ..RangeRequest::default() };
@@ -299,7 +296,7 @@ async fn txn_range_refused() {
     }
 }
 
-/// What is put is compared with what is deleted, but for deletions without end.
+/// The check for conflicts between puts and deletions misses open-ended deletions.
 #[tokio::test]
 async fn txn_keeps_deleted() {
     let _turn = harness::together().await;
@@ -310,16 +307,16 @@ async fn txn_keeps_deleted() {
         success: vec![op(Request::RequestDeleteRange(delete)), op(Request::RequestPut(keep))],
         ..TxnRequest::default()
     };
-    for (side, mut cluster) in sides("txn-keeps", 1, usual).await {
+    for (side, mut cluster) in sides("txn-keeps", 1, no_flags).await {
         put(&cluster.client(), "key", 0).await;
         let channel = raw::channel(&cluster.members[0]);
         let answer = raw::unary::<_, TxnResponse>(&channel, path::TXN, txn.clone()).await;
         if side != Ours {
-            answer.expect_err("nobody is left to answer");
+            answer.expect_err("the member crashes");
             assert!(!cluster.members[0].ended().await.success(), "{side:?}");
             continue;
         }
-        answer.expect("an answer");
+        answer.expect("a response");
         let found = cluster.client().range(all_keys()).await.expect("a range");
         assert_eq!((&found.kvs[0].value[..], found.kvs[0].version), (&b"value"[..], 1));
     }
@@ -329,7 +326,7 @@ async fn txn_keeps_deleted() {
 #[tokio::test]
 async fn hash_put_again() {
     let _turn = harness::together().await;
-    let told = told("put-again", async |client| {
+    let results = run_on_each("put-again", async |client| {
         put(client, "a", 0).await;
         put(client, "b", 0).await;
         client.compact(CompactionRequest { revision: 3, physical: true }).await.expect("a compaction");
@@ -340,7 +337,7 @@ async fn hash_put_again() {
         client.txn(TxnRequest { success, ..TxnRequest::default() }).await.expect("a txn");
         client.hash_kv(0).await.expect("a hash").hash
     });
-    let hashes = told.await;
+    let hashes = results.await;
     let ours = hashes.last().expect("ours").1;
     for (side, hash) in hashes {
         assert_eq!(hash == ours, side != V3_5, "{side:?}");
@@ -350,7 +347,7 @@ async fn hash_put_again() {
 #[tokio::test]
 async fn tombstone_at_compacted() {
     let _turn = harness::together().await;
-    let told = told("tombstone", async |client| {
+    let results = run_on_each("tombstone", async |client| {
         put(client, "key", 0).await;
         let delete = DeleteRangeRequest { key: "key".into(), ..DeleteRangeRequest::default() };
         let revision = client.delete(delete).await.expect("a delete").header.expect("a header").revision;
@@ -359,24 +356,23 @@ async fn tombstone_at_compacted() {
         let create = WatchCreateRequest { key: "key".into(), start_revision: 3, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(create).await.expect("a stream");
         assert!(next(&mut stream).await.created);
-        let told = next(&mut stream).await;
-        told.events[0].kv.as_ref().expect("an event has a key").mod_revision
+        let response = next(&mut stream).await;
+        response.events[0].kv.as_ref().expect("an event has a key").mod_revision
     });
-    for (side, first) in told.await {
+    for (side, first) in results.await {
         assert_eq!(first, if side == V3_5 { 4 } else { 3 }, "{side:?}");
     }
 }
 
-/// After a start 3.5.1 reads the leases from 0 up to the greatest number, which
-/// is not included.
+/// After a restart, 3.5.1 loads only leases with ids in `0..i64::MAX`.
 #[tokio::test]
 async fn lease_ids_at_restart() {
     let _turn = harness::together().await;
-    for (side, mut cluster) in sides("lease-restart", 1, usual).await {
+    for (side, mut cluster) in sides("lease-restart", 1, no_flags).await {
         for id in [i64::MIN, -1, 5, i64::MAX] {
             cluster.client().lease_grant(LeaseGrantRequest { id, ttl: 600 }).await.expect("a lease");
         }
-        // It ends in order, so that all is in its database and not only in its log.
+        // A graceful shutdown flushes everything from the log to the database.
         cluster.members[0].signal(rustix::process::Signal::TERM);
         cluster.members[0].ended().await;
         cluster.members[0].start();
@@ -389,11 +385,11 @@ async fn lease_ids_at_restart() {
     }
 }
 
-/// 3.5.1 looks for the user of every token; later ones only while users are asked for.
+/// 3.5.1 validates every token. Later versions do so only if authentication is enabled.
 #[tokio::test]
 async fn token_while_auth_off() {
     let _turn = harness::together().await;
-    for (side, cluster) in sides("token", 1, usual).await {
+    for (side, cluster) in sides("token", 1, no_flags).await {
         let mut request = tonic::Request::new(all_keys());
         request.metadata_mut().insert("token", tonic::metadata::MetadataValue::from_static("of.another.day"));
         let channel = raw::channel(&cluster.members[0]);
@@ -407,7 +403,7 @@ async fn token_while_auth_off() {
 #[tokio::test]
 async fn text_no_utf8() {
     let _turn = harness::together().await;
-    for (side, cluster) in sides("utf8", 1, usual).await {
+    for (side, cluster) in sides("utf8", 1, no_flags).await {
         // On the wire as an AuthenticateRequest with name and password.
         let request = PutRequest { key: b"\xff"[..].into(), value: "x".into(), ..PutRequest::default() };
         let channel = raw::channel(&cluster.members[0]);
@@ -426,29 +422,29 @@ async fn text_no_utf8() {
 async fn alarm_kind() {
     let _turn = harness::together().await;
     let alarm = |action, alarm| AlarmRequest { action, member_id: 5, alarm };
-    for (side, mut cluster) in sides("alarm-kind", 1, usual).await {
+    for (side, mut cluster) in sides("alarm-kind", 1, no_flags).await {
         let channel = raw::channel(&cluster.members[0]);
         let answer = raw::unary::<_, AlarmResponse>(&channel, path::ALARM, alarm(1, 9)).await;
         if side == V3_5 {
-            answer.expect_err("nobody is left to answer");
+            answer.expect_err("the member crashes");
             assert!(!cluster.members[0].ended().await.success());
             continue;
         }
         let raised = [AlarmMember { member_id: 5, alarm: 9 }];
-        assert_eq!(answer.expect("an answer").alarms, raised, "{side:?}");
-        // It forbids nothing, is on after a start, and goes as others do.
+        assert_eq!(answer.expect("a response").alarms, raised, "{side:?}");
+        // An unknown alarm blocks nothing, survives a restart, and can be disarmed.
         put(&cluster.client(), "key", 0).await;
         cluster.kill_all();
         cluster.start_all();
         cluster.leader().await;
         for (request, expected) in [(alarm(0, 0), &raised[..]), (alarm(2, 9), &raised), (alarm(0, 0), &[])] {
-            let answer: AlarmResponse = raw::unary(&channel, path::ALARM, request).await.expect("an answer");
+            let answer: AlarmResponse = raw::unary(&channel, path::ALARM, request).await.expect("a response");
             assert_eq!(answer.alarms, expected, "{side:?}: {request:?}");
         }
     }
 }
 
-/// 3.5 looks at all puts before the ranges, and at a put's key before its lease.
+/// 3.5 checks all puts before the ranges, and a put's key before its lease.
 #[tokio::test]
 async fn txn_refusal_order() {
     let _turn = harness::together().await;
@@ -460,16 +456,16 @@ async fn txn_refusal_order() {
         vec![op(Request::RequestRange(future)), op(Request::RequestPut(leased))],
         vec![op(Request::RequestPut(neither))],
     ];
-    let told = told("refusal-order", async |client| {
+    let results = run_on_each("refusal-order", async |client| {
         let mut refusals = Vec::new();
         for success in txns.clone() {
             let refused = client.txn(TxnRequest { success, ..TxnRequest::default() }).await.expect_err("refused");
-            let words = ["required revision is a future revision", "requested lease not found", "key not found"];
-            refusals.push(words.into_iter().find(|words| refused.to_string().contains(words)));
+            let message = ["required revision is a future revision", "requested lease not found", "key not found"];
+            refusals.push(message.into_iter().find(|message| refused.to_string().contains(message)));
         }
         refusals
     });
-    for (side, refusals) in told.await {
+    for (side, refusals) in results.await {
         let expected = match side {
             V3_5 => ["requested lease not found", "key not found"],
             V3_7 | Ours => ["required revision is a future revision", "requested lease not found"],
@@ -486,7 +482,7 @@ async fn txn_nested_no_space() {
     let put = PutRequest { key: "key".into(), ..PutRequest::default() };
     let nested = TxnRequest { success: vec![op(Request::RequestPut(put))], ..TxnRequest::default() };
     let txn = TxnRequest { success: vec![op(Request::RequestTxn(nested))], ..TxnRequest::default() };
-    for (side, cluster) in sides("nested-no-space", 1, usual).await {
+    for (side, cluster) in sides("nested-no-space", 1, no_flags).await {
         let alarm = AlarmRequest { action: 1, member_id: 5, alarm: AlarmType::Nospace.into() };
         raw::unary::<_, AlarmResponse>(&raw::channel(&cluster.members[0]), path::ALARM, alarm).await.expect("raised");
         match cluster.client().txn(txn.clone()).await {

@@ -1,4 +1,4 @@
-//! A disk without much room, for members and commands of tests.
+//! A small file system for tests of full disks.
 
 use crate::harness::Member;
 use std::fs::File;
@@ -6,9 +6,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// A small disk in memory, in a mount namespace of its own, so that nothing is
-/// left behind whatever ends the test: it goes with its last process, and the
-/// one that holds it ends when our end of its standard input closes.
+/// A tmpfs in its own mount namespace, so that nothing is left behind however the test ends. The namespace disappears
+/// with its last process, and the holder process exits when its stdin closes.
 pub struct SmallDisk {
     holder: Child,
     mounted_on: PathBuf,
@@ -33,7 +32,7 @@ impl SmallDisk {
         disk
     }
 
-    /// What comes before a command that is to see this disk.
+    /// The command prefix that enters the namespace.
     pub fn entry(&self) -> Vec<String> {
         let holder = self.holder.id().to_string();
         let mut entry: Vec<String> = ["nsenter", "--target", &holder, "--mount"].map(str::to_owned).to_vec();
@@ -44,8 +43,8 @@ impl SmallDisk {
         entry
     }
 
-    /// Makes `member` a process that sees this disk.
-    pub fn give_to(&self, member: &mut Member) {
+    /// Makes `member` run in the namespace.
+    pub fn attach_to(&self, member: &mut Member) {
         let mut command = self.entry();
         command.push(member.program.display().to_string());
         command.append(&mut member.arguments);
@@ -53,7 +52,7 @@ impl SmallDisk {
         member.arguments = command;
     }
 
-    /// Where others see it.
+    /// The disk's path from outside the namespace.
     fn root(&self) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.holder.id()));
         root.join(self.mounted_on.strip_prefix("/").expect("an absolute path"))
@@ -63,27 +62,27 @@ impl SmallDisk {
         self.root().join("filler")
     }
 
-    /// Takes all the room there is.
+    /// Uses up all free space.
     pub fn fill(&self) {
-        let mut file = File::create(self.filler()).expect("an empty file needs no room");
+        let mut file = File::create(self.filler()).expect("an empty file needs no space");
         while file.write_all(&[0; 4096]).is_ok() {}
     }
 
-    /// Gives it back.
+    /// Undoes `fill`.
     pub fn free(&self) {
-        std::fs::remove_file(self.filler()).expect("the filler is ours");
+        std::fs::remove_file(self.filler()).expect("the filler can be removed");
     }
 
-    /// Makes files until there can be no more.
+    /// Uses up all inodes.
     pub fn take_all_files(&self) {
-        std::fs::create_dir(self.filler()).expect("there is room for a few files");
+        std::fs::create_dir(self.filler()).expect("some inodes are free");
         let mut names = (0..u32::MAX).map(|at| self.filler().join(at.to_string()));
         while names.next().is_some_and(|name| File::create_new(name).is_ok()) {}
     }
 
-    /// Gives them back.
+    /// Undoes `take_all_files`.
     pub fn free_files(&self) {
-        std::fs::remove_dir_all(self.filler()).expect("the filler is ours");
+        std::fs::remove_dir_all(self.filler()).expect("the filler can be removed");
     }
 
     /// How many segments there are in a directory of the member.

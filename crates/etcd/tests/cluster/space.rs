@@ -1,6 +1,6 @@
-//! Room in the store: history that goes by itself, a quota that ends by itself, defragmentation, snapshots for backups.
+//! Space management: automatic compaction, the quota and its alarm, defragmentation, and snapshots for backups.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use crate::load::Load;
 use crate::raw;
 use client::Client;
@@ -47,7 +47,7 @@ async fn empty(client: &Client) {
 }
 
 #[tokio::test]
-async fn the_quota_ends_writes_until_there_is_room() {
+async fn the_quota_blocks_writes_until_space_is_free() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("quota", 3, &["--quota-backend-bytes", "4000000"]).await;
     let client = cluster.client();
@@ -56,18 +56,18 @@ async fn the_quota_ends_writes_until_there_is_room() {
     empty(&client).await;
     harness::until("the alarms are disarmed", async || (alarms(&client).await == 0).then_some(())).await;
     // A member may still be counting what the compaction has dropped.
-    harness::until("writes are taken again", async || put(&client, "after").await.ok()).await;
+    harness::until("writes are accepted again", async || put(&client, "after").await.ok()).await;
 }
 
 #[tokio::test]
-async fn the_alarm_stays_for_operators_who_want_it() {
+async fn the_alarm_stays_without_auto_disarm() {
     let _turn = harness::together().await;
     let flags = ["--quota-backend-bytes", "4000000", "--auto-disarm-nospace=false"];
     let cluster = Cluster::start("quota-by-hand", 1, &flags).await;
     let client = cluster.client();
     fill(&client).await;
     empty(&client).await;
-    harness::until("the room is given back", async || {
+    harness::until("the space is freed", async || {
         (cluster.members[0].status().await?.db_size_in_use < 1_000_000).then_some(())
     })
     .await;
@@ -75,33 +75,33 @@ async fn the_alarm_stays_for_operators_who_want_it() {
     let alarm = client.alarm_list().await.expect("a list").alarms.remove(0);
     let disarm = AlarmRequest { action: 2, member_id: alarm.member_id, alarm: alarm.alarm };
     client.alarm(disarm).await.expect("disarming passes");
-    put(&client, "after").await.expect("there is room");
+    put(&client, "after").await.expect("there is space");
 }
 
 const RAISED: &str = "raised the NOSPACE alarm";
 
-/// Writes that an alarm has refused find it gone, which does not mean that the quota is reached.
+/// A write that the alarm refused may find it disarmed afterwards. That does not mean that the quota is reached.
 #[tokio::test]
 async fn writers_do_not_raise_an_alarm_that_is_disarmed() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("disarmed-under-load", 1, &[]).await;
     let load = Load::start(&cluster, "load", 64, &[0]);
-    load.goes_on(64).await;
+    load.wait_for_writes(64).await;
     let (client, member_id) = (cluster.client(), cluster.id(0).await);
     for _ in 0..30 {
         for action in [1, 2] {
             let change = AlarmRequest { action, member_id, alarm: 1 };
             client.alarm(change).await.expect("alarms are changed at any time");
         }
-        load.goes_on(64).await;
-        assert!(!cluster.members[0].said().contains(RAISED), "the quota is far away");
+        load.wait_for_writes(64).await;
+        assert!(!cluster.members[0].output().contains(RAISED), "usage is far below the quota");
     }
     load.stop().await;
     assert_eq!(alarms(&client).await, 0);
 }
 
 #[tokio::test]
-async fn the_alarm_of_a_removed_member_goes() {
+async fn the_alarm_of_a_removed_member_is_disarmed() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("quota-removed", 3, &[]);
     cluster.members[2].flags(&["--quota-backend-bytes", "2000000"]);
@@ -111,14 +111,14 @@ async fn the_alarm_of_a_removed_member_goes() {
     let client = cluster.client_of(&[0, 1]);
     let id = cluster.id(2).await;
     let raised = client.alarm_list().await.expect("a list").alarms;
-    assert_eq!(raised.iter().map(|alarm| alarm.member_id).collect::<Vec<_>>(), [id], "the others have room");
+    assert_eq!(raised.iter().map(|alarm| alarm.member_id).collect::<Vec<_>>(), [id], "the others have space");
     harness::until("the member is removed", async || client.member_remove(id).await.ok()).await;
     harness::until("its alarm is disarmed", async || (alarms(&client).await == 0).then_some(())).await;
-    put(&client, "after").await.expect("the members that are left have room");
+    put(&client, "after").await.expect("the remaining members have space");
 }
 
 #[tokio::test]
-async fn history_goes_by_itself() {
+async fn history_is_compacted_automatically() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("auto-compaction", 3, &["--auto-compaction-retention=1s"]).await;
     let client = cluster.client();
@@ -134,7 +134,7 @@ async fn history_goes_by_itself() {
 }
 
 #[tokio::test]
-async fn defragmenting_gives_back_what_compactions_left() {
+async fn defragmentation_succeeds_after_a_compaction() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("defragment", 1, &[]).await;
     let client = cluster.client();
@@ -142,9 +142,10 @@ async fn defragmenting_gives_back_what_compactions_left() {
         put(&client, &format!("big/{number}")).await.expect("a put");
     }
     empty(&client).await;
-    let _: DefragmentResponse =
-        raw::unary(&raw::channel(&cluster.members[0]), path::DEFRAGMENT, DefragmentRequest {}).await.expect("an end");
-    assert!(cluster.members[0].said().contains("finished defragment"));
+    let _: DefragmentResponse = raw::unary(&raw::channel(&cluster.members[0]), path::DEFRAGMENT, DefragmentRequest {})
+        .await
+        .expect("a response");
+    assert!(cluster.members[0].output().contains("finished defragment"));
     put(&client, "after").await.expect("a put");
 }
 
@@ -162,7 +163,7 @@ async fn a_downgrade_is_checked_begun_and_cancelled() {
         let answer = raw::unary::<_, DowngradeResponse>(&channel, path::DOWNGRADE, request).await;
         answer.map(|answer| answer.version).map_err(|status| (status.code(), status.message().to_owned()))
     };
-    let refused = |code, words: &str| Err((code, words.to_owned()));
+    let refused = |code, message: &str| Err((code, message.to_owned()));
     let (validate, enable, cancel) = (0, 1, 2);
     assert_eq!(ask(validate, "3.6").await, Ok("3.7".to_owned()));
     let wrong = refused(Code::InvalidArgument, "etcdserver: invalid downgrade target version");
@@ -183,7 +184,7 @@ async fn a_downgrade_is_checked_begun_and_cancelled() {
     assert!(!info.enabled);
 }
 
-/// The image is of one moment, although clients go on writing; its hash comes last.
+/// The stream has a point-in-time image, followed by its hash.
 #[tokio::test]
 async fn a_snapshot_is_streamed_with_its_hash() {
     let _turn = harness::together().await;
@@ -197,7 +198,7 @@ async fn a_snapshot_is_streamed_with_its_hash() {
         raw::stream::<_, SnapshotResponse>(&channel, path::SNAPSHOT, SnapshotRequest {}).await.expect("a stream");
     let (mut bytes, mut remaining) = (Vec::new(), None);
     while let Some(piece) =
-        tokio::time::timeout(PATIENCE, stream.message()).await.expect("it goes on").expect("a piece")
+        tokio::time::timeout(TIMEOUT, stream.message()).await.expect("the stream is open").expect("a piece")
     {
         assert!(remaining.is_none_or(|remaining| piece.remaining_bytes <= remaining), "it never grows");
         remaining = Some(piece.remaining_bytes);
@@ -216,7 +217,7 @@ async fn a_snapshot_is_streamed_with_its_hash() {
     assert_eq!((rows, facts.revision), (30, 31));
 }
 
-/// Each snapshot on its way holds a thread, so there is a bound. Clients that do not read hold theirs.
+/// Each snapshot stream holds a thread, even if its client does not read, so their number is limited.
 #[tokio::test]
 async fn the_ninth_snapshot_at_once_is_refused() {
     const AT_ONCE: usize = 8;
@@ -229,15 +230,15 @@ async fn the_ninth_snapshot_at_once_is_refused() {
     let begin = async || {
         let channel = raw::channel(&cluster.members[0]);
         let mut stream = raw::stream::<_, SnapshotResponse>(&channel, path::SNAPSHOT, SnapshotRequest {}).await?;
-        let first = tokio::time::timeout(PATIENCE, stream.message()).await.expect("it begins, or is refused")?;
+        let first = tokio::time::timeout(TIMEOUT, stream.message()).await.expect("it begins, or is refused")?;
         Ok::<_, tonic::Status>((first.expect("a piece"), stream))
     };
     let mut unread = Vec::new();
     for _ in 0..AT_ONCE {
-        unread.push(begin().await.expect("there is room for it"));
+        unread.push(begin().await.expect("below the limit"));
     }
     let refused = begin().await.map(|_| ()).expect_err("there are eight already");
     assert_eq!((refused.code(), refused.message()), (Code::Unknown, "etcdserver: too many requests"));
     unread.pop();
-    harness::until("there is room again", async || begin().await.ok()).await;
+    harness::until("a slot is free again", async || begin().await.ok()).await;
 }

@@ -1,5 +1,4 @@
-//! Stopping in order: leadership is handed over, nothing is lost, and a shell
-//! sees why it ended.
+//! Graceful shutdown: leadership is transferred, nothing is lost, and the exit status shows the signal.
 
 use crate::harness::{self, Cluster, ELECTION};
 use crate::load::{self, Acknowledged, Load};
@@ -12,12 +11,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 #[tokio::test]
-async fn a_leader_that_is_asked_to_stop_hands_over() {
+async fn a_leader_transfers_leadership_on_shutdown() {
     let _turn = harness::alone().await;
     let mut cluster = Cluster::start("hand-over", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     for _ in 0..3 {
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         let leader = cluster.leader().await;
         let id = cluster.id(leader).await;
         cluster.members[leader].signal(Signal::TERM);
@@ -28,7 +27,7 @@ async fn a_leader_that_is_asked_to_stop_hands_over() {
         })
         .await;
         let took = asked.elapsed();
-        // Nobody had to notice a silence.
+        // No election timeout was needed.
         assert!(took < ELECTION, "another member leads only after {took:?}");
         let status = cluster.members[leader].ended().await;
         assert_eq!(status.signal(), Some(15), "{status}");
@@ -37,15 +36,15 @@ async fn a_leader_that_is_asked_to_stop_hands_over() {
     }
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
 #[tokio::test]
-async fn all_stop_and_all_is_there_again() {
+async fn a_shutdown_of_all_members_loses_nothing() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("stop-all", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
-    load.goes_on(200).await;
+    load.wait_for_writes(200).await;
     for member in &cluster.members {
         member.signal(Signal::INT);
     }
@@ -56,10 +55,10 @@ async fn all_stop_and_all_is_there_again() {
     cluster.start_all();
     cluster.leader().await;
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
-/// Puts one after the other until told to stop. None of them may fail.
+/// Puts one after the other until `stop` is set. None of them may fail.
 async fn put_all(client: Client, prefix: String, count: Arc<AtomicUsize>, stop: Arc<AtomicBool>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
     while !stop.load(Ordering::Relaxed) {
@@ -72,14 +71,13 @@ async fn put_all(client: Client, prefix: String, count: Arc<AtomicUsize>, stop: 
     acknowledged
 }
 
-/// A member that stops ends what it has begun and leaves the rest aside, and a
-/// client repeats just that. A put that was done twice would be at a later
-/// revision than the one that was answered.
+/// A stopping member finishes the requests that it has started and rejects the rest, which clients retry. A put that
+/// was applied twice would have a later revision than its response.
 ///
-/// The leader goes on: what others have handed on to a leader that stops is
-/// another story. And no disk holds up a put for longer than a member waits.
+/// Only followers are stopped: proposals forwarded to a stopping leader are a separate case. Syncs are off, so that no
+/// put outlasts the shutdown timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_stops_in_order_fails_no_put_and_doubles_none() {
+async fn graceful_shutdown_neither_fails_nor_duplicates_puts() {
     const CLIENTS: usize = 3;
     const WRITERS: usize = 8;
     const STOPS: usize = 6;
@@ -97,7 +95,7 @@ async fn who_stops_in_order_fails_no_put_and_doubles_none() {
     }
     for round in 0..STOPS {
         let seen = count.load(Ordering::Relaxed);
-        harness::until("puts go on", async || (count.load(Ordering::Relaxed) > seen + 500).then_some(())).await;
+        harness::until("more puts succeed", async || (count.load(Ordering::Relaxed) > seen + 500).then_some(())).await;
         let leader = cluster.leader().await;
         let chosen = cluster.others(leader)[round % 2];
         cluster.members[chosen].signal(Signal::TERM);
@@ -111,5 +109,5 @@ async fn who_stops_in_order_fails_no_put_and_doubles_none() {
         acknowledged.append(&mut writer.await.expect("no put fails"));
     }
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }

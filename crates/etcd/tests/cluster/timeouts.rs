@@ -1,5 +1,4 @@
-//! What becomes of requests whose leader is lost, and why there was no answer, as a client is told: the target of a transfer
-//! did not come, the member has stopped.
+//! Requests whose leader is lost, and the errors for a failed leader transfer and a stopped member.
 
 use crate::harness::{self, Cluster, ELECTION};
 use crate::raw;
@@ -16,49 +15,49 @@ use tonic::{Code, Status};
 
 type Waiting = JoinHandle<Result<PutResponse, Status>>;
 
-/// A put, on its way.
+/// Starts a put in the background.
 fn put(channel: &Channel) -> Waiting {
     let channel = channel.clone();
     let put = PutRequest { key: "k".into(), ..PutRequest::default() };
     tokio::spawn(async move { raw::unary(&channel, path::PUT, put).await })
 }
 
-/// Waits until this member has a proposal that is not answered.
+/// Waits until this member has a pending proposal.
 async fn is_pending(cluster: &Cluster, number: usize) {
     let port = cluster.members[number].client_port;
     harness::until("a proposal waits", async || {
-        let page = etcd::ask::get(&format!("127.0.0.1:{port}"), "/metrics", harness::PATIENCE).await.ok()?;
+        let page = etcd::ask::get(&format!("127.0.0.1:{port}"), "/metrics", harness::TIMEOUT).await.ok()?;
         String::from_utf8_lossy(&page.body).contains("\netcd_server_proposals_pending 1\n").then_some(())
     })
     .await;
 }
 
-async fn told(waiting: Waiting) -> (Code, String) {
+async fn outcome(waiting: Waiting) -> (Code, String) {
     match waiting.await.expect("no panic") {
         Ok(_) => (Code::Ok, String::new()),
         Err(status) => (status.code(), status.message().to_owned()),
     }
 }
 
-/// A cluster whose leader has just been paused, with a put through a follower that the leader takes along. Both numbers.
+/// Pauses the leader and sends a put through a follower. Returns the cluster, both indexes and the pending put.
 async fn lose(title: &str, count: u16) -> (Cluster, [usize; 2], Waiting) {
     let cluster = Cluster::start(title, count, &[]).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(leader)[0];
     let channel = raw::channel(&cluster.members[follower]);
-    assert_eq!(told(put(&channel)).await.0, Code::Ok, "the cluster is whole");
+    assert_eq!(outcome(put(&channel)).await.0, Code::Ok, "all members are up");
     cluster.members[leader].signal(Signal::STOP);
     let waiting = put(&channel);
     (cluster, [leader, follower], waiting)
 }
 
-/// The leader takes a proposal along when it is lost. The next leader gets it from the member that was asked.
+/// The member that received the request proposes it again to the next leader.
 #[tokio::test]
-async fn what_the_leader_took_along_is_done() {
+async fn a_proposal_lost_with_the_leader_is_applied_once() {
     let _turn = harness::together().await;
     let (cluster, [leader, follower], waiting) = lose("timeout-leader", 3).await;
-    assert_eq!(told(waiting).await, (Code::Ok, String::new()));
-    // What the old leader still has of it when it returns changes nothing.
+    assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
+    // The old leader's copy has no effect when it resumes.
     cluster.members[leader].signal(Signal::CONT);
     assert_eq!(versions(&cluster, follower).await, 2, "two puts were sent");
     assert_eq!(versions(&cluster, leader).await, 2);
@@ -66,15 +65,16 @@ async fn what_the_leader_took_along_is_done() {
 
 /// The same when a majority comes back only after a while.
 #[tokio::test]
-async fn what_waits_for_a_majority_is_done() {
+async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
     let _turn = harness::together().await;
     let (mut cluster, [leader, follower], waiting) = lose("timeout-links", 2).await;
     let begun = Instant::now();
     is_pending(&cluster, follower).await;
     cluster.members[leader].kill();
-    harness::until("two elections could have been", async || (begun.elapsed() > 3 * ELECTION).then_some(())).await;
+    harness::until("three election timeouts have passed", async || (begun.elapsed() > 3 * ELECTION).then_some(()))
+        .await;
     cluster.members[leader].start();
-    assert_eq!(told(waiting).await, (Code::Ok, String::new()));
+    assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
     assert_eq!(versions(&cluster, follower).await, 2, "two puts were sent");
 }
 
@@ -87,7 +87,7 @@ async fn versions(cluster: &Cluster, number: usize) -> i64 {
 }
 
 #[tokio::test]
-async fn the_target_of_a_transfer_does_not_come() {
+async fn a_transfer_to_a_paused_member_times_out() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("timeout-transfer", 3, &[]).await;
     let leader = cluster.leader().await;
@@ -96,24 +96,24 @@ async fn the_target_of_a_transfer_does_not_come() {
     cluster.members[target].signal(Signal::STOP);
     let channel = raw::channel(&cluster.members[leader]);
     let moved = raw::unary::<_, MoveLeaderResponse>(&channel, path::MOVE_LEADER, MoveLeaderRequest { target_id }).await;
-    let status = moved.expect_err("nobody takes over");
-    let words = "etcdserver: request timed out, leader transfer took too long";
-    assert_eq!((status.code(), status.message()), (Code::Unknown, words));
+    let status = moved.expect_err("the transfer fails");
+    let message = "etcdserver: request timed out, leader transfer took too long";
+    assert_eq!((status.code(), status.message()), (Code::Unknown, message));
     cluster.members[target].signal(Signal::CONT);
 }
 
-/// What waits when a member stops is told so, and may happen later or not.
+/// A request that is pending at shutdown gets an error. Its outcome is unknown.
 #[tokio::test]
-async fn the_member_has_stopped() {
+async fn pending_requests_fail_at_shutdown() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("timeout-stopped", 3, &[]).await;
     cluster.members[1].kill();
     cluster.members[2].kill();
     let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
-    harness::until("nobody leads", gone).await;
+    harness::until("there is no leader", gone).await;
     let waiting = put(&raw::channel(&cluster.members[0]));
     is_pending(&cluster, 0).await;
     cluster.members[0].signal(Signal::TERM);
-    assert_eq!(told(waiting).await, (Code::Unavailable, "etcdserver: server stopped".to_owned()));
+    assert_eq!(outcome(waiting).await, (Code::Unavailable, "etcdserver: server stopped".to_owned()));
     assert_eq!(cluster.members[0].ended().await.signal(), Some(15));
 }

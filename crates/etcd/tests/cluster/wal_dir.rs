@@ -1,6 +1,6 @@
-//! The write-ahead log on a disk of its own: there from the first start, moved there later, missing, or of another member.
+//! The write-ahead log on a separate disk: from the first start, moved later, missing, or owned by another member.
 
-use crate::harness::{self, Cluster, Member, PATIENCE};
+use crate::harness::{self, Cluster, Member, TIMEOUT};
 use client::Client;
 use offline::Restore;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
@@ -13,7 +13,7 @@ async fn put(client: &Client, key: &str) {
 }
 
 /// Starts the member, and looks for these keys.
-async fn goes_on(cluster: &mut Cluster, keys: &[&str]) {
+async fn start_and_expect(cluster: &mut Cluster, keys: &[&str]) {
     cluster.start_all();
     cluster.leader().await;
     for key in keys {
@@ -22,19 +22,19 @@ async fn goes_on(cluster: &mut Cluster, keys: &[&str]) {
     }
 }
 
-/// Starts a member that cannot run. Its last words.
+/// Starts a member that must exit with an error. Returns its last log line.
 async fn refuses(member: &mut Member) -> String {
     member.start();
     assert_eq!(member.ended().await.code(), Some(1));
-    member.said().lines().next_back().expect("a reason").to_owned()
+    member.output().lines().next_back().expect("a reason").to_owned()
 }
 
-fn give(member: &mut Member, wal_dir: &Path) {
+fn set_wal_dir(member: &mut Member, wal_dir: &Path) {
     member.flags(&["--wal-dir", &wal_dir.display().to_string()]);
 }
 
-fn take_away(member: &mut Member) -> PathBuf {
-    let at = member.arguments.iter().position(|argument| argument == "--wal-dir").expect("it was given");
+fn unset_wal_dir(member: &mut Member) -> PathBuf {
+    let at = member.arguments.iter().position(|argument| argument == "--wal-dir").expect("the flag is set");
     let dir = member.arguments.drain(at..at + 2).next_back().expect("its value");
     PathBuf::from(dir)
 }
@@ -53,8 +53,8 @@ async fn from_the_first_start() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("wal-dir", 1, &[]);
     let wal = cluster.directory.join("wal");
-    give(&mut cluster.members[0], &wal);
-    goes_on(&mut cluster, &[]).await;
+    set_wal_dir(&mut cluster.members[0], &wal);
+    start_and_expect(&mut cluster, &[]).await;
     put(&cluster.client(), "first").await;
     assert_eq!(files(&wal.join("log")), 1);
 
@@ -64,39 +64,39 @@ async fn from_the_first_start() {
     assert!(copied.expect("cp starts").success());
     let mut other = Cluster::plan("wal-dir-copy", 1, &[]);
     let own = other.members[0].data.display().to_string();
-    let place = other.members[0].arguments.iter_mut().find(|argument| **argument == own).expect("it is given");
+    let place = other.members[0].arguments.iter_mut().find(|argument| **argument == own).expect("the flag is set");
     *place = copy.display().to_string();
-    let said = refuses(&mut other.members[0]).await;
-    assert!(said.contains("cannot use the write-ahead log in") && said.contains("already in use"), "{said}");
+    let output = refuses(&mut other.members[0]).await;
+    assert!(output.contains("cannot use the write-ahead log in") && output.contains("already in use"), "{output}");
 
     // Without the flag, the log is found where it is.
     cluster.members[0].kill();
-    take_away(&mut cluster.members[0]);
-    goes_on(&mut cluster, &["first"]).await;
+    unset_wal_dir(&mut cluster.members[0]);
+    start_and_expect(&mut cluster, &["first"]).await;
     put(&cluster.client(), "second").await;
     cluster.members[0].kill();
-    give(&mut cluster.members[0], &wal);
-    goes_on(&mut cluster, &["first", "second"]).await;
+    set_wal_dir(&mut cluster.members[0], &wal);
+    start_and_expect(&mut cluster, &["first", "second"]).await;
     cluster.members[0].kill();
 
     // The disk is not mounted.
     let aside = cluster.directory.join("aside");
     std::fs::rename(&wal, &aside).expect("a directory can be renamed");
     let missing = "is missing in";
-    let said = refuses(&mut cluster.members[0]).await;
-    assert!(said.contains(missing), "{said}");
-    take_away(&mut cluster.members[0]);
-    let said = refuses(&mut cluster.members[0]).await;
-    assert!(said.contains(missing) && !wal.exists(), "{said}");
+    let output = refuses(&mut cluster.members[0]).await;
+    assert!(output.contains(missing), "{output}");
+    unset_wal_dir(&mut cluster.members[0]);
+    let output = refuses(&mut cluster.members[0]).await;
+    assert!(output.contains(missing) && !wal.exists(), "{output}");
     // It is mounted elsewhere from now on.
-    give(&mut cluster.members[0], &aside);
-    goes_on(&mut cluster, &["first", "second"]).await;
+    set_wal_dir(&mut cluster.members[0], &aside);
+    start_and_expect(&mut cluster, &["first", "second"]).await;
 
-    // Another member cannot have the same.
+    // Another member cannot use the same directory.
     let mut other = Cluster::plan("wal-dir-taken", 1, &[]);
-    give(&mut other.members[0], &aside);
-    let said = refuses(&mut other.members[0]).await;
-    assert!(said.contains("of a member whose data is not in --data-dir"), "{said}");
+    set_wal_dir(&mut other.members[0], &aside);
+    let output = refuses(&mut other.members[0]).await;
+    assert!(output.contains("of a member whose data is not in --data-dir"), "{output}");
     assert!(!other.members[0].data.exists());
 }
 
@@ -106,35 +106,35 @@ async fn moved_as_the_error_says() {
     let mut cluster = Cluster::start("wal-dir-later", 1, &[]).await;
     put(&cluster.client(), "first").await;
     cluster.members[0].kill();
-    // There, then to another directory.
+    // Move the log out of the data directory, then to another directory.
     for name in ["it's a disk", "other"] {
         let wal = cluster.directory.join(name);
-        give(&mut cluster.members[0], &wal);
-        let said = refuses(&mut cluster.members[0]).await;
+        set_wal_dir(&mut cluster.members[0], &wal);
+        let output = refuses(&mut cluster.members[0]).await;
         assert!(!wal.exists(), "nothing was written");
-        let command = said.split('`').nth(1).unwrap_or_else(|| panic!("no command: {said}"));
+        let command = output.split('`').nth(1).unwrap_or_else(|| panic!("no command: {output}"));
         // Interrupted while it copies, and repeated.
         let (begun, _) = command.split_once(" && sync").expect("it syncs the copy");
         assert!(run(begun), "{begun}");
-        assert_eq!(refuses(&mut cluster.members[0]).await, said);
+        assert_eq!(refuses(&mut cluster.members[0]).await, output);
         assert!(run(command), "{command}");
         assert_eq!(files(&wal), 1, "only the log");
 
         // A start without the flag changes nothing.
-        take_away(&mut cluster.members[0]);
-        let said = refuses(&mut cluster.members[0]).await;
-        assert!(said.contains("give --wal-dir DIR"), "{said}");
-        give(&mut cluster.members[0], &wal);
-        goes_on(&mut cluster, &["first"]).await;
+        unset_wal_dir(&mut cluster.members[0]);
+        let output = refuses(&mut cluster.members[0]).await;
+        assert!(output.contains("give --wal-dir DIR"), "{output}");
+        set_wal_dir(&mut cluster.members[0], &wal);
+        start_and_expect(&mut cluster, &["first"]).await;
         cluster.members[0].kill();
-        assert_eq!(take_away(&mut cluster.members[0]), wal);
+        assert_eq!(unset_wal_dir(&mut cluster.members[0]), wal);
         assert_eq!(files(&wal.join("log")), 1);
     }
     // The same directory under another path.
     let alias = cluster.directory.join("alias");
     std::os::unix::fs::symlink(cluster.directory.join("other"), &alias).expect("a link");
-    give(&mut cluster.members[0], &alias);
-    goes_on(&mut cluster, &["first"]).await;
+    set_wal_dir(&mut cluster.members[0], &alias);
+    start_and_expect(&mut cluster, &["first"]).await;
 }
 
 #[tokio::test]
@@ -143,15 +143,15 @@ async fn interrupted_before_the_old_log_was_deleted() {
     let mut cluster = Cluster::start("wal-dir-both", 1, &[]).await;
     put(&cluster.client(), "first").await;
     cluster.members[0].kill();
-    give(&mut cluster.members[0], &cluster.directory.join("wal"));
-    let said = refuses(&mut cluster.members[0]).await;
-    let (begun, delete) = said.split('`').nth(1).and_then(|all| all.rsplit_once(" && ")).expect("a command");
+    set_wal_dir(&mut cluster.members[0], &cluster.directory.join("wal"));
+    let output = refuses(&mut cluster.members[0]).await;
+    let (begun, delete) = output.split('`').nth(1).and_then(|all| all.rsplit_once(" && ")).expect("a command");
     assert!(run(begun), "{begun}");
-    let said = refuses(&mut cluster.members[0]).await;
-    assert!(said.contains("it is complete there: delete "), "{said}");
+    let output = refuses(&mut cluster.members[0]).await;
+    assert!(output.contains("it is complete there: delete "), "{output}");
     assert!(!run(&format!("{begun} && {delete}")), "a log that is complete is not replaced");
     assert!(run(delete), "{delete}");
-    goes_on(&mut cluster, &["first"]).await;
+    start_and_expect(&mut cluster, &["first"]).await;
 }
 
 #[tokio::test]
@@ -173,21 +173,21 @@ async fn restored_with_the_same_flag() {
         initial_advertise_peer_urls: member.peer_url(),
         skip_hash_check: false,
         bump_revision: 0,
-        patience: Some(PATIENCE),
+        patience: Some(TIMEOUT),
     })
-    .expect("the data directory is whole");
-    give(member, &wal);
-    goes_on(&mut cluster, &["first"]).await;
+    .expect("the data directory is valid");
+    set_wal_dir(member, &wal);
+    start_and_expect(&mut cluster, &["first"]).await;
     assert_eq!(files(&wal.join("log")), 1);
 
-    // `cp -aL` makes a data directory that has its log within.
+    // `cp -aL` creates a data directory that contains the log.
     cluster.members[0].kill();
-    take_away(&mut cluster.members[0]);
+    unset_wal_dir(&mut cluster.members[0]);
     let (data, copy) = (cluster.members[0].data.clone(), cluster.directory.join("copy"));
     let copied = Command::new("cp").arg("-aL").arg(&data).arg(&copy).status();
     assert!(copied.expect("cp starts").success());
     std::fs::remove_dir_all(&wal).expect("it can be removed");
     std::fs::remove_dir_all(&data).expect("it can be removed");
-    std::fs::rename(&copy, &data).expect("on one disk");
-    goes_on(&mut cluster, &["first"]).await;
+    std::fs::rename(&copy, &data).expect("the rename succeeds");
+    start_and_expect(&mut cluster, &["first"]).await;
 }

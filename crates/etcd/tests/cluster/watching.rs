@@ -1,7 +1,6 @@
-//! Every watcher is told everything it asked for, once and in order, whichever
-//! member it asked and wherever the writes came in.
+//! Every watcher receives all matching events once and in order, whichever members serve the watch and the writes.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use client::range::prefix_end;
 use client::{Client, WatchStream, Watcher};
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, WatchCreateRequest, WatchResponse};
@@ -27,16 +26,16 @@ async fn delete(client: &Client, key: &str) -> i64 {
     client.delete(delete).await.expect("a delete").header.expect("a header").revision
 }
 
-/// The next response, in time.
+/// The next response, with a timeout.
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = tokio::time::timeout(PATIENCE, stream.next()).await.expect("a response in time");
-    response.expect("the stream goes on").expect("the stream goes on")
+    let response = tokio::time::timeout(TIMEOUT, stream.next()).await.expect("a response in time");
+    response.expect("the stream is open").expect("the stream is open")
 }
 
 /// One event, flattened: revision, kind, key, value, value before.
-type Told = (i64, EventType, String, String, String);
+type FlatEvent = (i64, EventType, String, String, String);
 
-fn told(response: WatchResponse) -> Vec<Told> {
+fn flatten(response: WatchResponse) -> Vec<FlatEvent> {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("tests write text");
     let flat = |event: proto::mvccpb::Event| {
         let kind = event.r#type();
@@ -47,19 +46,19 @@ fn told(response: WatchResponse) -> Vec<Told> {
     response.events.into_iter().map(flat).collect()
 }
 
-/// Events until there are this many.
-async fn collect(stream: &mut WatchStream, count: usize) -> Vec<Told> {
+/// Collects at least `count` events.
+async fn collect(stream: &mut WatchStream, count: usize) -> Vec<FlatEvent> {
     let mut events = Vec::new();
     while events.len() < count {
         let response = next(stream).await;
         assert!(!response.canceled, "{response:?}");
-        events.extend(told(response));
+        events.extend(flatten(response));
     }
     events
 }
 
 #[tokio::test]
-async fn through_one_member_what_went_through_others() {
+async fn a_watch_sees_writes_through_all_members() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("watch-others", 3, &[]).await;
     let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
@@ -70,7 +69,7 @@ async fn through_one_member_what_went_through_others() {
         assert!(next(&mut stream).await.created);
         streams.push(stream);
     }
-    let mut expected: Vec<Told> = Vec::new();
+    let mut expected: Vec<FlatEvent> = Vec::new();
     let mut values: BTreeMap<String, String> = BTreeMap::new();
     for number in 0..150 {
         let client = &clients[number % 3];
@@ -90,26 +89,30 @@ async fn through_one_member_what_went_through_others() {
     for stream in &mut streams {
         assert_eq!(collect(stream, expected.len()).await, expected);
     }
-    // The same from the past, from its middle, and only deletions.
+    // Replay the history: from the start, from the middle, and only deletions.
     for (number, client) in clients.iter().enumerate() {
         let middle = expected[100].0;
         for start_revision in [1, middle, middle + 1] {
             let create = WatchCreateRequest { prev_kv: true, start_revision, ..prefix("w/") };
             let mut stream = client.watch_stream(create).await.expect("a stream");
             assert!(next(&mut stream).await.created);
-            let owed: Vec<Told> = expected.iter().filter(|event| event.0 >= start_revision).cloned().collect();
-            assert_eq!(collect(&mut stream, owed.len()).await, owed, "from {start_revision} through member {number}");
+            let wanted: Vec<FlatEvent> = expected.iter().filter(|event| event.0 >= start_revision).cloned().collect();
+            assert_eq!(
+                collect(&mut stream, wanted.len()).await,
+                wanted,
+                "from {start_revision} through member {number}"
+            );
         }
         let create = WatchCreateRequest { prev_kv: true, start_revision: 1, filters: vec![0], ..prefix("w/") };
         let mut stream = client.watch_stream(create).await.expect("a stream");
         assert!(next(&mut stream).await.created);
-        let owed: Vec<Told> = expected.iter().filter(|event| event.1 == EventType::Delete).cloned().collect();
-        assert_eq!(collect(&mut stream, owed.len()).await, owed);
+        let wanted: Vec<FlatEvent> = expected.iter().filter(|event| event.1 == EventType::Delete).cloned().collect();
+        assert_eq!(collect(&mut stream, wanted.len()).await, wanted);
     }
 }
 
 #[tokio::test]
-async fn the_future_begins_when_it_comes() {
+async fn a_watch_starts_at_a_future_revision() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("watch-future", 1, &[]).await;
     let client = cluster.client();
@@ -125,7 +128,7 @@ async fn the_future_begins_when_it_comes() {
 }
 
 #[tokio::test]
-async fn the_compacted_past_cannot_be_told() {
+async fn a_watch_from_compacted_history_is_cancelled() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("watch-compacted", 3, &[]).await;
     let follower = cluster.others(cluster.leader().await)[0];
@@ -144,10 +147,10 @@ async fn the_compacted_past_cannot_be_told() {
     assert!(canceled.canceled && canceled.events.is_empty(), "{canceled:?}");
     assert_eq!((canceled.compact_revision, canceled.watch_id), (compacted, created.watch_id));
     assert_eq!(
-        Watcher::cancellation(&canceled).expect("over").to_string(),
+        Watcher::cancellation(&canceled).expect("a cancellation").to_string(),
         "etcdserver: mvcc: required revision has been compacted"
     );
-    // The stream goes on, and at the compacted revision there is history.
+    // The stream stays open, and the compacted revision itself can be watched.
     stream.create(WatchCreateRequest { start_revision: compacted, ..prefix("w/") }).await;
     assert!(next(&mut stream).await.created);
     let revisions: Vec<i64> = collect(&mut stream, 6).await.into_iter().map(|event| event.0).collect();
@@ -155,7 +158,7 @@ async fn the_compacted_past_cannot_be_told() {
 }
 
 #[tokio::test]
-async fn progress_when_asked_and_from_time_to_time() {
+async fn progress_is_sent_on_request_and_periodically() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("watch-progress", 3, &["--watch-progress-notify-interval", "100ms"]).await;
     let [one, other] = [0, 1].map(|number| cluster.members[number].client());
@@ -163,7 +166,7 @@ async fn progress_when_asked_and_from_time_to_time() {
     let mut stream = one.watch_stream(create).await.expect("a stream");
     let watch_id = next(&mut stream).await.watch_id;
     let revision = put(&other, "elsewhere", "").await;
-    // Unasked, with the watch's own id, as soon as this member has got there.
+    // Periodic notifications carry the watch's own id.
     loop {
         let notice = next(&mut stream).await;
         assert!(notice.events.is_empty());
@@ -172,7 +175,7 @@ async fn progress_when_asked_and_from_time_to_time() {
             break;
         }
     }
-    // Asked, for the whole stream; and never ahead of an event.
+    // Requested progress covers the whole stream, and never overtakes an event.
     let revision = put(&other, "w/key", "").await;
     let mut seen = 0;
     let asked = loop {
@@ -181,7 +184,7 @@ async fn progress_when_asked_and_from_time_to_time() {
         seen += response.events.len();
         let at = response.header.expect("a header").revision;
         if response.events.is_empty() && at >= revision {
-            assert_eq!(seen, 1, "told that all up to {at} was delivered before the event of {revision}");
+            assert_eq!(seen, 1, "progress {at} arrived before the event of {revision}");
         }
         if response.watch_id == -1 && at >= revision {
             break response;
@@ -209,7 +212,7 @@ async fn many_watches_on_one_stream() {
         assert!(created.created && !created.canceled);
         assert!(ids.insert(created.watch_id, number).is_none(), "an id given twice");
     }
-    // Every second one is taken back.
+    // Cancel every second watch.
     let ended: Vec<i64> = ids.iter().filter(|(_, number)| **number % 2 == 1).map(|(id, _)| *id).collect();
     for id in &ended {
         stream.cancel(*id).await;
@@ -235,7 +238,7 @@ async fn many_watches_on_one_stream() {
     while seen.len() < ids.len() {
         let response = next(&mut stream).await;
         let id = response.watch_id;
-        for event in told(response) {
+        for event in flatten(response) {
             assert_eq!(Some(&event.2), ids.get(&id).map(|number| key(*number)).as_ref(), "watch {id}");
             *seen.entry(id).or_default() += 1;
         }
@@ -243,8 +246,7 @@ async fn many_watches_on_one_stream() {
     assert!(seen.values().all(|count| *count == 1), "{seen:?}");
 }
 
-/// The member that is watched through dies; the watch goes on through another
-/// with no event missing and none twice.
+/// The member that serves the watch is killed. The watch resumes on another, without missing or duplicate events.
 #[tokio::test]
 async fn a_watch_outlives_its_member() {
     let _turn = harness::together().await;
@@ -255,7 +257,7 @@ async fn a_watch_outlives_its_member() {
         let mut seen: BTreeMap<String, i64> = BTreeMap::new();
         let mut last = 0;
         loop {
-            let response = watcher.next().await.expect("the watch goes on").expect("the watch goes on");
+            let response = watcher.next().await.expect("the watch is open").expect("the watch is open");
             for event in response.events {
                 let kv = event.kv.expect("an event has a key");
                 assert!(kv.mod_revision > last, "revision {} after {last}", kv.mod_revision);
@@ -269,21 +271,21 @@ async fn a_watch_outlives_its_member() {
         }
     });
     for number in 0..3 {
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         cluster.members[number].kill();
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         cluster.members[number].start();
         cluster.leader().await;
     }
     let acknowledged = load.stop().await;
     put(&cluster.client(), "load/end", "").await;
-    let seen = tokio::time::timeout(PATIENCE, watched).await.expect("the end is seen").expect("nothing twice");
+    let seen = tokio::time::timeout(TIMEOUT, watched).await.expect("the end is seen").expect("nothing twice");
     for (key, revision) in acknowledged {
         assert_eq!(seen.get(&key), Some(&revision), "{key}");
     }
 }
 
-/// Asked with `hasleader`, a stream ends when its member has lost the leader.
+/// With `hasleader`, a stream ends when its member has lost the leader.
 #[tokio::test]
 async fn a_watch_that_requires_a_leader() {
     let _turn = harness::together().await;

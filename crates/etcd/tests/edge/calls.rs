@@ -1,4 +1,4 @@
-//! How single calls go: well, badly, and not at all.
+//! Single calls: successful, failed and cancelled.
 
 use std::io::Write;
 
@@ -15,7 +15,7 @@ async fn start() -> (Server, Client) {
     (server, client)
 }
 
-fn words(code: &str, message: &str) -> (String, String) {
+fn status(code: &str, message: &str) -> (String, String) {
     (code.to_owned(), message.to_owned())
 }
 
@@ -26,8 +26,8 @@ async fn a_unary_call() {
     assert_eq!(answer.status, 200);
     assert_eq!(answer.head["content-type"], "application/grpc");
     assert_eq!(answer.body, frame(b"hello"));
-    assert_eq!(answer.grpc(), words("0", ""));
-    // And an empty message is a message.
+    assert_eq!(answer.grpc(), status("0", ""));
+    // An empty message is valid too.
     let answer = client.call("/test.Echo/Unary", &[], frame(b"")).await;
     assert_eq!(answer.body, frame(b""));
 }
@@ -38,9 +38,9 @@ async fn a_failure_is_trailers_only() {
     let answer = client.call("/test.Echo/Fail", &[], frame(b"")).await;
     assert_eq!(answer.status, 200);
     assert_eq!(answer.trailers, None);
-    assert_eq!(answer.grpc(), words("15", "100%25 lost%0A"));
+    assert_eq!(answer.grpc(), status("15", "100%25 lost%0A"));
     let answer = client.call("/test.Nobody/Knows", &[], frame(b"")).await;
-    assert_eq!(answer.grpc(), words("12", "unknown service x"));
+    assert_eq!(answer.grpc(), status("12", "unknown service x"));
 }
 
 #[tokio::test]
@@ -56,9 +56,9 @@ async fn malformed_messages_are_refused() {
     ];
     for (body, code, message) in refusals {
         let answer = client.call("/test.Echo/Unary", &[], body).await;
-        assert_eq!(answer.grpc(), words(code, message));
+        assert_eq!(answer.grpc(), status(code, message));
     }
-    // The connection is none the worse.
+    // The connection is still usable.
     let answer = client.call("/test.Echo/Unary", &[], frame(b"still here")).await;
     assert_eq!(answer.body, frame(b"still here"));
 }
@@ -69,21 +69,21 @@ fn request(method: &str, content_type: &str) -> Request<()> {
 }
 
 #[tokio::test]
-async fn what_is_no_call_gets_an_http_status() {
+async fn non_grpc_requests_get_an_http_status() {
     let (_server, mut client) = start().await;
     for (method, content_type) in [("POST", "application/json"), ("GET", "text/plain"), ("HEAD", "")] {
         let answer = client.send(request(method, content_type), true).answer().await;
         assert_eq!(answer.status, 415);
         let message = format!("invalid gRPC request content-type {content_type:?}");
-        assert_eq!(answer.grpc(), words("3", &message));
+        assert_eq!(answer.grpc(), status("3", &message));
     }
     let answer = client.send(request("PUT", "application/grpc"), true).answer().await;
     assert_eq!(answer.status, 405);
-    assert_eq!(answer.grpc(), words("13", "Received a HEADERS frame with :method \"PUT\" which should be POST"));
+    assert_eq!(answer.grpc(), status("13", "Received a HEADERS frame with :method \"PUT\" which should be POST"));
 }
 
 #[tokio::test]
-async fn where_http_is_answered_the_content_type_tells_calls_from_requests() {
+async fn the_content_type_selects_grpc_or_plain_http() {
     let server = Server::new(Limits { answers_http: true, ..Limits::default() }).await;
     let mut client = Client::new(server.connect().await).await;
     for method in ["GET", "POST"] {
@@ -94,7 +94,7 @@ async fn where_http_is_answered_the_content_type_tells_calls_from_requests() {
     let answer = client.send(request("HEAD", "text/plain"), true).answer().await;
     assert_eq!(answer.head["content-length"], "22");
     assert_eq!(answer.body, "");
-    // A body that nobody reads, and that ends late, is no offence.
+    // An unread body that ends after the response is not an error.
     let mut asked = client.send(request("POST", "text/plain"), false);
     asked.send.send_data(Bytes::from(vec![0; 60_000]), false).unwrap();
     drop(asked.body().await);
@@ -104,7 +104,7 @@ async fn where_http_is_answered_the_content_type_tells_calls_from_requests() {
 }
 
 #[tokio::test]
-async fn bodies_that_are_not_grpc_go_both_ways_at_once() {
+async fn plain_http_bodies_are_full_duplex() {
     const BYTES: usize = 100_000;
     let server = Server::new(Limits { answers_http: true, ..Limits::default() }).await;
     let mut client = Client::new(server.connect().await).await;
@@ -114,7 +114,7 @@ async fn bodies_that_are_not_grpc_go_both_ways_at_once() {
         asked.send.send_data(Bytes::from(vec![round; BYTES]), false).unwrap();
         let mut repeated = 0;
         while repeated < BYTES {
-            let piece = data(&mut body).await.expect("the answer goes on");
+            let piece = data(&mut body).await.expect("the response continues");
             assert!(piece.iter().all(|byte| *byte == round));
             repeated += piece.len();
         }
@@ -134,7 +134,7 @@ async fn metadata_reaches_the_service() {
 }
 
 #[tokio::test]
-async fn gzip_is_understood_and_other_encodings_are_named() {
+async fn gzip_is_accepted_and_other_encodings_are_refused() {
     let (_server, mut client) = start().await;
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
     encoder.write_all(b"squeezed").unwrap();
@@ -144,7 +144,7 @@ async fn gzip_is_understood_and_other_encodings_are_named() {
     assert_eq!(answer.body, frame(b"squeezed"));
     let answer = client.call("/test.Echo/Unary", &[("grpc-encoding", "zstd")], body).await;
     let message = "grpc: Decompressor is not installed for grpc-encoding \"zstd\"";
-    assert_eq!(answer.grpc(), words("12", message));
+    assert_eq!(answer.grpc(), status("12", message));
 }
 
 #[tokio::test]
@@ -152,11 +152,11 @@ async fn a_deadline_ends_a_call_and_its_handler() {
     let (mut server, mut client) = start().await;
     let fields = [("grpc-timeout", "20m")];
     let answer = client.call("/test.Echo/Hang", &fields, frame(b"")).await;
-    assert_eq!(answer.grpc(), words("4", "context deadline exceeded"));
+    assert_eq!(answer.grpc(), status("4", "context deadline exceeded"));
     assert!(server.hangs().await);
     assert!(!server.hangs().await);
     let answer = client.call("/test.Echo/Unary", &[("grpc-timeout", "1x")], frame(b"")).await;
-    assert_eq!(answer.grpc(), words("13", "malformed grpc-timeout: \"1x\""));
+    assert_eq!(answer.grpc(), status("13", "malformed grpc-timeout: \"1x\""));
 }
 
 #[tokio::test]

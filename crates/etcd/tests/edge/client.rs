@@ -1,4 +1,4 @@
-//! A gRPC client made of nothing but `h2`, able to say things no client says. It waits for nothing without end.
+//! A gRPC client built directly on `h2`, so that it can send invalid requests. Every wait has a timeout.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-/// How long an answer, or the next piece of one, may take that is not itself the question.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for a response or its next chunk, where the duration is not under test.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Waits for it, but not for ever.
+/// Awaits a future, and panics after the timeout.
 pub async fn in_time<T>(what: &str, awaited: impl IntoFuture<Output = T>) -> T {
-    let waited = timeout(ANSWER_PATIENCE, awaited.into_future()).await;
-    waited.unwrap_or_else(|_| panic!("waited {ANSWER_PATIENCE:?} in vain for {what}"))
+    let waited = timeout(RESPONSE_TIMEOUT, awaited.into_future()).await;
+    waited.unwrap_or_else(|_| panic!("waited {RESPONSE_TIMEOUT:?} in vain for {what}"))
 }
 
 /// A stream of bytes to a server, over TCP or anything else.
@@ -27,7 +27,7 @@ pub struct Client {
     pub h2: SendRequest<Bytes>,
 }
 
-/// What came back, whole.
+/// A complete response.
 #[derive(Debug)]
 pub struct Answer {
     pub status: StatusCode,
@@ -37,12 +37,12 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The code and words, wherever they were.
+    /// The gRPC code and message, from the trailers or else the headers.
     pub fn grpc(&self) -> (String, String) {
         status(self.trailers.as_ref().unwrap_or(&self.head))
     }
 
-    /// The only message of it.
+    /// Decodes the only message.
     pub fn message<M: Message + Default>(&self) -> M {
         let mut messages = messages(&self.body);
         assert_eq!(messages.len(), 1, "messages in the answer");
@@ -64,7 +64,7 @@ impl Client {
     pub async fn with(stream: impl Connection, builder: &client::Builder) -> Client {
         let (h2, connection) = builder.handshake(stream).await.unwrap();
         tokio::spawn(connection);
-        Client { h2: in_time("a connection that is taken", h2.ready()).await.unwrap() }
+        Client { h2: in_time("the connection to be ready", h2.ready()).await.unwrap() }
     }
 
     /// Begins a gRPC call with more headers.
@@ -97,14 +97,14 @@ pub struct Call {
 }
 
 impl Call {
-    /// The whole of it.
+    /// Reads the complete response.
     pub async fn answer(self) -> Answer {
         in_time("the end of an answer", self.whole()).await
     }
 
-    /// What comes behind the head, once that is there.
+    /// Waits for the headers and returns the body.
     pub async fn body(&mut self) -> RecvStream {
-        in_time("an answer that begins", &mut self.response).await.expect("a head").into_body()
+        in_time("the start of a response", &mut self.response).await.expect("response headers").into_body()
     }
 
     async fn whole(self) -> Answer {
@@ -118,7 +118,7 @@ impl Call {
     }
 }
 
-/// The next DATA frame, given back to the window; None at the end.
+/// Reads the next DATA frame and releases its flow-control capacity. `None` at the end.
 pub async fn data(body: &mut RecvStream) -> Option<Bytes> {
     let piece = in_time("the next piece of an answer", body.data()).await?.unwrap();
     body.flow_control().release_capacity(piece.len()).unwrap();
@@ -146,7 +146,7 @@ impl Reader {
         }
     }
 
-    /// The code and words behind the last message.
+    /// The gRPC code and message in the trailers.
     pub async fn end(&mut self) -> (String, String) {
         assert!(self.bytes.is_empty(), "a message was cut off");
         let ended = in_time("the end of a call", self.body.trailers()).await;
@@ -162,7 +162,7 @@ pub fn messages<M: Message + Default>(body: &[u8]) -> Vec<M> {
     messages
 }
 
-/// Takes the first message, if it is there as a whole.
+/// Splits off the first message, if it is complete.
 fn split(bytes: &mut BytesMut) -> Option<Bytes> {
     let [flag, length @ ..] = *bytes.first_chunk::<5>()?;
     assert_eq!(flag, 0, "nothing is compressed");

@@ -1,4 +1,4 @@
-//! What a client sends behind its answer, or faster than anybody reads: no offence, and no reason to end its connection.
+//! A client may send data after its response, or faster than the handler reads. Neither closes its connection.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ use crate::http2_frames::{
 use crate::service::{FLOOD_BYTES, Server};
 
 const ALIVE: &[u8; 8] = b"alive?!?";
-/// More than HTTP/2's library forgives on one connection (1,024), and those that it remembers besides (50).
+/// More than the resets that `h2` tolerates per connection (1,024) plus the reset streams that it remembers (50).
 const CALLS: u32 = 1_200;
 
-/// Calls of one client that etcd takes as they come, whatever becomes of them.
+/// A number of failed or cancelled calls that etcd tolerates from one client.
 const MANY: u32 = 5_000;
 
-/// The head of a call.
+/// The headers of a call.
 fn head(path: &str) -> Vec<u8> {
     let fields = [
         (":method", "POST"),
@@ -58,29 +58,29 @@ fn begun(path: &str, calls: u32) -> Vec<u8> {
     out
 }
 
-/// A connection with its windows open. What is said is said beside the reading.
+/// Completes the HTTP/2 handshake. A background task writes, so that the test can read concurrently.
 async fn connected(stream: TcpStream) -> (OwnedReadHalf, UnboundedSender<Vec<u8>>) {
     let (mut reading, mut writing) = stream.into_split();
-    let (say, mut said) = unbounded_channel::<Vec<u8>>();
+    let (sender, mut outgoing) = unbounded_channel::<Vec<u8>>();
     tokio::spawn(async move {
-        while let Some(words) = said.recv().await {
-            if writing.write_all(&words).await.is_err() {
-                // Who reads sees the end too.
+        while let Some(frames) = outgoing.recv().await {
+            if writing.write_all(&frames).await.is_err() {
+                // The reader sees the closed connection too.
                 return;
             }
         }
     });
-    say.send([PREFACE, &raw(SETTINGS, 0, 0, &[])].concat()).unwrap();
+    sender.send([PREFACE, &raw(SETTINGS, 0, 0, &[])].concat()).unwrap();
     while next(&mut reading).await.0 != SETTINGS {}
-    say.send(raw(SETTINGS, ACK, 0, &[])).unwrap();
-    (reading, say)
+    sender.send(raw(SETTINGS, ACK, 0, &[])).unwrap();
+    (reading, sender)
 }
 
 #[tokio::test]
-async fn requests_that_end_behind_their_answers_are_no_offence() {
+async fn requests_may_end_after_their_responses() {
     let server = Server::new(Limits::default()).await;
-    let (mut reading, say) = connected(server.connect().await).await;
-    say.send(begun("/test.Echo/Unary", CALLS)).unwrap();
+    let (mut reading, sender) = connected(server.connect().await).await;
+    sender.send(begun("/test.Echo/Unary", CALLS)).unwrap();
     let mut answered = 0;
     while answered < CALLS {
         let (kind, flags, stream) = next(&mut reading).await;
@@ -89,57 +89,57 @@ async fn requests_that_end_behind_their_answers_are_no_offence() {
     }
     let mut ends: Vec<u8> = (0..CALLS).flat_map(|call| raw(DATA, END_STREAM, 2 * call + 1, &[])).collect();
     ends.extend(raw(PING, 0, 0, ALIVE));
-    say.send(ends).unwrap();
+    sender.send(ends).unwrap();
     while next(&mut reading).await.0 != PING {}
 }
 
-/// As of a client that gives up hundreds of calls at once, and keeps its watch.
+/// Like a client that cancels hundreds of calls at once and keeps its watch.
 #[tokio::test]
-async fn calls_that_are_reset_at_once_are_no_offence() {
+async fn rapid_resets_keep_the_connection_open() {
     let server = Server::new(Limits::default()).await;
-    let (mut reading, say) = connected(server.connect().await).await;
+    let (mut reading, sender) = connected(server.connect().await).await;
     let head = head("/test.Echo/Hang");
     let begun_and_reset = |call: u32| {
         [raw(HEADERS, END_HEADERS, 2 * call + 1, &head), raw(RST_STREAM, 0, 2 * call + 1, &[0, 0, 0, 8])].concat()
     };
-    let mut words: Vec<u8> = (0..MANY).flat_map(begun_and_reset).collect();
-    words.extend(raw(PING, 0, 0, ALIVE));
-    say.send(words).unwrap();
+    let mut frames: Vec<u8> = (0..MANY).flat_map(begun_and_reset).collect();
+    frames.extend(raw(PING, 0, 0, ALIVE));
+    sender.send(frames).unwrap();
     while next(&mut reading).await.0 != PING {}
 }
 
-/// A head that HTTP/2 forbids: its stream is reset. Many of them are a nuisance, and only a flood ends the connection.
+/// Headers that HTTP/2 forbids reset their stream. Only a flood of them closes the connection.
 #[tokio::test]
 async fn requests_that_are_refused_end_the_connection_only_as_a_flood() {
     let server = Server::new(Limits::default()).await;
-    let (mut reading, say) = connected(server.connect().await).await;
+    let (mut reading, sender) = connected(server.connect().await).await;
     let head = [head("/test.Echo/Unary"), literal("connection", "close")].concat();
     let refused = |call: u32| raw(HEADERS, END_HEADERS | END_STREAM, 2 * call + 1, &head);
-    let mut words: Vec<u8> = (0..MANY).flat_map(refused).collect();
-    words.extend(raw(PING, 0, 0, ALIVE));
-    say.send(words).unwrap();
+    let mut frames: Vec<u8> = (0..MANY).flat_map(refused).collect();
+    frames.extend(raw(PING, 0, 0, ALIVE));
+    sender.send(frames).unwrap();
     while next(&mut reading).await.0 != PING {}
-    say.send((MANY..60_000).flat_map(refused).collect()).unwrap();
-    // It ends in the middle of what is said, and its last words may be lost.
+    sender.send((MANY..60_000).flat_map(refused).collect()).unwrap();
+    // The server closes while the client still writes, so its last frames may be lost.
     let _ended = in_time("the end of a flood", reading.read_to_end(&mut Vec::new())).await;
 }
 
 #[tokio::test]
-async fn a_request_that_never_ends_is_ended() {
+async fn a_request_that_never_ends_is_reset() {
     let limits = Limits { linger_timeout: Duration::from_millis(20), ..Limits::default() };
     let server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
     let mut call = client.begin("/test.Echo/Unary", &[]);
     call.send.send_data(Bytes::from(frame(b"m")), false).unwrap();
     let mut body = call.body().await;
-    assert_eq!(data(&mut body).await.expect("an answer"), frame(b"m"));
+    assert_eq!(data(&mut body).await.expect("a response"), frame(b"m"));
     assert_eq!(in_time("trailers", body.trailers()).await.unwrap().expect("trailers")["grpc-status"], "0");
     let reason = in_time("the end of the request", std::future::poll_fn(|context| call.send.poll_reset(context))).await;
     assert_eq!(reason.unwrap(), Reason::NO_ERROR);
 }
 
 #[tokio::test]
-async fn who_goes_on_behind_the_answer_is_told_to_stop() {
+async fn a_client_that_keeps_sending_after_the_response_is_reset() {
     let server = Server::new(Limits { linger_timeout: Duration::from_secs(3600), ..Limits::default() }).await;
     let mut client = Client::new(server.connect().await).await;
     let mut call = client.begin("/test.Echo/Fail", &[]);
@@ -149,20 +149,20 @@ async fn who_goes_on_behind_the_answer_is_told_to_stop() {
     call.send.send_data(more, false).unwrap();
     let reason = in_time("a reset", std::future::poll_fn(|context| call.send.poll_reset(context))).await;
     assert_eq!(reason.unwrap(), Reason::NO_ERROR);
-    let answer = client.call("/test.Echo/Unary", &[], frame(b"others go on")).await;
-    assert_eq!(answer.body, frame(b"others go on"));
+    let answer = client.call("/test.Echo/Unary", &[], frame(b"another call")).await;
+    assert_eq!(answer.body, frame(b"another call"));
 }
 
 #[tokio::test]
-async fn many_small_messages_wait_for_who_reads_late() {
+async fn many_small_messages_are_buffered_for_a_slow_handler() {
     let server = Server::new(Limits::default()).await;
-    let (mut reading, say) = connected(server.connect().await).await;
-    // The flood never reads. As many as fit into the window of a stream, the smallest that carry a lease's id.
-    let mut words = begun("/test.Echo/Flood", 1);
+    let (mut reading, sender) = connected(server.connect().await).await;
+    // The Flood handler never reads. Fill the stream's window with the smallest messages that carry a lease id.
+    let mut frames = begun("/test.Echo/Flood", 1);
     let small = raw(DATA, 0, 1, &frame(&[8, 1]));
-    words.extend(small.repeat(1024 * 1024 / 7 - 1));
-    words.extend(raw(PING, 0, 0, ALIVE));
-    say.send(words).unwrap();
+    frames.extend(small.repeat(1024 * 1024 / 7 - 1));
+    frames.extend(raw(PING, 0, 0, ALIVE));
+    sender.send(frames).unwrap();
     let mut flooded = 0;
     loop {
         let (kind, ..) = next(&mut reading).await;

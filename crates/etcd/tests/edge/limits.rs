@@ -1,4 +1,4 @@
-//! Many calls, slow readers, and the end.
+//! Concurrent calls, slow readers, timeouts and shutdown.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::service::{FLOOD_BYTES, Server};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_calls_at_once_on_one_connection() {
     let server = Server::new(Limits::default()).await;
-    // Answers are read in another order than they come: all must fit.
+    // Responses are read out of order, so all must fit into the window.
     let mut builder = h2::client::Builder::new();
     builder.initial_connection_window_size(10_000_000);
     let mut client = Client::with(server.connect().await, &builder).await;
@@ -40,7 +40,7 @@ async fn a_message_far_above_every_window_passes() {
 }
 
 #[tokio::test]
-async fn a_reader_that_stops_stops_its_stream_and_no_other() {
+async fn a_stalled_reader_blocks_only_its_stream() {
     let server = Server::new(Limits::default()).await;
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
@@ -48,7 +48,7 @@ async fn a_reader_that_stops_stops_its_stream_and_no_other() {
     let mut call = client.begin("/test.Echo/Flood", &[]);
     call.send.send_data(Bytes::new(), true).unwrap();
     let mut body = call.body().await;
-    in_time("a flood that waits", server.service.flood_waits.notified()).await;
+    in_time("the flood to block", server.service.flood_waits.notified()).await;
 
     // It waits with the window full and at most one message more than fits.
     let flooded = server.service.flooded.load(Ordering::SeqCst);
@@ -57,7 +57,7 @@ async fn a_reader_that_stops_stops_its_stream_and_no_other() {
     assert_eq!(answer.body, frame(b"me too"));
     assert_eq!(server.service.flooded.load(Ordering::SeqCst), flooded);
 
-    // It goes on when the client reads again.
+    // It resumes when the client reads again.
     let mut read = 0;
     while read < 1_000_000 {
         read += data(&mut body).await.unwrap().len();
@@ -66,7 +66,7 @@ async fn a_reader_that_stops_stops_its_stream_and_no_other() {
 }
 
 #[tokio::test]
-async fn answers_that_nobody_reads_hold_back_further_calls() {
+async fn unread_responses_delay_further_calls() {
     let limits = Limits { held_bytes_max: 50_000, ..Limits::default() };
     let mut server = Server::new(limits).await;
     let mut builder = h2::client::Builder::new();
@@ -83,14 +83,14 @@ async fn answers_that_nobody_reads_hold_back_further_calls() {
     late.send.send_data(Bytes::from(frame(b"")), true).unwrap();
     let begun = tokio::time::timeout(Duration::from_millis(50), server.hanging.recv()).await;
     assert!(begun.is_err(), "a call began");
-    // until the client takes an answer.
+    // until the client reads a response.
     let mut first = unread.remove(0);
     while data(&mut first).await.is_some() {}
     assert!(server.hangs().await);
 }
 
 #[tokio::test]
-async fn stopping_lets_calls_end_and_takes_no_new_ones() {
+async fn shutdown_lets_calls_finish_until_its_timeout() {
     let limits = Limits { stop_timeout: Duration::from_millis(50), ..Limits::default() };
     let mut server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
@@ -101,7 +101,7 @@ async fn stopping_lets_calls_end_and_takes_no_new_ones() {
     assert!(server.hangs().await);
     assert!(server.hangs().await);
     server.stop.notify_one();
-    // The stream may end by itself; the hanging call is cut off.
+    // The stream finishes normally; the hanging call is aborted.
     bidi.send.send_data(Bytes::from(frame(b"b")), true).unwrap();
     let answer = bidi.answer().await;
     assert_eq!(answer.body, [frame(b"a"), frame(b"b")].concat());
@@ -111,28 +111,28 @@ async fn stopping_lets_calls_end_and_takes_no_new_ones() {
 }
 
 #[tokio::test]
-async fn a_client_that_never_speaks_is_given_up() {
+async fn an_incomplete_handshake_times_out() {
     let limits = Limits { handshake_timeout: Duration::from_millis(30), ..Limits::default() };
     let server = Server::new(limits).await;
     let mut stream = server.connect().await;
     stream.write_all(b"PRI * HT").await.unwrap();
-    // The server's settings come, and then nothing but the end.
+    // The server sends its settings and then closes.
     let mut rest = Vec::new();
     in_time("the end of a connection", stream.read_to_end(&mut rest)).await.unwrap();
     assert!(rest.len() < 200);
 }
 
 #[tokio::test]
-async fn a_client_that_answers_no_ping_is_given_up() {
+async fn a_client_that_ignores_pings_is_disconnected() {
     let limits = Limits {
         keepalive_interval: Duration::from_millis(20),
         keepalive_timeout: Duration::from_millis(20),
         ..Limits::default()
     };
     let server = Server::new(limits).await;
-    // This one answers pings, and so lives through several.
+    // This client acknowledges pings and stays connected.
     let mut client = Client::new(server.connect().await).await;
-    // This one says hello, and nothing ever after.
+    // This client sends only the preface and its settings.
     let mut silent = server.connect().await;
     silent.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     let mut rest = Vec::new();
@@ -142,7 +142,7 @@ async fn a_client_that_answers_no_ping_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_long_answer_is_made_as_the_client_takes_it() {
+async fn a_long_response_is_produced_as_the_client_reads() {
     let server = Server::new(Limits::default()).await;
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
@@ -150,7 +150,7 @@ async fn a_long_answer_is_made_as_the_client_takes_it() {
     let mut call = client.begin("/test.Echo/Long", &[]);
     call.send.send_data(Bytes::from(frame(&[0; 200])), true).unwrap();
     let mut body = call.body().await;
-    // An echo comes after all that the window allows was made.
+    // By the time an echo returns, the server has produced all that the window allows.
     let mut joined = Vec::new();
     while joined.len() < 5 + 200 * FLOOD_BYTES {
         let answer = client.call("/test.Echo/Unary", &[], frame(b"me too")).await;
@@ -166,7 +166,7 @@ async fn a_long_answer_is_made_as_the_client_takes_it() {
 }
 
 #[tokio::test]
-async fn a_long_answer_that_nobody_takes_is_given_up_and_no_other() {
+async fn a_stalled_long_response_is_reset_without_affecting_others() {
     let limits = Limits { stall_timeout: Duration::from_millis(50), ..Limits::default() };
     let server = Server::new(limits).await;
     let mut builder = h2::client::Builder::new();
@@ -175,7 +175,7 @@ async fn a_long_answer_that_nobody_takes_is_given_up_and_no_other() {
     let mut call = client.begin("/test.Echo/Long", &[]);
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     let mut stalled = call.body().await;
-    in_time("a long answer that is given up", server.service.long_ended.notified()).await;
+    in_time("a long response to be dropped", server.service.long_ended.notified()).await;
     let mut read = 0;
     let ended = loop {
         match in_time("the end of a stream", stalled.data()).await {
@@ -186,17 +186,17 @@ async fn a_long_answer_that_nobody_takes_is_given_up_and_no_other() {
     assert_eq!(ended.unwrap().unwrap_err().reason(), Some(h2::Reason::CANCEL), "after {read} bytes");
     let answer = client.call("/test.Echo/Unary", &[], frame(b"me too")).await;
     assert_eq!(answer.body, frame(b"me too"));
-    // One whose client leaves ends too.
+    // A response is also dropped when its client cancels.
     let mut call = client.begin("/test.Echo/Long", &[]);
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     drop(call.body().await);
     drop(call);
-    in_time("a long answer that is given up", server.service.long_ended.notified()).await;
+    in_time("a long response to be dropped", server.service.long_ended.notified()).await;
 }
 
-/// A status behind a part of a message would tell the client that the message was cut off, not that its time is over.
+/// Trailers after a partial message would make the client report a truncated message instead of the deadline.
 #[tokio::test]
-async fn a_long_answer_whose_deadline_passes_ends_with_a_reset() {
+async fn a_long_response_whose_deadline_passes_is_reset() {
     let server = Server::new(Limits::default()).await;
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
@@ -204,19 +204,19 @@ async fn a_long_answer_whose_deadline_passes_ends_with_a_reset() {
     let mut call = client.begin("/test.Echo/Long", &[("grpc-timeout", "50m")]);
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     let mut body = call.body().await;
-    in_time("a long answer that is given up", server.service.long_ended.notified()).await;
+    in_time("a long response to be dropped", server.service.long_ended.notified()).await;
     let ended = loop {
         match in_time("the end of a stream", body.data()).await {
             Some(Ok(piece)) => body.flow_control().release_capacity(piece.len()).unwrap(),
             other => break other,
         }
     };
-    let reset = ended.expect("no status behind a part of a message").unwrap_err();
+    let reset = ended.expect("no status after a partial message").unwrap_err();
     assert_eq!(reset.reason(), Some(h2::Reason::CANCEL));
 }
 
 #[tokio::test]
-async fn messages_that_never_end_are_bounded_together() {
+async fn unfinished_messages_share_a_size_limit() {
     let limits = Limits { begun_bytes_max: 50_000, ..Limits::default() };
     let server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
@@ -228,9 +228,12 @@ async fn messages_that_never_end_are_bounded_together() {
     }
     let mut one_more = client.begin("/test.Echo/Unary", &[]);
     one_more.send.send_data(Bytes::from(frame(&[0; 20_000])[..12_000].to_vec()), false).unwrap();
-    let (code, words) = one_more.answer().await.grpc();
-    assert_eq!((&code[..], &words[..]), ("8", "grpc: more than 50000 bytes of unfinished messages on one connection"));
-    // Those that go on to their end are answered, and then there is room again.
+    let (code, message) = one_more.answer().await.grpc();
+    assert_eq!(
+        (&code[..], &message[..]),
+        ("8", "grpc: more than 50000 bytes of unfinished messages on one connection")
+    );
+    // Completed messages get responses and free their share of the limit.
     for mut call in begun {
         call.send.send_data(Bytes::from(frame(&[0; 20_000])[12_000..].to_vec()), true).unwrap();
         assert_eq!(call.answer().await.body, frame(&[0; 20_000]));
@@ -244,7 +247,7 @@ async fn calls_above_the_number_of_streams_wait_for_one_to_end() {
     let limits = Limits { streams_max: 3, ..Limits::default() };
     let mut server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
-    // With its first answer the client knows the server's settings.
+    // With its first response the client knows the server's settings.
     assert_eq!(client.call("/test.Echo/Unary", &[], frame(b"a")).await.body, frame(b"a"));
     assert_eq!(client.h2.current_max_send_streams(), 3);
     let mut hanging = Vec::new();

@@ -1,4 +1,4 @@
-//! The gRPC edge, spoken to by a raw HTTP/2 client over loopback.
+//! The gRPC edge, tested with a raw HTTP/2 client over loopback.
 
 #[allow(dead_code, reason = "each test program uses its own part")]
 mod client;

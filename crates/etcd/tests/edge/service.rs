@@ -1,4 +1,4 @@
-//! A service with one method for every way a call can go.
+//! A test service with one method for each call behaviour.
 
 use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
@@ -27,23 +27,23 @@ pub const PATHS: [&str; 7] = [
     "/test.Echo/Long",
 ];
 
-/// What the flood sends each time.
+/// The size of each message of the Flood method.
 pub const FLOOD_BYTES: usize = 16 * 1024;
 
 pub struct Echo {
-    /// Told `true` when a hanging call begins, `false` when it is dropped.
+    /// Receives `true` when a hanging call begins, `false` when it is dropped.
     pub hanging: mpsc::UnboundedSender<bool>,
     /// Messages the flood has sent.
     pub flooded: AtomicUsize,
-    /// The flood had to wait for its client.
+    /// Notified when the Flood method blocks on its client.
     pub flood_waits: Notify,
-    /// Pieces of long answers that were made.
+    /// The number of pieces of long responses produced so far.
     pub pieces: Arc<AtomicUsize>,
-    /// Long answers that are there; told when one is not any more.
+    /// Notified when a long response is dropped.
     pub long_ended: Arc<Notify>,
 }
 
-/// An answer in so many pieces of [`FLOOD_BYTES`].
+/// A response in pieces of [`FLOOD_BYTES`].
 struct Long {
     left: usize,
     size_bytes: usize,
@@ -58,7 +58,7 @@ impl LongMessage for Long {
 
     fn next(&mut self) -> Piece<'_> {
         Box::pin(async {
-            // Not at once: as if somebody else made it.
+            // Yield, as if another thread produced the piece.
             tokio::task::yield_now().await;
             let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
             self.left = left;
@@ -133,7 +133,7 @@ impl Service for Echo {
         }
     }
 
-    /// Repeats the body of a PUT. Others are not read, and are told their path.
+    /// Echoes the body of a PUT. For other methods, returns the path without reading the body.
     async fn plain(&self, request: http::Request<HttpBody>) -> http::Response<HttpBody> {
         if request.method() == http::Method::PUT {
             return http::Response::new(request.into_body());
@@ -146,10 +146,10 @@ impl Service for Echo {
 struct Hanging(mpsc::UnboundedSender<bool>);
 
 impl Hanging {
-    fn begin(told: &mpsc::UnboundedSender<bool>) -> Hanging {
+    fn begin(events: &mpsc::UnboundedSender<bool>) -> Hanging {
         // The test may have ended already.
-        let _ = told.send(true);
-        Hanging(told.clone())
+        let _ = events.send(true);
+        Hanging(events.clone())
     }
 }
 
@@ -170,9 +170,9 @@ pub struct Server {
 impl Server {
     pub async fn new(limits: Limits) -> Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (told, hanging) = mpsc::unbounded_channel();
+        let (events, hanging) = mpsc::unbounded_channel();
         let service = Echo {
-            hanging: told,
+            hanging: events,
             flooded: AtomicUsize::new(0),
             flood_waits: Notify::new(),
             pieces: Arc::default(),
@@ -182,7 +182,7 @@ impl Server {
         Server { service: Arc::new(service), hanging, stop, listener, limits }
     }
 
-    /// Whether the next thing that a hanging call does is to begin.
+    /// Waits until a hanging call begins (`true`) or is dropped (`false`).
     pub async fn hangs(&mut self) -> bool {
         in_time("a hanging call that begins or ends", self.hanging.recv()).await.expect("the service is there")
     }

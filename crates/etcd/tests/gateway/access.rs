@@ -1,6 +1,6 @@
-//! Who may ask, how, and how much.
+//! Access to the gateway: allowed hosts and origins, protocols, and size limits.
 
-use crate::caller::{shake, tcp};
+use crate::caller::{handshake, tcp};
 use crate::client::{Client, data, in_time};
 use crate::harness::{self, Cluster};
 use crate::http::{ask, get, post, request};
@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// `--max-request-bytes` of etcd, and gRPC's room beyond it.
+/// etcd's `--max-request-bytes` plus the allowance for gRPC overhead.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 async fn only_listed_hosts_are_answered(program: PathBuf) {
@@ -68,13 +68,13 @@ async fn answers_name_the_origin(program: PathBuf) {
 }
 
 #[tokio::test]
-async fn origins_are_told() {
+async fn allowed_origins_are_returned() {
     answers_name_the_origin(harness::our_program()).await;
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_tells_the_same_origins() {
+async fn etcd_returns_the_same_origins() {
     let Some(program) = harness::newest_program() else { return };
     answers_name_the_origin(program).await;
 }
@@ -117,15 +117,15 @@ async fn long_requests_are_bounded_as_in_grpc() {
     assert_eq!(refused.json()["message"], "etcdserver: request is too large");
     let refused = post(&member, "/v3/kv/put", &key(MESSAGE_BYTES_MAX + 100)).await;
     assert_eq!((refused.status.as_u16(), refused.json()["code"].clone()), (429, Value::from(8)));
-    // Longer than the JSON of any message that is taken: it is not read to its end.
+    // This exceeds the JSON size of any acceptable message, so it is not read completely.
     let refused = post(&member, "/v3/kv/put", &key(4 * MESSAGE_BYTES_MAX)).await;
     assert_eq!((refused.status.as_u16(), refused.json()["code"].clone()), (429, Value::from(8)));
 }
 
-/// Libraries keep connections for later requests, and do not repeat a POST that met a closing one.
+/// HTTP libraries reuse connections, and do not retry a POST on one that was closing.
 #[tokio::test]
 async fn idle_connections_stay_open() {
-    /// Longer than the limits that servers' libraries have by default.
+    /// Longer than the default idle timeouts of server libraries.
     const IDLE: Duration = Duration::from_secs(35);
     let member = Member::start().await;
     let stream = member.connect().await.expect("the member listens");
@@ -133,24 +133,24 @@ async fn idle_connections_stay_open() {
     let mut connection = tokio::spawn(connection);
     for idle in [IDLE, Duration::ZERO] {
         let request = request("POST", "/v3/maintenance/status", "{}").map(Full::new);
-        let answer = in_time("an answer", sender.send_request(request)).await.expect("an answer");
+        let answer = in_time("a response", sender.send_request(request)).await.expect("a response");
         assert_eq!(answer.status(), 200);
-        answer.into_body().collect().await.expect("a whole answer");
+        answer.into_body().collect().await.expect("a complete response");
         let closed = tokio::time::timeout(idle, &mut connection).await;
         assert!(closed.is_err(), "the member has closed the connection: {closed:?}");
     }
 }
 
-/// As curl asks at a URL with `https`.
+/// curl uses HTTP/2 for `https` URLs.
 #[tokio::test]
-async fn tls_brings_the_gateway_over_http2() {
+async fn the_gateway_is_served_over_http2_with_tls() {
     let mut cluster = Cluster::plan("gateway-tls", 1, &["--auto-tls"]);
     let member = &mut cluster.members[0];
     let port = member.client_port;
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
     cluster.start_all();
     cluster.leader().await;
-    let secure = shake(tcp(port).await, &["h2", "http/1.1"], None).await.expect("a handshake");
+    let secure = handshake(tcp(port).await, &["h2", "http/1.1"], None).await.expect("a handshake");
     assert_eq!(secure.protocol(), Some(&b"h2"[..]));
     let mut client = Client::new(secure).await;
     let mut ask = |path: &str, body: &'static str| {

@@ -1,4 +1,4 @@
-//! An HTTP/1 client that knows nothing of etcd.
+//! A generic HTTP/1 client.
 
 use crate::client::in_time;
 use crate::member::Member;
@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::convert::Infallible;
 
-/// A whole answer.
+/// A complete response.
 #[derive(Debug)]
 pub struct Answer {
     pub status: StatusCode,
@@ -34,12 +34,12 @@ where
     let stream = member.connect().await.expect("the member listens");
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP/1 needs no handshake");
     tokio::spawn(connection);
-    in_time("the head of an answer", sender.send_request(request)).await.expect("an answer")
+    in_time("the response headers", sender.send_request(request)).await.expect("a response")
 }
 
 pub async fn ask(member: &Member, request: Request<Bytes>) -> Answer {
     let (head, body) = send(member, request.map(Full::new)).await.into_parts();
-    let body = in_time("a whole answer", body.collect()).await.expect("a whole answer").to_bytes();
+    let body = in_time("a complete response", body.collect()).await.expect("a complete response").to_bytes();
     Answer { status: head.status, headers: head.headers, body }
 }
 
@@ -56,11 +56,11 @@ pub async fn post(member: &Member, path: &str, body: &str) -> Answer {
 pub async fn get(member: &Member, path: &str) -> Answer {
     let request = Request::get(path).header("host", "localhost").body(Empty::new()).expect("a request");
     let (head, body) = send(member, request).await.into_parts();
-    let body = in_time("a whole answer", body.collect()).await.expect("a whole answer").to_bytes();
+    let body = in_time("a complete response", body.collect()).await.expect("a complete response").to_bytes();
     Answer { status: head.status, headers: head.headers, body }
 }
 
-/// An answer that is read line by line.
+/// A response that is read line by line.
 pub struct Lines {
     pub status: StatusCode,
     body: Incoming,
@@ -68,7 +68,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// The next line as JSON; none at the end of the answer.
+    /// The next line as JSON; none at the end of the response.
     pub async fn next(&mut self) -> Option<Value> {
         loop {
             if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
@@ -79,20 +79,20 @@ impl Lines {
                 assert!(self.read.is_empty(), "the last line has no end: {:?}", self.read);
                 return None;
             };
-            self.read.extend_from_slice(frame.expect("the answer goes on").data_ref().expect("no trailers"));
+            self.read.extend_from_slice(frame.expect("the response continues").data_ref().expect("no trailers"));
         }
     }
 }
 
-/// Asks for a stream with a request that is there as a whole.
+/// Opens a stream with a complete request body.
 pub async fn stream(member: &Member, path: &str, body: &str) -> Lines {
     lines(send(member, request("POST", path, body).map(Full::new)).await)
 }
 
-/// Asks for a stream with a request that goes on. The first object has to be sent before there is an answer.
-pub async fn converse(member: &Member, path: &str, first: &str) -> (Sender<Bytes>, Lines) {
+/// Opens a stream whose request body stays open. The response starts only after the first object is sent.
+pub async fn duplex(member: &Member, path: &str, first: &str) -> (Sender<Bytes>, Lines) {
     let (mut sender, body) = Channel::new(8);
-    sender.send_data(Bytes::copy_from_slice(first.as_bytes())).await.expect("there is room");
+    sender.send_data(Bytes::copy_from_slice(first.as_bytes())).await.expect("there is space");
     let response = send(member, request("POST", path, "").map(|_| body)).await;
     (sender, lines(response))
 }

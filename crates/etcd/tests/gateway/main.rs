@@ -1,6 +1,6 @@
-//! The JSON gateway of a real member, asked over loopback as its users ask it: with HTTP and JSON.
+//! Tests the JSON gateway of a real member with HTTP over loopback.
 //!
-//! `requests.txt` has requests and etcd's answers to them. With the feature `real-etcd`, etcd 3.7.4 is asked the same.
+//! `requests.txt` has requests and etcd's responses. With the feature `real-etcd`, they are also sent to etcd 3.7.4.
 
 mod access;
 #[path = "../listeners/caller.rs"]

@@ -1,7 +1,7 @@
-//! Requests and etcd's answers, from a file.
+//! Requests and etcd's responses, from a file.
 //!
-//! A line that begins with a method is a request: `METHOD PATH BODY`, behind `NAME: VALUE` lines for its headers. The
-//! indented lines behind it are the answer. `{member}` stands for the member's id, `*` for what differs from run to run.
+//! A request is a line `METHOD PATH BODY`, preceded by `NAME: VALUE` lines for its headers. The indented lines after it
+//! are the response. `{member}` stands for the member's id, `*` for values that differ between runs.
 
 use crate::http::{Answer, ask, request};
 use crate::member::Member;
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 const RECORDED: &str = include_str!("requests.txt");
 
-/// Fields that tell of this member, or of a moment.
+/// Fields that vary between members or over time.
 const VARIABLE: [&str; 13] = [
     "cluster_id",
     "member_id",
@@ -29,7 +29,7 @@ const VARIABLE: [&str; 13] = [
     "downgradeInfo",
 ];
 
-/// Other fields are variable in some answers.
+/// Other fields are variable in some responses.
 fn is_variable(path: &str, name: &str, value: &Value) -> bool {
     match name {
         "version" | "leader" => path == "/v3/maintenance/status",
@@ -61,22 +61,22 @@ fn without_variables(path: &str, value: Value) -> Value {
     }
 }
 
-/// The answer as the file has it: status, type, and a line for each line of the body.
-fn told(path: &str, answer: &Answer) -> String {
+/// Formats a response as in the file: status, content type, and the lines of the body.
+fn format_response(path: &str, answer: &Answer) -> String {
     let kind = answer.headers.get(CONTENT_TYPE).map_or("", |kind| kind.to_str().expect("text"));
-    let mut told = format!("  {} {kind}\n", answer.status.as_u16());
+    let mut formatted = format!("  {} {kind}\n", answer.status.as_u16());
     for line in String::from_utf8_lossy(&answer.body).lines() {
         let line = match serde_json::from_str(line) {
-            Ok(value) => without_words(without_variables(path, value)).to_string(),
+            Ok(value) => without_json_errors(without_variables(path, value)).to_string(),
             Err(_) => line.to_owned(),
         };
-        told += &format!("  {line}\n");
+        formatted += &format!("  {line}\n");
     }
-    told
+    formatted
 }
 
-/// What is wrong with malformed JSON is said in other words, which the crate `gateway` tests.
-fn without_words(mut value: Value) -> Value {
+/// Masks errors about malformed JSON. Their text differs from etcd's, and the crate `gateway` tests it.
+fn without_json_errors(mut value: Value) -> Value {
     let is_about_json = value["code"] == 3 && !value["message"].as_str().unwrap_or_default().starts_with("etcdserver");
     if is_about_json && value["message"].as_str().is_some_and(|text| !text.starts_with("invalid grpc-timeout")) {
         value["message"] = Value::from("*");
@@ -84,7 +84,7 @@ fn without_words(mut value: Value) -> Value {
     value
 }
 
-async fn the_answers_are_etcds(program: PathBuf) {
+async fn expect_recorded_responses(program: PathBuf) {
     let member = Member::start_as(program, &[]).await;
     let status = http::post(&member, "/v3/maintenance/status", "{}").await.json();
     let id = status["header"]["member_id"].as_str().expect("the member has an id").to_owned();
@@ -95,12 +95,12 @@ async fn the_answers_are_etcds(program: PathBuf) {
         if let Some((name, value)) = line.split_once(": ").filter(|(name, _)| !name.contains([' ', '#'])) {
             headers.push((name.parse().expect("a header"), value.parse().expect("a value")));
         } else if !line.is_empty() && !line.starts_with('#') {
-            let mut words = line.splitn(3, ' ');
-            let (method, path) = (words.next().expect("a method"), words.next().expect("a path"));
-            let body = words.next().unwrap_or_default().replace("{member}", &id);
+            let mut parts = line.splitn(3, ' ');
+            let (method, path) = (parts.next().expect("a method"), parts.next().expect("a path"));
+            let body = parts.next().unwrap_or_default().replace("{member}", &id);
             let mut request = request(method, path, &body);
             request.headers_mut().extend(headers.drain(..));
-            transcript += &told(path, &ask(&member, request).await);
+            transcript += &format_response(path, &ask(&member, request).await);
         }
     }
     if transcript != RECORDED {
@@ -112,13 +112,13 @@ async fn the_answers_are_etcds(program: PathBuf) {
 }
 
 #[tokio::test]
-async fn answers_are_those_of_etcd() {
-    the_answers_are_etcds(harness::our_program()).await;
+async fn responses_match_etcd() {
+    expect_recorded_responses(harness::our_program()).await;
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn etcd_answers_as_recorded() {
     let Some(program) = harness::newest_program() else { return };
-    the_answers_are_etcds(program).await;
+    expect_recorded_responses(program).await;
 }

@@ -1,7 +1,7 @@
-//! Answers that are streams: one line of JSON for each message.
+//! Streaming responses: one line of JSON for each message.
 
-use crate::harness::{self, PATIENCE};
-use crate::http::{converse, post, stream};
+use crate::harness::{self, TIMEOUT};
+use crate::http::{duplex, post, stream};
 use crate::member::Member;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The programs that must behave so.
+/// The programs under test.
 fn programs() -> Vec<PathBuf> {
     #[cfg(feature = "real-etcd")]
     return std::iter::once(harness::our_program()).chain(harness::newest_program()).collect();
@@ -25,16 +25,16 @@ async fn put(member: &Member, key: &str, value: &[u8]) {
     assert_eq!(answer.status, 200, "{answer:?}");
 }
 
-/// What a watch tells, without its header.
-fn told(line: Option<Value>) -> Value {
-    let mut line = line.expect("the watch goes on");
+/// A watch response without its header.
+fn watch_result(line: Option<Value>) -> Value {
+    let mut line = line.expect("the watch is open");
     let result = line["result"].as_object_mut().unwrap_or_else(|| panic!("no result"));
     assert!(result.remove("header").is_some_and(|header| header["member_id"].is_string()));
     line["result"].take()
 }
 
 #[tokio::test]
-async fn a_watch_tells_its_events_in_lines() {
+async fn a_watch_sends_one_line_per_response() {
     for program in programs() {
         let member = Member::start_as(program, &[]).await;
         // All requests of a body are passed on.
@@ -44,9 +44,9 @@ async fn a_watch_tells_its_events_in_lines() {
         assert_eq!(watch.status, 200);
         let mut answers = Vec::new();
         while answers.len() < 4 {
-            answers.push(told(watch.next().await));
+            answers.push(watch_result(watch.next().await));
         }
-        // etcd overtakes itself with the answer to a progress request.
+        // In etcd, the progress response can overtake earlier ones.
         answers.sort_by_key(|answer| answer["watch_id"] == "-1");
         let created = [json!({ "created": true }), json!({ "watch_id": "7", "created": true })];
         assert_eq!(answers[..2], created);
@@ -54,24 +54,24 @@ async fn a_watch_tells_its_events_in_lines() {
         put(&member, "a", b"1").await;
         let one =
             json!({ "key": "YQ==", "create_revision": "2", "mod_revision": "2", "version": "1", "value": "MQ==" });
-        assert_eq!(told(watch.next().await), json!({ "events": [{ "kv": one }] }));
+        assert_eq!(watch_result(watch.next().await), json!({ "events": [{ "kv": one }] }));
         post(&member, "/v3/kv/deleterange", r#"{"key":"YQ=="}"#).await;
         let deleted = json!({ "type": "DELETE", "kv": { "key": "YQ==", "mod_revision": "3" }, "prev_kv": one });
-        assert_eq!(told(watch.next().await), json!({ "events": [deleted] }));
+        assert_eq!(watch_result(watch.next().await), json!({ "events": [deleted] }));
     }
 }
 
-/// etcd reads a request to its end before it answers, so this works with a WebSocket only.
+/// etcd reads the whole request before it responds, so there this needs a WebSocket.
 #[tokio::test]
-async fn a_request_can_go_on_while_it_is_answered() {
+async fn a_request_can_continue_during_its_response() {
     let member = Member::start().await;
-    let (mut requests, mut watch) = converse(&member, "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#).await;
-    assert_eq!(told(watch.next().await), json!({ "created": true }));
+    let (mut requests, mut watch) = duplex(&member, "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#).await;
+    assert_eq!(watch_result(watch.next().await), json!({ "created": true }));
     for piece in [r#"{"cancel_requ"#, r#"est":{}}"#] {
-        requests.send_data(Bytes::from_static(piece.as_bytes())).await.expect("the member reads on");
+        requests.send_data(Bytes::from_static(piece.as_bytes())).await.expect("the request is still open");
     }
-    assert_eq!(told(watch.next().await), json!({ "canceled": true }));
-    requests.send_data(Bytes::from_static(b"no object")).await.expect("the member reads on");
+    assert_eq!(watch_result(watch.next().await), json!({ "canceled": true }));
+    requests.send_data(Bytes::from_static(b"no object")).await.expect("the request is still open");
     let last = watch.next().await.expect("a line for the failure");
     assert_eq!(last["error"]["code"], 3, "{last}");
     assert_eq!(watch.next().await, None);
@@ -86,7 +86,7 @@ async fn a_watch_that_is_malformed_is_refused_and_not_left_waiting() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_ends_its_watch() {
+async fn a_disconnect_ends_the_watch() {
     let member = Member::start().await;
     let watchers = async || {
         let page = crate::http::get(&member, "/metrics").await.body;
@@ -102,7 +102,7 @@ async fn a_client_that_leaves_ends_its_watch() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_gives_up_its_place_in_a_queue() {
+async fn a_disconnect_removes_the_waiter_from_a_lock() {
     let member = Member::start().await;
     for lease in ["26", "27"] {
         post(&member, "/v3/lease/grant", &json!({ "TTL": 100, "ID": lease }).to_string()).await;
@@ -141,7 +141,7 @@ async fn a_snapshot_arrives_whole() {
 }
 
 #[tokio::test]
-async fn observers_are_told_each_leader() {
+async fn observers_receive_each_leader() {
     for program in programs() {
         let member = Member::start_as(program, &[]).await;
         post(&member, "/v3/lease/grant", r#"{"TTL":100,"ID":"26"}"#).await;
@@ -154,7 +154,7 @@ async fn observers_are_told_each_leader() {
     }
 }
 
-/// It is translated while it arrives.
+/// The response is converted to JSON incrementally.
 #[tokio::test]
 async fn a_long_response_arrives_whole() {
     let member = Member::start().await;
@@ -172,7 +172,7 @@ async fn a_long_response_arrives_whole() {
     assert_eq!(kvs.len(), 8);
 }
 
-/// What clients leave unread stays in the store, and is not held for each of them.
+/// Unread data stays in the store and is not buffered for each client.
 #[tokio::test]
 async fn clients_that_do_not_read_cost_little_memory() {
     const VALUES: usize = 32;
@@ -190,12 +190,12 @@ async fn clients_that_do_not_read_cost_little_memory() {
         snapshot.next().await.expect("it begins");
         unread.push(snapshot);
     }
-    // Without a bound, each of them would have come to its end by now.
+    // Without backpressure, the unread streams would be fully buffered by the time this one ends.
     let read = async {
         let mut snapshot = stream(&member, "/v3/maintenance/snapshot", "{}").await;
         while snapshot.next().await.is_some() {}
     };
-    tokio::time::timeout(PATIENCE + Duration::from_secs(60), read).await.expect("others are served");
+    tokio::time::timeout(TIMEOUT + Duration::from_secs(60), read).await.expect("others are served");
     let held = member.resident_bytes().saturating_sub(before);
     println!("{held} bytes are held for {STREAMS} clients");
     assert!(held < STREAMS * HELD_BYTES_MAX, "{held} bytes for {STREAMS} clients");

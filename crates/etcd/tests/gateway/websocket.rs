@@ -17,7 +17,7 @@ use tokio_tungstenite::tungstenite::protocol::{Message, Role};
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
-/// Asks for a WebSocket with the example of RFC 6455.
+/// Requests a WebSocket upgrade with the example key of RFC 6455.
 async fn ask(member: &Member, path: &str, fields: &[(&str, &str)]) -> Response<Incoming> {
     let stream = member.connect().await.expect("the member listens");
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP/1 needs no handshake");
@@ -31,7 +31,7 @@ async fn ask(member: &Member, path: &str, fields: &[(&str, &str)]) -> Response<I
         request = request.header(*name, *value);
     }
     let request = request.body(Empty::<Bytes>::new()).expect("a request");
-    in_time("an answer", sender.send_request(request)).await.expect("an answer")
+    in_time("a response", sender.send_request(request)).await.expect("a response")
 }
 
 async fn open(member: &Member, path: &str) -> Socket {
@@ -42,12 +42,12 @@ async fn open(member: &Member, path: &str) -> Socket {
     WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Client, None).await
 }
 
-async fn say(socket: &mut Socket, text: &'static str) {
-    socket.send(Message::text(text)).await.expect("the member takes it");
+async fn send(socket: &mut Socket, text: &'static str) {
+    socket.send(Message::text(text)).await.expect("the message is sent");
 }
 
 /// The next message; none when the member has closed the WebSocket.
-async fn hear(socket: &mut Socket) -> Option<Value> {
+async fn receive(socket: &mut Socket) -> Option<Value> {
     loop {
         match in_time("a message", socket.next()).await? {
             Ok(Message::Text(text)) => return Some(serde_json::from_str(&text).expect("JSON")),
@@ -57,48 +57,48 @@ async fn hear(socket: &mut Socket) -> Option<Value> {
     }
 }
 
-async fn a_watch_is_a_conversation(program: PathBuf) {
+async fn create_and_cancel_a_watch(program: PathBuf) {
     let member = Member::start_as(program, &[]).await;
     let mut socket = open(&member, "/v3/watch").await;
-    say(&mut socket, r#"{"create_request":{"key":"YQ=="}}"#).await;
-    let created = hear(&mut socket).await.expect("an answer");
+    send(&mut socket, r#"{"create_request":{"key":"YQ=="}}"#).await;
+    let created = receive(&mut socket).await.expect("a response");
     assert_eq!(created["result"]["created"], true, "{created}");
     crate::http::post(&member, "/v3/kv/put", r#"{"key":"YQ==","value":"MQ=="}"#).await;
-    let event = hear(&mut socket).await.expect("an event");
+    let event = receive(&mut socket).await.expect("an event");
     assert_eq!(event["result"]["events"][0]["kv"]["value"], "MQ==", "{event}");
-    say(&mut socket, r#"{"cancel_request":{}}"#).await;
-    let canceled = hear(&mut socket).await.expect("an answer");
+    send(&mut socket, r#"{"cancel_request":{}}"#).await;
+    let canceled = receive(&mut socket).await.expect("a response");
     assert_eq!(canceled["result"]["canceled"], true, "{canceled}");
 }
 
 #[tokio::test]
 async fn a_watch_through_a_websocket() {
-    a_watch_is_a_conversation(harness::our_program()).await;
+    create_and_cancel_a_watch(harness::our_program()).await;
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn a_watch_through_a_websocket_of_etcd() {
     let Some(program) = harness::newest_program() else { return };
-    a_watch_is_a_conversation(program).await;
+    create_and_cancel_a_watch(program).await;
 }
 
 #[tokio::test]
 async fn single_calls_end_their_websocket() {
     let member = Member::start().await;
     let mut socket = open(&member, "/v3/kv/range").await;
-    say(&mut socket, r#"{"key":"YQ=="}"#).await;
-    assert!(hear(&mut socket).await.expect("an answer")["header"].is_object());
-    assert_eq!(hear(&mut socket).await, None);
+    send(&mut socket, r#"{"key":"YQ=="}"#).await;
+    assert!(receive(&mut socket).await.expect("a response")["header"].is_object());
+    assert_eq!(receive(&mut socket).await, None);
 
     let mut socket = open(&member, "/v3/kv/range").await;
-    say(&mut socket, "{}").await;
+    send(&mut socket, "{}").await;
     let refused = json!({ "code": 3, "message": "etcdserver: key is not provided" });
-    assert_eq!(hear(&mut socket).await, Some(refused));
-    assert_eq!(hear(&mut socket).await, None);
+    assert_eq!(receive(&mut socket).await, Some(refused));
+    assert_eq!(receive(&mut socket).await, None);
 }
 
-/// A message of a WebSocket is held as a whole, which must not be for any length.
+/// A WebSocket message is buffered completely, so its size must be limited.
 #[tokio::test]
 async fn very_long_responses_are_refused_through_a_websocket() {
     let member = Member::start().await;
@@ -108,9 +108,9 @@ async fn very_long_responses_are_refused_through_a_websocket() {
         assert_eq!(crate::http::post(&member, "/v3/kv/put", &put).await.status, 200);
     }
     let mut socket = open(&member, "/v3/kv/range").await;
-    say(&mut socket, r#"{"key":"AA==","range_end":"AA=="}"#).await;
-    assert_eq!(hear(&mut socket).await.expect("an answer")["code"], 8);
-    assert_eq!(hear(&mut socket).await, None);
+    send(&mut socket, r#"{"key":"AA==","range_end":"AA=="}"#).await;
+    assert_eq!(receive(&mut socket).await.expect("a response")["code"], 8);
+    assert_eq!(receive(&mut socket).await, None);
 }
 
 #[tokio::test]

@@ -38,10 +38,10 @@ fn set(member: &mut Member, flag: &str, value: &str) {
 }
 
 /// Gives a member the settings that a command has printed as lines for /etc/etcd.env.
-fn configure(member: &mut Member, said: &str) {
+fn configure(member: &mut Member, output: &str) {
     let settings: Vec<(&str, &str)> =
-        said.lines().filter_map(|line| line.strip_prefix("ETCD_")?.split_once('=')).collect();
-    assert_eq!(settings.len(), 4, "{said}");
+        output.lines().filter_map(|line| line.strip_prefix("ETCD_")?.split_once('=')).collect();
+    assert_eq!(settings.len(), 4, "{output}");
     for (name, value) in settings {
         set(member, &format!("--{}", name.to_lowercase().replace('_', "-")), value.trim_matches('"'));
     }
@@ -54,13 +54,13 @@ async fn a_backup_is_restored_on_all_machines() {
     let client = cluster.client();
     put(&client, "before").await;
     let [save, restore] = &page.commands("Back up and restore")[..] else { panic!("two blocks of commands") };
-    let said = page.run(save).await;
-    assert!(said.contains("Snapshot saved at backup.db"), "{said}");
+    let output = page.run(save).await;
+    assert!(output.contains("Snapshot saved at backup.db"), "{output}");
     let last = put(&client, "after").await;
 
     cluster.kill_all();
     for (number, member) in cluster.members.iter().enumerate() {
-        std::fs::remove_dir_all(&member.data).expect("the old data goes");
+        std::fs::remove_dir_all(&member.data).expect("the old data is removed");
         let own = format!("10.0.0.{}", number + 1);
         let restore = restore
             .replace("--name m1", &format!("--name {}", member.name))
@@ -73,7 +73,7 @@ async fn a_backup_is_restored_on_all_machines() {
     let client = cluster.client();
     assert!(has(&client, "before").await && !has(&client, "after").await);
     assert!(put(&client, "new").await > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
     for number in 0..100 {
         put(&cluster.client(), &format!("key/{number}")).await;
     }
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     cluster.members[2].kill();
     cluster.leader().await;
     put(&cluster.client_of(&[0, 1]), "last").await;
@@ -91,8 +91,8 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
 
     let [find] = &page.inline("The majority is lost", "etcdutl")[..] else { panic!("one command of etcdutl") };
     let dirs = [2, 0].map(|number: usize| cluster.members[number].data.display().to_string());
-    let said = page.run(&find.replace("DIR…", &dirs.join(" "))).await;
-    assert!(said.lines().any(|line| line.contains(&dirs[1]) && line.contains("true")), "{said}");
+    let output = page.run(&find.replace("DIR…", &dirs.join(" "))).await;
+    assert!(output.lines().any(|line| line.contains(&dirs[1]) && line.contains("true")), "{output}");
 
     cluster.members[0].flags(&["--force-new-cluster"]);
     cluster.members[0].start();
@@ -105,22 +105,22 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
 
     // The others join with empty directories, as under "Add a member".
     let [add] = &page.commands("Add a member")[..] else { panic!("one block of commands") };
-    std::fs::remove_dir_all(&cluster.members[1].data).expect("the old data goes");
-    let said = page.run(&add.replace("m4", "m2").replace("10.0.0.4", "10.0.0.2")).await;
-    configure(&mut cluster.members[1], &said);
+    std::fs::remove_dir_all(&cluster.members[1].data).expect("the old data is removed");
+    let output = page.run(&add.replace("m4", "m2").replace("10.0.0.4", "10.0.0.2")).await;
+    configure(&mut cluster.members[1], &output);
     cluster.members[1].start();
-    let id = said.split_whitespace().nth(1).expect("the id of the new member").to_owned();
+    let id = output.split_whitespace().nth(1).expect("the id of the new member").to_owned();
     harness::until("the new member votes", async || {
         page.try_run(&format!("etcdctl --endpoints 10.0.0.1:2379 member promote {id}")).await.ok()
     })
     .await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     let members = cluster.members[1].client().member_list(MemberListRequest { linearizable: true }).await;
     assert_eq!(members.expect("a list").members.len(), 2);
 }
 
 #[tokio::test]
-async fn a_store_over_its_quota_takes_writes_again() {
+async fn a_store_over_its_quota_accepts_writes_again() {
     let cluster = Cluster::start("guide-quota", 1, &["--quota-backend-bytes", "2000000"]).await;
     let page = Page::read(&cluster);
     let client = cluster.client();
@@ -130,5 +130,5 @@ async fn a_store_over_its_quota_takes_writes_again() {
     let [compact] = &page.commands("Over the quota")[..] else { panic!("one block of commands") };
     page.run("etcdctl --endpoints 10.0.0.1:2379 del big").await;
     page.run(&compact.replace("etcdctl ", "etcdctl --endpoints 10.0.0.1:2379 ")).await;
-    harness::until("writes are taken again", async || client.put(big("after")).await.ok()).await;
+    harness::until("writes are accepted again", async || client.put(big("after")).await.ok()).await;
 }

@@ -1,6 +1,6 @@
-//! The commands that docs/operating.md prints, ready to run beside a cluster.
+//! Extracts the commands from docs/operating.md and runs them against a cluster.
 
-use crate::harness::{Cluster, Member, PATIENCE};
+use crate::harness::{Cluster, Member, TIMEOUT};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -9,7 +9,7 @@ use tokio::process::{Child, ChildStdout, Command};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating.md");
 
-/// Where a member can listen for metrics: behind the ports of all members, which are reserved as one block.
+/// A metrics port in the cluster's reserved block, above the client and peer ports of all members.
 pub fn metrics_port(member: &Member) -> u16 {
     member.client_port + 10
 }
@@ -22,7 +22,7 @@ pub struct Page {
     text: String,
     /// The port for clients, members and metrics of each member.
     ports: Vec<[u16; 3]>,
-    /// Where commands run, and below it the programs that they name.
+    /// The working directory of commands. Its `bin` has the programs.
     directory: PathBuf,
 }
 
@@ -31,7 +31,7 @@ impl Page {
         let programs = cluster.directory.join("bin");
         std::fs::create_dir_all(&programs).expect("a directory for programs");
         for name in ["etcdctl", "etcdutl"] {
-            // The program is each of them by its name.
+            // The program selects its role by the name it is called with.
             std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_etcd"), programs.join(name)).expect("a link");
         }
         Page {
@@ -52,15 +52,15 @@ impl Page {
         blocks.map(|block| block.split("```").next().unwrap_or_default().to_owned()).collect()
     }
 
-    /// The commands within its sentences that begin with this program.
+    /// The inline commands of a section that begin with this program.
     pub fn inline(&self, title: &str, program: &str) -> Vec<String> {
         let pieces = self.section(title).split('`').skip(1).step_by(2);
         pieces.filter(|piece| piece.starts_with(program)).map(str::to_owned).collect()
     }
 
-    /// Runs commands in a shell that stops at the first failure; what they print.
+    /// Runs commands in a shell that stops at the first failure. Returns their output.
     pub async fn run(&self, commands: &str) -> String {
-        self.try_run(commands).await.unwrap_or_else(|said| panic!("{commands}\n{said}"))
+        self.try_run(commands).await.unwrap_or_else(|output| panic!("{commands}\n{output}"))
     }
 
     /// Runs commands on the machine of a member, where `systemctl` stops and starts it.
@@ -72,7 +72,7 @@ impl Page {
             };
             assert!(["stop etcd", "start etcd", "restart etcd"].contains(&action), "{command}");
             if action != "start etcd" && member.is_running() {
-                // One that was removed may be ending by itself.
+                // A removed member may already be exiting.
                 member.signal(Signal::TERM);
                 member.ended().await;
             }
@@ -82,20 +82,20 @@ impl Page {
         }
     }
 
-    /// The same, of commands that may fail.
+    /// Like `run`, for commands that may fail.
     pub async fn try_run(&self, commands: &str) -> Result<String, String> {
         self.try_run_in(&[], commands).await
     }
 
-    /// The same, in a shell that `entry` starts.
+    /// Like `try_run`, with `entry` as the command prefix of the shell.
     pub async fn try_run_in(&self, entry: &[String], commands: &str) -> Result<String, String> {
         let mut shell = self.shell(entry, commands);
-        let ended = tokio::time::timeout(PATIENCE, shell.output()).await.expect("it ends in time").expect("a shell");
-        let said = [&ended.stdout[..], &ended.stderr[..]].map(|said| String::from_utf8_lossy(said).into_owned());
-        if ended.status.success() { Ok(said.concat()) } else { Err(said.concat()) }
+        let ended = tokio::time::timeout(TIMEOUT, shell.output()).await.expect("it ends in time").expect("a shell");
+        let output = [&ended.stdout[..], &ended.stderr[..]].map(|output| String::from_utf8_lossy(output).into_owned());
+        if ended.status.success() { Ok(output.concat()) } else { Err(output.concat()) }
     }
 
-    /// Starts commands that go on while others run.
+    /// Starts commands in the background.
     pub fn begin(&self, commands: &str) -> Running {
         let mut process = self.shell(&[], commands).stdout(Stdio::piped()).spawn().expect("a shell");
         let lines = BufReader::new(process.stdout.take().expect("it is a pipe")).lines();
@@ -110,9 +110,9 @@ impl Page {
             }
         }
         let path = format!("{}:/usr/bin:/bin", self.directory.join("bin").display());
-        let mut words = entry.iter().map(String::as_str).chain(["bash", "-e", "-o", "pipefail", "-c", &commands]);
-        let mut shell = Command::new(words.next().expect("there is a program"));
-        shell.args(words).current_dir(&self.directory).kill_on_drop(true);
+        let mut arguments = entry.iter().map(String::as_str).chain(["bash", "-e", "-o", "pipefail", "-c", &commands]);
+        let mut shell = Command::new(arguments.next().expect("there is a program"));
+        shell.args(arguments).current_dir(&self.directory).kill_on_drop(true);
         shell.env_clear().env("PATH", path).env("ETCDCTL_ENDPOINTS", format!("127.0.0.1:{}", self.ports[0][0]));
         if commands.contains("--endpoints") {
             shell.env_remove("ETCDCTL_ENDPOINTS");
@@ -129,14 +129,15 @@ pub struct Running {
 
 impl Running {
     /// All lines up to the first one that contains this.
-    pub async fn until(&mut self, words: &str) -> String {
-        let mut said = String::new();
-        while !said.lines().next_back().is_some_and(|line| line.contains(words)) {
-            let line = tokio::time::timeout(PATIENCE, self.lines.next_line()).await;
-            let line = line.unwrap_or_else(|_| panic!("no {words:?} in time: {said}")).expect("a pipe can be read");
-            said += &line.unwrap_or_else(|| panic!("it ended without {words:?}: {said}"));
-            said.push('\n');
+    pub async fn until(&mut self, fragment: &str) -> String {
+        let mut output = String::new();
+        while !output.lines().next_back().is_some_and(|line| line.contains(fragment)) {
+            let line = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await;
+            let line =
+                line.unwrap_or_else(|_| panic!("no {fragment:?} in time: {output}")).expect("a pipe can be read");
+            output += &line.unwrap_or_else(|| panic!("it ended without {fragment:?}: {output}"));
+            output.push('\n');
         }
-        said
+        output
     }
 }

@@ -13,8 +13,8 @@ const CLOCK: [&str; 2] =
 
 async fn all_are_healthy(page: &Page, check: &str, members: usize) {
     harness::until("all members are healthy", async || {
-        let said = page.try_run(check).await.ok()?;
-        (said.matches("is healthy").count() == members).then_some(())
+        let output = page.try_run(check).await.ok()?;
+        (output.matches("is healthy").count() == members).then_some(())
     })
     .await;
 }
@@ -29,8 +29,8 @@ async fn lost_data() {
     std::fs::create_dir(&cluster.members[2].data).expect("there is another disk");
     cluster.members[2].start();
     assert_eq!(cluster.members[2].ended().await.code(), Some(1));
-    let said = cluster.members[2].said();
-    assert!(said.lines().next_back().is_some_and(|last| last.contains("has already been bootstrapped")), "{said}");
+    let output = cluster.members[2].output();
+    assert!(output.lines().next_back().is_some_and(|last| last.contains("has already been bootstrapped")), "{output}");
 
     let [mounted] = &page.inline("A member has lost its data", "findmnt")[..] else { panic!("one command of findmnt") };
     page.run_at(&mut cluster.members[2], mounted).await;
@@ -39,11 +39,11 @@ async fn lost_data() {
     let lost = members.lines().find(|line| line.contains(&cluster.members[2].peer_url())).expect("it is listed");
     let id = lost.split(',').next().expect("an id");
     let mut replacing = page.begin(&replace.replace("ID", id));
-    let said = replacing.until("Waiting: the new member has not started.").await;
-    configure(&mut cluster.members[2], &said);
+    let output = replacing.until("Waiting: the new member has not started.").await;
+    configure(&mut cluster.members[2], &output);
     page.run_at(&mut cluster.members[2], start).await;
-    let said = replacing.until("is replaced by member").await;
-    assert!(said.lines().next_back().is_some_and(|last| last.contains(id)), "{said}");
+    let output = replacing.until("is replaced by member").await;
+    assert!(output.lines().next_back().is_some_and(|last| last.contains(id)), "{output}");
     all_are_healthy(&page, check, 3).await;
     assert!(has(&cluster.members[2].client(), "before").await);
 }
@@ -56,8 +56,8 @@ async fn removed_by_mistake() {
     let id = cluster.id(2).await;
     harness::until("the member is removed", async || page.try_run(&format!("etcdctl member remove {id:x}")).await.ok())
         .await;
-    harness::until("its log says so", async || {
-        cluster.members[2].said().contains("the member has been permanently removed from the cluster").then_some(())
+    harness::until("the member logs it", async || {
+        cluster.members[2].output().contains("the member has been permanently removed from the cluster").then_some(())
     })
     .await;
 
@@ -65,15 +65,15 @@ async fn removed_by_mistake() {
         panic!("five blocks")
     };
     page.run_at(&mut cluster.members[2], aside).await;
-    let said = harness::until("it is added", async || page.try_run(add).await.ok()).await;
-    configure(&mut cluster.members[2], &said);
+    let output = harness::until("it is added", async || page.try_run(add).await.ok()).await;
+    configure(&mut cluster.members[2], &output);
     page.run_at(&mut cluster.members[2], start).await;
-    let id = said.split_whitespace().nth(1).expect("the id of the new member");
+    let id = output.split_whitespace().nth(1).expect("the id of the new member");
     harness::until("it votes", async || page.try_run(&promote.replace("ID", id)).await.ok()).await;
     page.run_at(&mut cluster.members[2], delete).await;
     assert_eq!(std::fs::read_dir(&cluster.members[2].data).expect("its data").count(), 1);
     assert!(has(&cluster.members[2].client(), "before").await);
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
 #[tokio::test]
@@ -82,7 +82,7 @@ async fn a_full_disk() {
     let mut cluster = Cluster::plan("guide-full", 3, &[]);
     let disk = SmallDisk::mount(&cluster.members[2].data, "size=16m");
     let data = cluster.members[2].data.display().to_string();
-    disk.give_to(&mut cluster.members[2]);
+    disk.attach_to(&mut cluster.members[2]);
     cluster.start_all();
     if cluster.leader().await == 2 {
         let other = cluster.id(0).await;
@@ -92,40 +92,40 @@ async fn a_full_disk() {
     disk.fill();
     let client = cluster.client_of(&[0, 1]);
     let [status, used, largest] = &page.commands("A full disk")[..] else { panic!("three blocks") };
-    let said = harness::until("the member says so", async || {
+    let output = harness::until("the member reports the full disk", async || {
         for _ in 0..20 {
             put(&client, "more").await;
         }
-        Some(page.run(status).await).filter(|said| said.contains(FULL))
+        Some(page.run(status).await).filter(|output| output.contains(FULL))
     })
     .await;
-    assert!(said.contains("ERRORS") && said.lines().filter(|line| line.contains(FULL)).count() == 1, "{said}");
+    assert!(output.contains("ERRORS") && output.lines().filter(|line| line.contains(FULL)).count() == 1, "{output}");
 
     let there = async |commands: &str| {
         let commands = commands.replace("/var/lib/etcd", &data);
-        page.try_run_in(&disk.entry(), &commands).await.unwrap_or_else(|said| panic!("{commands}\n{said}"))
+        page.try_run_in(&disk.entry(), &commands).await.unwrap_or_else(|output| panic!("{commands}\n{output}"))
     };
-    let said = there(used).await;
-    assert_eq!(said.matches("100%").count(), 1, "space, and not inodes: {said}");
-    let said = there(largest).await;
-    assert!(said.lines().any(|line| line.ends_with("/filler")), "{said}");
+    let output = there(used).await;
+    assert_eq!(output.matches("100%").count(), 1, "space, and not inodes: {output}");
+    let output = there(largest).await;
+    assert!(output.lines().any(|line| line.ends_with("/filler")), "{output}");
     disk.free();
-    harness::until("the member goes on", async || {
-        cluster.members[2].said().contains("there is room on the disk again").then_some(())
+    harness::until("the member recovers", async || {
+        cluster.members[2].output().contains("there is room on the disk again").then_some(())
     })
     .await;
     harness::until("the error is gone", async || (!page.run(status).await.contains(FULL)).then_some(())).await;
 }
 
-/// Sets the clock of a member to so many days from now.
+/// Offsets a member's clock by `days`.
 fn set_clock(file: &Path, days: i32) {
     let next = file.with_extension("next");
     std::fs::write(&next, format!("{:+}\n", days * 24 * 60 * 60)).expect("the directory can be written");
     std::fs::rename(next, file).expect("a file can be renamed");
 }
 
-/// Lets a member follow a clock of its own.
-fn follow(member: &mut Member, library: &str, file: &Path) {
+/// Makes a member read its clock offset from `file`.
+fn use_fake_clock(member: &mut Member, library: &str, file: &Path) {
     let mut command = vec![
         format!("LD_PRELOAD={library}"),
         format!("FAKETIME_TIMESTAMP_FILE={}", file.display()),
@@ -164,7 +164,7 @@ async fn a_wrong_clock() {
     }
     let clock = cluster.directory.join("clock");
     set_clock(&clock, 0);
-    follow(&mut cluster.members[2], library, &clock);
+    use_fake_clock(&mut cluster.members[2], library, &clock);
     cluster.start_all();
     cluster.leader().await;
     // Its machine restarts with a wrong clock.
@@ -172,15 +172,15 @@ async fn a_wrong_clock() {
     set_clock(&clock, 400);
     cluster.members[2].start();
     harness::until("the member refuses the others", async || {
-        cluster.members[2].said().contains("expired on").then_some(())
+        cluster.members[2].output().contains("expired on").then_some(())
     })
     .await;
 
     let page = Page::read(&cluster);
     let [compare, check] = &page.commands("A wrong clock")[..] else { panic!("two blocks") };
-    let dates = harness::until("all members tell the time", async || {
-        let said = page.try_run(compare).await.ok()?;
-        let dates: Vec<String> = said.lines().map(|line| line.trim().to_owned()).collect();
+    let dates = harness::until("all members report their time", async || {
+        let output = page.try_run(compare).await.ok()?;
+        let dates: Vec<String> = output.lines().map(|line| line.trim().to_owned()).collect();
         (dates.len() == 3).then_some(dates)
     })
     .await;
@@ -189,5 +189,5 @@ async fn a_wrong_clock() {
     assert!(year(&dates[2]) > year(&dates[0]), "{dates:?}");
     set_clock(&clock, 0);
     all_are_healthy(&page, check, 3).await;
-    assert_eq!(cluster.members[2].said().matches("starting an etcd server").count(), 2, "it was not restarted");
+    assert_eq!(cluster.members[2].output().matches("starting an etcd server").count(), 2, "it was not restarted");
 }

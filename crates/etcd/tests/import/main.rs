@@ -1,4 +1,4 @@
-//! Data directories that a real etcd has written: ours goes on with them, as the same member.
+//! Quorate takes over a data directory that etcd wrote, and continues as the same member.
 //!
 //! Needs the feature `real-etcd`, and the directories with the programs of etcd 3.7 and 3.5 in `QUORATE_ETCD_37_BIN` and
 //! `QUORATE_ETCD_BIN`.

@@ -1,4 +1,4 @@
-//! A follower that is killed after it has noted a leader's snapshot in its log, and before the snapshot's database has replaced
+//! A follower that is killed after it has recorded a leader's snapshot in its log, and before the snapshot's database has replaced
 //! its own.
 
 use crate::harness::{self, Cluster, Member};
@@ -7,10 +7,10 @@ use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Starts of the follower until one is caught with the snapshot.
+/// The maximum number of attempts to catch the follower with a pending snapshot.
 const STARTS_MAX: usize = 20;
 /// How long a follower may take to be sent a snapshot.
-const START_PATIENCE: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn snapshot_in(dir: &Path) -> Option<PathBuf> {
     let files = std::fs::read_dir(dir).ok()?.flatten().map(|entry| entry.path());
@@ -19,7 +19,7 @@ fn snapshot_in(dir: &Path) -> Option<PathBuf> {
 
 /// Copies a snapshot that the member has received. None if the member was faster and has put it in place.
 fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
-    let deadline = Instant::now() + START_PATIENCE;
+    let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
         let Some(path) = snapshot_in(&member.data.join("member/snap")) else {
             std::thread::sleep(Duration::from_micros(200));
@@ -27,7 +27,7 @@ fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
         };
         member.signal(Signal::STOP);
         let copy = into.join(path.file_name().expect("a file"));
-        // A file that is still there has not been changed: the member gives it another name first.
+        // If the file still exists, it is unchanged: the member renames it before writing to it.
         let is_whole = std::fs::copy(&path, &copy).is_ok() && path.exists();
         member.signal(Signal::CONT);
         return is_whole.then_some(copy);
@@ -54,10 +54,10 @@ async fn with_a_leaders_snapshot_beside_its_database() {
     let database = cluster.members[away].data.join("member/snap/db");
     let mut caught = None;
     for _ in 0..STARTS_MAX {
-        load.goes_on(50).await;
+        load.wait_for_writes(50).await;
         cluster.members[away].kill();
         std::fs::copy(&database, &old).expect("a database can be copied");
-        load.goes_on(400).await;
+        load.wait_for_writes(400).await;
         cluster.members[away].start();
         caught = catch(&cluster.members[away], &cluster.directory);
         if caught.is_some() {
@@ -66,33 +66,33 @@ async fn with_a_leaders_snapshot_beside_its_database() {
     }
     let caught = caught.expect("a snapshot is caught in one of many starts");
     harness::until("the follower has caught up", async || cluster.members[away].status().await).await;
-    load.goes_on(100).await;
+    load.wait_for_writes(100).await;
     cluster.kill_all();
     let acknowledged = load.stop().await;
     let last = cluster.members[away].data.join("member/snap").join(caught.file_name().expect("a file"));
-    std::fs::rename(&old, &database).expect("on one disk");
-    std::fs::rename(&caught, &last).expect("on one disk");
+    std::fs::rename(&old, &database).expect("the rename succeeds");
+    std::fs::rename(&caught, &last).expect("the rename succeeds");
 
-    // This is what etcd itself finds after such an end.
+    // Check that etcd itself recovers from this state.
     let whole = cluster.members[away].data.clone();
     let copy = cluster.directory.join("copy");
     let copied = std::process::Command::new("cp").arg("-a").arg(&whole).arg(&copy).status();
     assert!(copied.expect("cp starts").success());
-    let said = cluster.members[away].said().len();
+    let offset = cluster.members[away].output().len();
     cluster.members[away].start();
-    harness::until("etcd goes on with the snapshot", async || {
-        let said = &cluster.members[away].said()[said..];
-        (said.contains("Recovering from snapshot backend") && said.contains("starting etcd server")).then_some(())
+    harness::until("etcd recovers from the snapshot", async || {
+        let output = &cluster.members[away].output()[offset..];
+        (output.contains("Recovering from snapshot backend") && output.contains("starting etcd server")).then_some(())
     })
     .await;
     cluster.members[away].kill();
     std::fs::remove_dir_all(&whole).expect("it can be removed");
-    std::fs::rename(&copy, &whole).expect("on one disk");
+    std::fs::rename(&copy, &whole).expect("the rename succeeds");
 
     cluster.members[away].program = harness::our_program();
     cluster.start_all();
     cluster.leader().await;
     expect_all(&cluster.members[away].client(), "load", &acknowledged).await;
-    cluster.same_everywhere().await;
-    assert!(cluster.members[away].said().contains("took over the data of an etcd member"));
+    cluster.wait_until_consistent().await;
+    assert!(cluster.members[away].output().contains("took over the data of an etcd member"));
 }

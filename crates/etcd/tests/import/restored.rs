@@ -1,6 +1,6 @@
 //! Backups of a real etcd, restored by its etcdutl or ours, and started as ours or as etcd.
 
-use crate::harness::{self, Cluster, PATIENCE};
+use crate::harness::{self, Cluster, TIMEOUT};
 use crate::load::{Load, expect_all};
 use offline::Restore;
 use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
@@ -12,7 +12,7 @@ fn run(program: &Path, arguments: &[&str]) {
     assert!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));
 }
 
-/// Saves a backup of a cluster with some keys, which is gone afterwards. Returns the last revision.
+/// Saves a backup of a temporary cluster with some keys. Returns the last revision.
 async fn backup(real: &Path, path: &Path) -> i64 {
     let mut cluster = Cluster::plan_of("backup", vec![real.to_owned()], &[]);
     cluster.start_all();
@@ -45,14 +45,14 @@ fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Opt
             initial_advertise_peer_urls: peer,
             skip_hash_check: false,
             bump_revision: bump,
-            patience: Some(PATIENCE),
+            patience: Some(TIMEOUT),
         });
-        restored.expect("the backup is whole");
+        restored.expect("the backup is valid");
         return;
     };
     let (backup, bump) = (backup.display().to_string(), bump.to_string());
-    let mut words = vec!["snapshot", "restore", &backup, "--data-dir", &data, "--name", &member.name];
-    words.extend([
+    let mut arguments = vec!["snapshot", "restore", &backup, "--data-dir", &data, "--name", &member.name];
+    arguments.extend([
         "--initial-cluster",
         &pairs,
         "--initial-cluster-token",
@@ -61,12 +61,12 @@ fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Opt
         &peer,
     ]);
     if bump != "0" {
-        words.extend(["--bump-revision", &bump, "--mark-compacted"]);
+        arguments.extend(["--bump-revision", &bump, "--mark-compacted"]);
     }
-    run(etcdutl, &words);
+    run(etcdutl, &arguments);
 }
 
-/// The members of one cluster: which program each is, and who has restored it.
+/// For each member: whether it runs Quorate, and whether Quorate restores it.
 async fn one_cluster(title: &str, members: &[(bool, bool)]) {
     let Some(real) = harness::newest_program() else { return };
     let directory = harness::new_directory(title);
@@ -81,11 +81,11 @@ async fn one_cluster(title: &str, members: &[(bool, bool)]) {
     }
     cluster.start_all();
     cluster.leader().await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     let client = cluster.members[0].client();
     let put = PutRequest { key: "new".into(), ..PutRequest::default() };
     assert_eq!(client.put(put).await.expect("a put").header.expect("a header").revision, revision + 1);
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     for member in &cluster.members {
         let range = RangeRequest { key: "key".into(), range_end: "kez".into(), ..RangeRequest::default() };
         assert_eq!(member.client().range(range).await.expect("a range").count, 7);
@@ -122,17 +122,17 @@ async fn by_etcdctl() {
     std::fs::remove_dir_all(directory).expect("it can be removed");
 }
 
-/// All members are killed while they write, and one is lost. What was acknowledged is in the newer of the other two.
+/// All members are killed under load, and one is lost. The more recent of the other two has all acknowledged writes.
 async fn from_survivors(title: &str, program: PathBuf) {
     let mut lost = Cluster::plan_of(title, vec![program; 3], &[]);
     lost.start_all();
     lost.leader().await;
     let load = Load::start(&lost, "load", 8, &[0, 1, 2]);
-    load.goes_on(500).await;
+    load.wait_for_writes(500).await;
     lost.kill_all();
     let acknowledged = load.stop().await;
     let left = [lost.members[1].data.clone(), lost.members[2].data.clone()];
-    let found = offline::freshest(&left, Some(PATIENCE)).expect("both can be read");
+    let found = offline::freshest(&left, Some(TIMEOUT)).expect("both can be read");
     let title = format!("{title}-anew");
     let mut cluster = Cluster::plan(&title, 1, &[]);
     restore(&cluster, 0, &title, &found[0].dir, None, 0);
@@ -142,17 +142,17 @@ async fn from_survivors(title: &str, program: PathBuf) {
 }
 
 #[tokio::test]
-async fn from_what_is_left_of_ours() {
+async fn from_surviving_quorate_members() {
     from_survivors("survivors-ours", harness::our_program()).await;
 }
 
 #[tokio::test]
-async fn from_what_is_left_of_etcd() {
+async fn from_surviving_etcd_members() {
     let Some(real) = harness::newest_program() else { return };
     from_survivors("survivors-etcd", real).await;
 }
 
-/// What a watcher and a reader of an old revision are told after the revision was raised.
+/// The results of watches and reads at old revisions after a revision bump.
 async fn seen(title: &str, program: &Path, by: Option<&Path>, backup: &Path, revision: i64) -> Vec<String> {
     let mut cluster = Cluster::plan_of(title, vec![program.to_owned()], &[]);
     restore(&cluster, 0, title, backup, by, 1000);
@@ -166,19 +166,19 @@ async fn seen(title: &str, program: &Path, by: Option<&Path>, backup: &Path, rev
         seen.push(format!("range at {from}: {:?}", range.map(|found| found.kvs).map_err(|error| error.to_string())));
         let create = WatchCreateRequest { key: "key1".into(), start_revision: from, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(create).await.expect("a stream");
-        let first = stream.next().await.expect("an answer").expect("an answer");
-        let told = if first.created && !first.canceled {
+        let first = stream.next().await.expect("a response").expect("a response");
+        let response = if first.created && !first.canceled {
             let put = PutRequest { key: "key1".into(), ..PutRequest::default() };
             client.put(put).await.expect("a put");
-            stream.next().await.expect("an answer").expect("an answer")
+            stream.next().await.expect("a response").expect("a response")
         } else {
             first
         };
         seen.push(format!(
             "watch from {from}: {} {} {}",
-            told.canceled,
-            told.compact_revision,
-            told.events.len().min(1)
+            response.canceled,
+            response.compact_revision,
+            response.events.len().min(1)
         ));
     }
     let present = client.range(RangeRequest { key: "key1".into(), ..RangeRequest::default() }).await.expect("a range");
@@ -187,7 +187,7 @@ async fn seen(title: &str, program: &Path, by: Option<&Path>, backup: &Path, rev
 }
 
 #[tokio::test]
-async fn a_raised_revision_looks_the_same() {
+async fn a_revision_bump_behaves_as_in_etcd() {
     let Some(real) = harness::newest_program() else { return };
     let directory = harness::new_directory("raised");
     let path = directory.join("backup.db");

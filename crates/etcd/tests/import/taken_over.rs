@@ -1,4 +1,4 @@
-//! A member stops, or is killed, as etcd and starts as ours.
+//! A member is stopped or killed as etcd, and restarted as Quorate.
 
 use crate::harness::{self, Cluster, Member};
 use crate::load::{Load, expect_all};
@@ -9,17 +9,17 @@ use rustix::process::Signal;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Its next start is one of ours.
+/// Makes the member run Quorate from its next start on.
 fn become_ours(member: &mut Member) {
     member.program = harness::our_program();
 }
 
-fn said_so(member: &Member) -> bool {
-    member.said().contains("took over the data of an etcd member")
+fn logged_import(member: &Member) -> bool {
+    member.output().contains("took over the data of an etcd member")
 }
 
 #[tokio::test]
-async fn stopped_in_order() {
+async fn after_a_graceful_shutdown() {
     let Some(real) = harness::newest_program() else { return };
     let mut cluster = Cluster::plan_of("import-stopped", vec![real.clone()], &[]);
     cluster.start_all();
@@ -40,9 +40,9 @@ async fn stopped_in_order() {
     };
     let members = list().await;
 
-    // One that runs keeps its data.
+    // The data of a running etcd is not imported.
     let mut early = Member::new("early", harness::our_program(), &cluster.directory, 1, 1);
-    // The ports of the running member are taken, and that would be said first.
+    // Use other ports, because a port conflict would be reported first.
     let (client_port, peer_port) = (cluster.members[0].client_port, cluster.members[0].peer_port);
     let elsewhere = |port: u16| (port.to_string(), (port + 4).to_string());
     let moved = [elsewhere(client_port), elsewhere(peer_port)];
@@ -52,7 +52,7 @@ async fn stopped_in_order() {
     }
     early.start();
     assert!(!early.ended().await.success());
-    assert!(early.said().contains("in use by a running etcd"), "{}", early.said());
+    assert!(early.output().contains("in use by a running etcd"), "{}", early.output());
 
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
@@ -61,16 +61,16 @@ async fn stopped_in_order() {
         cluster.start_all();
         cluster.leader().await;
         let now = client.hash_kv(0).await.expect("a hash");
-        let told =
+        let summary =
             |answer: &proto::etcdserverpb::HashKvResponse| (answer.hash, answer.compact_revision, answer.hash_revision);
-        assert_eq!((cluster.id(0).await, told(&now)), (id, told(&hash)), "after start {start}");
+        assert_eq!((cluster.id(0).await, summary(&now)), (id, summary(&hash)), "after start {start}");
         assert_eq!(list().await, members);
         let lease = client.lease_time_to_live(LeaseTimeToLiveRequest { id: 77, keys: true }).await.expect("a lease");
         assert_eq!(lease.keys, ["key3"]);
         cluster.members[0].signal(Signal::TERM);
         cluster.members[0].ended().await;
     }
-    assert!(said_so(&cluster.members[0]));
+    assert!(logged_import(&cluster.members[0]));
     assert!(cluster.members[0].data.join("member/before-import/snap/db").is_file());
 }
 
@@ -80,7 +80,7 @@ async fn killed(title: &str, real: PathBuf) {
         cluster.start_all();
         cluster.leader().await;
         let load = Load::start(&cluster, "load", 8, &[0]);
-        load.goes_on(300 + 70 * round).await;
+        load.wait_for_writes(300 + 70 * round).await;
         cluster.members[0].kill();
         let acknowledged = load.stop().await;
         become_ours(&mut cluster.members[0]);
@@ -88,10 +88,10 @@ async fn killed(title: &str, real: PathBuf) {
         cluster.leader().await;
         let client = cluster.members[0].client();
         expect_all(&client, "load", &acknowledged).await;
-        // etcd 3.5 has this beside its database.
+        // etcd 3.5 stores these outside its database.
         let member = client.member_list(MemberListRequest::default()).await.expect("a list").members.remove(0);
         assert_eq!((member.name, member.client_urls), ("m1".to_owned(), vec![cluster.members[0].client_url()]));
-        assert!(said_so(&cluster.members[0]));
+        assert!(logged_import(&cluster.members[0]));
     }
 }
 
@@ -106,7 +106,7 @@ async fn killed_as_etcd_3_5() {
     killed("import-killed-3.5", harness::real_program()).await;
 }
 
-/// With `--wal-dir`, the log of etcd is there and ours goes there too.
+/// With `--wal-dir`, etcd's log is read from that directory, and Quorate's is created there.
 #[tokio::test]
 async fn with_its_log_on_another_disk() {
     let Some(real) = harness::newest_program() else { return };
@@ -116,10 +116,10 @@ async fn with_its_log_on_another_disk() {
     cluster.start_all();
     cluster.leader().await;
     let load = Load::start(&cluster, "load", 8, &[0]);
-    load.goes_on(300).await;
+    load.wait_for_writes(300).await;
     cluster.members[0].kill();
     let acknowledged = load.stop().await;
-    // As if etcd had got the flag late, with a copy of its log.
+    // As if the flag had been added later, leaving a copy of the log in the data directory.
     let old = cluster.members[0].data.join("member/wal");
     let copied = Command::new("cp").arg("-a").arg(&wal).arg(&old).status();
     assert!(copied.expect("cp starts").success());
@@ -130,7 +130,7 @@ async fn with_its_log_on_another_disk() {
         expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
         cluster.members[0].kill();
     }
-    assert_eq!(cluster.members[0].said().matches("took over the data of an etcd member").count(), 1);
+    assert_eq!(cluster.members[0].output().matches("took over the data of an etcd member").count(), 1);
     assert!(wal.join("log").is_dir());
 }
 
@@ -140,26 +140,26 @@ async fn one_of_three_while_the_others_run() {
     let mut cluster = Cluster::plan_of("import-one-of-three", vec![real; 3], &["--snapshot-count", "200"]);
     cluster.start_all();
     let mut replaced = Vec::new();
-    // One that follows, then one that leads.
+    // First a follower, then the leader.
     for leads in [false, true] {
         let leader = cluster.leader().await;
         let number = if leads { leader } else { cluster.others(leader)[0] };
         assert!(!replaced.contains(&number) || leads);
         let load = Load::start(&cluster, &format!("leads-{leads}"), 4, &[0, 1, 2]);
-        load.goes_on(500).await;
+        load.wait_for_writes(500).await;
         cluster.members[number].kill();
-        load.goes_on(100).await;
+        load.wait_for_writes(100).await;
         become_ours(&mut cluster.members[number]);
-        // The catch-up of ours is not that of etcd.
+        // It catches up as a Quorate member.
         cluster.members[number].start();
         cluster.leader().await;
-        load.goes_on(100).await;
+        load.wait_for_writes(100).await;
         let acknowledged = load.stop().await;
         for member in &cluster.members {
             expect_all(&member.client(), &format!("leads-{leads}"), &acknowledged).await;
         }
-        cluster.same_everywhere().await;
-        assert!(said_so(&cluster.members[number]));
+        cluster.wait_until_consistent().await;
+        assert!(logged_import(&cluster.members[number]));
         replaced.push(number);
     }
 }

@@ -14,7 +14,7 @@ pub fn sign(authority: &Authority, name: &str, hosts: &[&str]) -> Pair {
     authority.sign(name, &hosts).expect("the directory can be written")
 }
 
-/// The flags with a certificate: `prefix` is nothing or `peer-`.
+/// The flags with a certificate: `prefix` is empty or `peer-`.
 pub fn flags(prefix: &str, pair: &Pair) -> [String; 2] {
     let flag = |name: &str, file: &Path| format!("--{prefix}{name}={}", file.display());
     [flag("cert-file", &pair.certificate), flag("key-file", &pair.key)]

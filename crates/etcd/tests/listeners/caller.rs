@@ -1,7 +1,7 @@
-//! Somebody who connects to a member, and asks over whatever there is.
+//! Client helpers for TCP, unix sockets, TLS, HTTP/1 and HTTP/2.
 
 use crate::client::{self, frame, in_time};
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 use http::Request;
 use prost::Message;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
@@ -18,25 +18,25 @@ pub async fn unix(path: &Path) -> Socket {
     Socket::Unix(in_time("a connection", UnixStream::connect(path)).await.expect("it listens"))
 }
 
-/// A handshake in which the caller speaks these protocols and has this certificate. It trusts everybody.
-pub async fn shake(socket: Socket, speaks: &[&'static str], pair: Option<&Pair>) -> Result<Stream, HandshakeError> {
+/// A TLS handshake with these ALPN protocols and this certificate. The server's certificate is not verified.
+pub async fn handshake(socket: Socket, speaks: &[&'static str], pair: Option<&Pair>) -> Result<Stream, HandshakeError> {
     let settings = ClientSettings { pair: pair.cloned(), speaks: speaks.to_vec(), ..ClientSettings::default() };
-    Client::new(settings).expect("the files are good").connect(socket, "localhost", PATIENCE).await
+    Client::new(settings).expect("the files are good").connect(socket, "localhost", TIMEOUT).await
 }
 
-/// The whole answer to one request over HTTP/1, or what came of it.
+/// Sends one HTTP/1 request and returns everything received until the connection closes.
 pub async fn http1(mut stream: Stream, path: &str) -> String {
     let mut answer = Vec::new();
     let asked = async {
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes()).await?;
         stream.read_to_end(&mut answer).await
     };
-    // A client that is turned away may find the connection reset.
+    // A rejected connection may be reset.
     let _ended = in_time("the end of an answer", asked).await;
     String::from_utf8(answer).expect("text")
 }
 
-/// Asks with any method over HTTP/2, and not for gRPC.
+/// Sends a plain HTTP/2 request, not gRPC.
 pub async fn http2(client: &mut client::Client, method: &str, path: &str) -> client::Answer {
     let request = Request::builder().method(method).uri(format!("https://localhost{path}")).body(()).unwrap();
     client.send(request, true).answer().await

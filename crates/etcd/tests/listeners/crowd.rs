@@ -1,17 +1,17 @@
-//! Ten thousand clients that connect and never finish a sentence.
+//! Ten thousand clients that connect and never finish a handshake.
 
 use crate::authority::{authority, flags, sign};
-use crate::caller::{has, put, shake, tcp};
+use crate::caller::{handshake, has, put, tcp};
 use crate::client::Client;
 use crate::harness::{self, Cluster};
 use tokio::io::AsyncWriteExt;
 
 const CROWD: usize = 10_000;
-/// The beginning of a handshake of 512 bytes, of which no more comes.
+/// The first bytes of a 512-byte ClientHello.
 const HELLO: [u8; 9] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc];
 
 #[tokio::test]
-async fn clients_that_never_finish_a_handshake_keep_nobody_out() {
+async fn unfinished_handshakes_do_not_block_other_clients() {
     let _turn = harness::alone().await;
     let mut cluster = Cluster::plan("crowd", 1, &[]);
     let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
@@ -22,22 +22,22 @@ async fn clients_that_never_finish_a_handshake_keep_nobody_out() {
     cluster.start_all();
     cluster.leader().await;
 
-    let mut before = Client::new(shake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
+    let mut before = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
     let mut crowd = Vec::new();
     for number in 0..CROWD {
         let mut one = tcp(port).await;
-        // Every other one says nothing at all.
+        // Every second client sends nothing.
         if number % 2 == 0 {
-            one.write_all(&HELLO).await.expect("it is taken");
+            one.write_all(&HELLO).await.expect("the write succeeds");
         }
         crowd.push(one);
         if number % 1_000 == 0 {
             put(&mut before, &number.to_string()).await;
         }
     }
-    let mut after = Client::new(shake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
+    let mut after = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
     assert!(has(&mut after, "9000").await);
     put(&mut before, "the end").await;
-    let said = cluster.members[0].said();
-    assert_eq!(said.matches("the oldest one makes room").count(), 1, "{said}");
+    let output = cluster.members[0].output();
+    assert_eq!(output.matches("the oldest one makes room").count(), 1, "{output}");
 }

@@ -1,6 +1,6 @@
-//! Where a member listens: with TLS and without, at ports and at sockets of the file system, several at once.
+//! Listeners: with and without TLS, on TCP ports and unix sockets, and several at once.
 //!
-//! What is expected here was seen with etcd 3.7.4.
+//! The expected behaviour was observed with etcd 3.7.4.
 
 #[path = "../edge/client.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]

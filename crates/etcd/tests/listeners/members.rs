@@ -1,12 +1,12 @@
-//! Members that reach each other over TLS, and at sockets.
+//! Peer connections over TLS and unix sockets.
 
 use crate::authority::{authority, flags, sign};
-use crate::caller::{http1, shake, tcp};
+use crate::caller::{handshake, http1, tcp};
 use crate::harness::{self, Cluster, Member};
 use proto::etcdserverpb::PutRequest;
 
-/// Lets the members listen for each other at these URLs.
-fn place(cluster: &mut Cluster, url: impl Fn(&Member) -> String) {
+/// Sets the peer URLs of all members.
+fn set_peer_urls(cluster: &mut Cluster, url: impl Fn(&Member) -> String) {
     let urls: Vec<String> = cluster.members.iter().map(url).collect();
     let pairs = cluster.members.iter().zip(&urls).map(|(member, url)| format!("{}={url}", member.name));
     let pairs = pairs.collect::<Vec<_>>().join(",");
@@ -26,28 +26,28 @@ async fn three_members_form_a_cluster_over_tls() {
         member.flags(&flags("peer-", &pair).each_ref().map(String::as_str));
         member.flags(&["--peer-client-cert-auth", &trusted]);
     }
-    place(&mut cluster, |member| format!("https://127.0.0.1:{}", member.peer_port));
+    set_peer_urls(&mut cluster, |member| format!("https://127.0.0.1:{}", member.peer_port));
     cluster.start_all();
     cluster.leader().await;
     let put = PutRequest { key: "key".into(), ..PutRequest::default() };
     cluster.client().put(put).await.expect("a majority has it");
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     let port = cluster.members[0].peer_port;
-    let asked = shake(tcp(port).await, &["h2", "http/1.1"], Some(&pair)).await.expect("a handshake");
+    let asked = handshake(tcp(port).await, &["h2", "http/1.1"], Some(&pair)).await.expect("a handshake");
     assert!(http1(asked, "/version").await.contains("etcdcluster"));
 }
 
 #[tokio::test]
-async fn members_of_one_machine_meet_at_sockets() {
+async fn members_form_a_cluster_over_unix_sockets() {
     let _turn = harness::together().await;
     for scheme in ["unix", "unixs"] {
         let mut cluster = Cluster::plan("peer-sockets", 3, &["--peer-auto-tls"]);
         let directory = cluster.directory.display().to_string();
-        place(&mut cluster, |member| format!("{scheme}://{directory}/{}.sock", member.name));
+        set_peer_urls(&mut cluster, |member| format!("{scheme}://{directory}/{}.sock", member.name));
         cluster.start_all();
         cluster.leader().await;
         let put = PutRequest { key: "key".into(), ..PutRequest::default() };
         cluster.client().put(put).await.expect("a majority has it");
-        cluster.same_everywhere().await;
+        cluster.wait_until_consistent().await;
     }
 }

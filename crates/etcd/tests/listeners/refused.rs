@@ -1,10 +1,10 @@
-//! URLs at which a member does not start.
+//! Listen URLs with which a member refuses to start.
 
 use crate::harness::{self, Cluster};
 
 /// Each is refused with one line that names the flag and the URL.
 #[tokio::test]
-async fn what_cannot_be_served_is_named() {
+async fn unusable_urls_are_refused() {
     let _turn = harness::together().await;
     let cases = [
         (
@@ -28,37 +28,37 @@ async fn what_cannot_be_served_is_named() {
         let mut cluster = Cluster::plan("refused-url", 1, &[flag]);
         cluster.start_all();
         assert_eq!(cluster.members[0].ended().await.code(), Some(1), "{flag}");
-        let said = cluster.members[0].said();
-        assert!(said.contains(reason), "{flag}: {said}");
+        let output = cluster.members[0].output();
+        assert!(output.contains(reason), "{flag}: {output}");
     }
 }
 
 #[tokio::test]
-async fn clients_have_no_place_twice() {
+async fn a_client_url_cannot_be_bound_twice() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("same-url", 1, &[]);
     let url = cluster.members[0].client_url();
     cluster.members[0].flags(&["--listen-client-http-urls", &url]);
     cluster.start_all();
     assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    let said = cluster.members[0].said();
+    let output = cluster.members[0].output();
     let reason = "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url";
-    assert!(said.contains(&format!("{reason} {url}")), "{said}");
+    assert!(output.contains(&format!("{reason} {url}")), "{output}");
 }
 
-/// With etcd the second one takes the place of the first.
+/// In etcd, the second socket replaces the first.
 #[tokio::test]
-async fn members_have_no_socket_twice() {
+async fn a_peer_socket_cannot_be_bound_twice() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("same-socket", 1, &["--peer-auto-tls"]);
     let path = cluster.directory.join("peers").display().to_string();
     cluster.members[0].flags(&["--listen-peer-urls", &format!("unix://{path},unixs://{path}")]);
     cluster.start_all();
     assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    let said = cluster.members[0].said();
+    let output = cluster.members[0].output();
     assert!(
-        said.contains(&format!("--listen-peer-urls unixs://{path}: cannot listen there: address in use")),
-        "{said}"
+        output.contains(&format!("--listen-peer-urls unixs://{path}: cannot listen there: address in use")),
+        "{output}"
     );
     assert!(!std::path::Path::new(&path).exists());
 }

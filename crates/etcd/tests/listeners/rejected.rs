@@ -1,25 +1,27 @@
-//! What the operator reads of connections that are turned away.
+//! Log records about rejected connections.
 
 use crate::authority::{authority, flags, sign};
-use crate::caller::{http1, http2, shake, tcp};
+use crate::caller::{handshake, http1, http2, tcp};
 use crate::client::Client;
 use crate::harness::{self, Cluster, Member, until};
 use serde_json::{Value, json};
 use tls::Stream;
 
-/// The record of a connection that was turned away for a reason like this.
+/// Waits for the record of a rejected connection whose error contains `reason`.
 async fn record(member: &Member, reason: &str) -> Value {
     until(&format!("the log has {reason:?}"), async || {
-        let said = member.said();
-        let records = said.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let output = member.output();
+        let records = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let is_it = |record: &Value| record["error"].as_str().is_some_and(|error| error.contains(reason));
-        records.filter(|record| record["msg"].as_str().is_some_and(|words| words.starts_with("rejected"))).find(is_it)
+        records
+            .filter(|record| record["msg"].as_str().is_some_and(|message| message.starts_with("rejected")))
+            .find(is_it)
     })
     .await
 }
 
 #[tokio::test]
-async fn each_kind_is_named_once() {
+async fn each_kind_is_logged_once() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("rejected", 1, &[]);
     let authority = authority(&cluster.directory);
@@ -45,41 +47,41 @@ async fn each_kind_is_named_once() {
     assert_eq!(record_of_plain["msg"], "rejected connection on client endpoint");
     assert!(record_of_plain["remote-addr"].as_str().unwrap().starts_with("127.0.0.1:"), "{record_of_plain}");
 
-    let refused = shake(tcp(plain).await, &[], None).await.unwrap_err();
+    let refused = handshake(tcp(plain).await, &[], None).await.unwrap_err();
     assert_eq!(refused.to_string(), "the other side does not speak TLS");
     record(member, "TLS handshake at a port for plain text").await;
 
-    // Where it comes from does not matter to the port of clients, and does to that of metrics.
-    let asked = shake(tcp(secure).await, &[], Some(&far)).await.expect("a handshake");
-    assert!(http1(asked, "/health").await.starts_with("HTTP/1.1 200 OK\r\n"));
-    for speaks in ["h2", "http/1.1"] {
-        let asked = shake(tcp(metrics).await, &[speaks], Some(&own)).await.expect("a handshake");
-        let is_answered = match speaks {
-            "h2" => http2(&mut Client::new(asked).await, "GET", "/health").await.status == 200,
-            _ => http1(asked, "/health").await.starts_with("HTTP/1.1 200 OK\r\n"),
+    // The metrics port checks the certificate against the remote address. The client port does not.
+    let stream = handshake(tcp(secure).await, &[], Some(&far)).await.expect("a handshake");
+    assert!(http1(stream, "/health").await.starts_with("HTTP/1.1 200 OK\r\n"));
+    for protocol in ["h2", "http/1.1"] {
+        let stream = handshake(tcp(metrics).await, &[protocol], Some(&own)).await.expect("a handshake");
+        let is_answered = match protocol {
+            "h2" => http2(&mut Client::new(stream).await, "GET", "/health").await.status == 200,
+            _ => http1(stream, "/health").await.starts_with("HTTP/1.1 200 OK\r\n"),
         };
-        assert!(is_answered, "{speaks}");
+        assert!(is_answered, "{protocol}");
     }
-    if let Ok(asked) = shake(tcp(metrics).await, &[], Some(&far)).await {
-        assert_eq!(http1(asked, "/health").await, "");
+    if let Ok(stream) = handshake(tcp(metrics).await, &[], Some(&far)).await {
+        assert_eq!(http1(stream, "/health").await, "");
     }
-    let stranger = record(member, "127.0.0.1").await;
-    assert_eq!(stranger["server-name"], "localhost");
-    assert_eq!((&stranger["ip-addresses"], &stranger["dns-names"]), (&json!(["10.9.9.9"]), &json!([])));
+    let mismatch = record(member, "127.0.0.1").await;
+    assert_eq!(mismatch["server-name"], "localhost");
+    assert_eq!((&mismatch["ip-addresses"], &mismatch["dns-names"]), (&json!(["10.9.9.9"]), &json!([])));
 
-    // With TLS 1.3 a client hears of this only when it reads.
-    if let Ok(asked) = shake(tcp(secure).await, &[], None).await {
-        assert_eq!(http1(asked, "/health").await, "");
+    // With TLS 1.3, a client sees the rejection only when it reads.
+    if let Ok(stream) = handshake(tcp(secure).await, &[], None).await {
+        assert_eq!(http1(stream, "/health").await, "");
     }
     assert_eq!(record(member, "certificate").await["server-name"], "localhost");
-    let said = member.said();
-    assert_eq!(said.matches("first record does not look like a TLS handshake").count(), 1, "{said}");
+    let output = member.output();
+    assert_eq!(output.matches("first record does not look like a TLS handshake").count(), 1, "{output}");
 }
 
 #[tokio::test]
-async fn a_start_with_certificates_is_said_in_etcds_words() {
+async fn a_start_with_certificates_logs_etcds_messages() {
     let _turn = harness::together().await;
-    let mut cluster = Cluster::plan("said", 1, &["--client-cert-auth", "--peer-client-cert-auth"]);
+    let mut cluster = Cluster::plan("tls-log", 1, &["--client-cert-auth", "--peer-client-cert-auth"]);
     let authority = authority(&cluster.directory);
     let pair = sign(&authority, "member", &["localhost"]);
     let member = &mut cluster.members[0];
@@ -90,13 +92,13 @@ async fn a_start_with_certificates_is_said_in_etcds_words() {
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
     cluster.start_all();
     cluster.leader().await;
-    let said = cluster.members[0].said();
+    let output = cluster.members[0].output();
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
     let info = format!(
         "\"tls-info\":\"cert = {certificate}, key = {key}, client-cert=, client-key=, trusted-ca = {trusted}, \
          client-cert-auth = true, crl-file = \",\"cipher-suites\":[]"
     );
-    for words in [
+    for message in [
         format!("\"starting with peer TLS\",{info}"),
         format!("\"starting with client TLS\",{info}"),
         "scheme is HTTP while key and cert files are present; ignoring key and cert files\",\"peer-url\":".to_owned(),
@@ -107,6 +109,6 @@ async fn a_start_with_certificates_is_said_in_etcds_words() {
         format!("\"serving client traffic securely\",\"traffic\":\"grpc+http\",\"address\":\"127.0.0.1:{port}\""),
         "serving client traffic insecurely; this is strongly discouraged!".to_owned(),
     ] {
-        assert!(said.contains(&words), "{words} is missing: {said}");
+        assert!(output.contains(&message), "{message} is missing: {output}");
     }
 }

@@ -1,7 +1,7 @@
-//! Plain text and TLS at one port, and HTTP of both versions behind each.
+//! Plain text and TLS on one port, each with HTTP/1 and HTTP/2.
 
 use crate::authority::{authority, flags, sign};
-use crate::caller::{has, http1, http2, put, shake, tcp};
+use crate::caller::{handshake, has, http1, http2, put, tcp};
 use crate::client::{Client, frame};
 use crate::harness::{self, Cluster};
 use prost::Message;
@@ -9,7 +9,7 @@ use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 use tls::Stream;
 
 #[tokio::test]
-async fn one_port_takes_plain_text_and_tls() {
+async fn one_port_accepts_plain_text_and_tls() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("shared-port", 1, &[]);
     let member = &mut cluster.members[0];
@@ -20,14 +20,14 @@ async fn one_port_takes_plain_text_and_tls() {
     cluster.start_all();
     cluster.leader().await;
 
-    let secure = shake(tcp(port).await, &["h2", "http/1.1"], None).await.expect("a handshake");
+    let secure = handshake(tcp(port).await, &["h2", "http/1.1"], None).await.expect("a handshake");
     assert_eq!(secure.protocol(), Some(&b"h2"[..]));
     let mut secure = Client::new(secure).await;
     put(&mut secure, "by TLS").await;
     let mut plain = Client::new(Stream::Plain(tcp(port).await)).await;
     assert!(has(&mut plain, "by TLS").await);
 
-    // The same connection answers HTTP, as curl and Prometheus ask for it. Without TLS all HTTP/2 is gRPC.
+    // The same connection serves plain HTTP, which curl and Prometheus use. Without TLS, all HTTP/2 is gRPC.
     let health = http2(&mut secure, "GET", "/health?serializable=true").await;
     assert_eq!((health.status.as_u16(), &health.body[..]), (200, &br#"{"health":"true","reason":""}"#[..]));
     let metrics = http2(&mut secure, "HEAD", "/metrics").await;
@@ -36,14 +36,14 @@ async fn one_port_takes_plain_text_and_tls() {
     assert_eq!(http2(&mut secure, "GET", "/nothing").await.status, 404);
     assert_eq!(http2(&mut plain, "GET", "/health").await.status, 415);
 
-    let secure = shake(tcp(port).await, &["http/1.1"], None).await.expect("a handshake");
+    let secure = handshake(tcp(port).await, &["http/1.1"], None).await.expect("a handshake");
     for stream in [secure, Stream::Plain(tcp(port).await)] {
         let answer = http1(stream, "/version").await;
         assert!(answer.starts_with("HTTP/1.1 200 OK\r\n") && answer.contains("etcdserver"), "{answer}");
     }
 }
 
-/// More than TLS takes at once, so that some of it waits for the client.
+/// The response exceeds the TLS buffers, so the server has to wait for the client.
 #[tokio::test]
 async fn a_long_answer_arrives_whole_over_tls() {
     let _turn = harness::together().await;
@@ -53,7 +53,7 @@ async fn a_long_answer_arrives_whole_over_tls() {
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
     cluster.start_all();
     cluster.leader().await;
-    let mut client = Client::new(shake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
+    let mut client = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
     let value = vec![b'v'; 1 << 20];
     for number in 0..8 {
         let put = PutRequest { key: number.to_string().into(), value: value.clone().into(), ..PutRequest::default() };

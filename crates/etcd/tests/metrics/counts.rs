@@ -1,4 +1,4 @@
-//! A small load leaves the numbers that it leaves with etcd.
+//! A small load produces the same metric values as in etcd.
 
 use crate::harness::{Cluster, until};
 use crate::page::Page;
@@ -11,7 +11,7 @@ use proto::etcdserverpb::{
 };
 use std::path::PathBuf;
 
-/// What etcd 3.7.4 was seen to show after [`load`].
+/// The values observed in etcd 3.7.4 after [`load`].
 const OBSERVED: &str = include_str!("counts.txt");
 
 async fn load(client: &Client) {
@@ -24,7 +24,7 @@ async fn load(client: &Client) {
     let range = |key: &str| RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
     let create = WatchCreateRequest { key: "k".into(), range_end: "l".into(), ..WatchCreateRequest::default() };
     let mut watch = client.watch_stream(create).await.expect("a watch");
-    assert!(watch.next().await.expect("it lasts").expect("an answer").created);
+    assert!(watch.next().await.expect("the watch succeeds").expect("a response").created);
     for number in 0..10 {
         client.put(put(&format!("k{number}"), "value", 0)).await.expect("a put");
     }
@@ -34,7 +34,7 @@ async fn load(client: &Client) {
     }
     let mut events = 0;
     while events < 13 {
-        events += watch.next().await.expect("it lasts").expect("a response").events.len();
+        events += watch.next().await.expect("the watch succeeds").expect("a response").events.len();
     }
     client.range(range("k5")).await.expect("a range");
     client.range(RangeRequest { serializable: true, ..range("k6") }).await.expect("a range");
@@ -61,22 +61,22 @@ async fn load(client: &Client) {
     client.hash_kv(0).await.expect("a hash");
 }
 
-/// Runs it with this program, and compares what that shows.
-async fn leaves_etcds_numbers(title: &str, program: PathBuf) {
+/// Runs the load against this program and compares its metrics.
+async fn expect_etcds_values(title: &str, program: PathBuf) {
     let mut cluster = Cluster::plan_of(title, vec![program], &[]);
     cluster.start_all();
     cluster.leader().await;
     load(&cluster.members[0].client()).await;
     let observed: Vec<&str> = OBSERVED.lines().filter(|line| !line.starts_with('#')).collect();
     let mut last = Vec::new();
-    // Some are counted a little later than they happen.
-    until("the numbers are those observed of etcd", async || {
+    // Some metrics are updated with a delay.
+    until("the values match etcd's", async || {
         let page = Page::of(&cluster.members[0]).await?;
         let shown = |row: &str| page.value(row).map_or(format!("no {row}"), |value| format!("{row} {value}"));
         let rows = observed.iter().map(|line| (*line, shown(line.rsplit_once(' ').map_or("", |(row, _)| row))));
         let different: Vec<_> = rows.filter(|(observed, shown)| observed != shown).collect();
         if different != last {
-            println!("observed of etcd, and shown: {different:#?}");
+            println!("expected and actual: {different:#?}");
         }
         last = different;
         last.is_empty().then_some(())
@@ -85,15 +85,14 @@ async fn leaves_etcds_numbers(title: &str, program: PathBuf) {
 }
 
 #[tokio::test]
-async fn a_small_load_leaves_etcds_numbers() {
-    leaves_etcds_numbers("metrics-counts", crate::harness::our_program()).await;
+async fn a_small_load_produces_etcds_values() {
+    expect_etcds_values("metrics-counts", crate::harness::our_program()).await;
 }
 
-/// The numbers are etcd's.
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_has_them() {
+async fn etcd_has_the_recorded_values() {
     if let Some(newest) = crate::harness::newest_program() {
-        leaves_etcds_numbers("metrics-counts-real", newest).await;
+        expect_etcds_values("metrics-counts-real", newest).await;
     }
 }

@@ -1,37 +1,37 @@
-//! Every family of etcd's has its name, type, help text, labels and buckets here, or a reason why it is not there.
+//! Every metric family of etcd has the same name, type, help, labels and buckets here, or a reason for its absence.
 
-use crate::harness::{self, Cluster, Member, PATIENCE};
+use crate::harness::{self, Cluster, Member, TIMEOUT};
 use crate::page::Page;
 use crate::raw;
 use crate::rules;
 use proto::etcdserverpb::{AlarmRequest, PutRequest, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What etcd 3.7.4 was seen to show.
+/// The families observed in etcd 3.7.4.
 const OBSERVED: &str = include_str!("families.txt");
 
-/// A line of it.
+/// One line of `families.txt`.
 struct Observed<'a> {
     name: &'a str,
     kind: &'a str,
     labels: BTreeSet<&'a str>,
-    /// As the file has them.
+    /// The bucket bounds, in the file's notation.
     bounds: &'a str,
     /// `measured`, `constant` or `absent`.
-    how: &'a str,
+    status: &'a str,
     /// The help text or a reason.
     text: &'a str,
 }
 
 fn observed() -> impl Iterator<Item = Observed<'static>> {
     OBSERVED.lines().filter(|line| !line.starts_with('#')).map(|line| {
-        let mut words = line.splitn(5, ' ');
-        let mut word = || words.next().unwrap_or_else(|| panic!("five parts: {line}"));
-        let (name, kind, labels, bounds) = (word(), word(), word(), word());
-        let (how, text) = word().split_once(": ").unwrap_or_else(|| panic!("how it is here: {line}"));
-        assert!(["measured", "constant", "absent"].contains(&how), "{line}");
+        let mut parts = line.splitn(5, ' ');
+        let mut part = || parts.next().unwrap_or_else(|| panic!("five parts: {line}"));
+        let (name, kind, labels, bounds) = (part(), part(), part(), part());
+        let (status, text) = part().split_once(": ").unwrap_or_else(|| panic!("no status: {line}"));
+        assert!(["measured", "constant", "absent"].contains(&status), "{line}");
         let labels = labels.split(',').filter(|label| *label != "-").collect();
-        Observed { name, kind, labels, bounds, how, text }
+        Observed { name, kind, labels, bounds, status, text }
     })
 }
 
@@ -44,7 +44,7 @@ fn shown(bounds: &[f64]) -> String {
     }
 }
 
-/// Three members, of which one is caught up by a snapshot, and a little of everything.
+/// Three members that have handled various requests. One has caught up from a snapshot.
 async fn busy() -> Cluster {
     let flags = ["--metrics", "extensive", "--snapshot-count", "100", "--snapshot-catchup-entries", "10"];
     let mut cluster = Cluster::start("metrics-families", 3, &flags).await;
@@ -60,10 +60,10 @@ async fn busy() -> Cluster {
     cluster.members[away].start();
     cluster.leader().await;
     harness::until("the member was caught up by a snapshot", async || {
-        cluster.members[away].said().contains("applied snapshot").then_some(())
+        cluster.members[away].output().contains("applied snapshot").then_some(())
     })
     .await;
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
     let alarm = AlarmRequest { action: 1, member_id: cluster.id(leader).await, alarm: 1 };
     client.alarm(alarm).await.expect("an alarm is raised");
     assert_eq!(raw::promote(&cluster.members[leader], "1").await.0, 404);
@@ -74,27 +74,27 @@ async fn busy() -> Cluster {
 }
 
 async fn ask(member: &Member, path: &str) {
-    let answer = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), path, PATIENCE).await;
+    let answer = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), path, TIMEOUT).await;
     assert_eq!(answer.expect("it answers").status.as_u16(), 200, "{path}");
 }
 
-/// What all members show together.
+/// The merged metrics of all members.
 async fn pages(cluster: &Cluster) -> Page {
     let mut all = Page::default();
     for member in &cluster.members {
-        all.join(Page::of(member).await.expect("it runs"));
+        all.join(Page::of(member).await.expect("the process is running"));
     }
     all
 }
 
-/// What is wrong with a family, if anything is.
+/// How a family differs from etcd's, if it does.
 fn differences(page: &Page, observed: &Observed) -> Option<String> {
     let Some(family) = page.0.get(observed.name) else {
-        return (observed.how != "absent").then(|| "is not there".to_owned());
+        return (observed.status != "absent").then(|| "is missing".to_owned());
     };
     let (labels, bounds) = (family.labels(), shown(&family.bounds()));
-    if observed.how == "absent" {
-        Some("is there, and the list says it is not".to_owned())
+    if observed.status == "absent" {
+        Some("exists, but is listed as absent".to_owned())
     } else if family.kind != observed.kind {
         Some(format!("is a {}, not a {}", family.kind, observed.kind))
     } else if family.help != observed.text {
@@ -109,7 +109,7 @@ fn differences(page: &Page, observed: &Observed) -> Option<String> {
 }
 
 #[tokio::test]
-async fn etcds_families_are_there_or_have_a_reason() {
+async fn etcds_families_exist_or_are_listed_as_absent() {
     let cluster = busy().await;
     // Every member has been probed by the others once they are connected.
     let page = harness::until("all members were probed", async || {
@@ -123,5 +123,5 @@ async fn etcds_families_are_there_or_have_a_reason() {
     let known: BTreeSet<&str> = observed().map(|observed| observed.name).collect();
     let new: Vec<&String> = page.0.keys().filter(|name| !known.contains(name.as_str())).collect();
     assert!(new.is_empty(), "etcd has no {new:?}");
-    rules::find_what_they_name(&page);
+    rules::expect_all_match(&page);
 }

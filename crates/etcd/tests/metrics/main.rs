@@ -11,8 +11,8 @@ mod page;
 #[allow(dead_code, reason = "each test program uses its own part")]
 mod raw;
 
+mod client_timeouts;
 mod counts;
 mod families;
-mod given_up;
 mod rules;
 mod streams;

@@ -1,9 +1,9 @@
-//! What `/metrics` says, as families with their rows.
+//! Parses `/metrics` into families and rows.
 
-use crate::harness::{Member, PATIENCE};
+use crate::harness::{Member, TIMEOUT};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A family: its type, its help text, and its rows by what stands before the number.
+/// A family: its type, its help text, and its values by `name{labels}`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Family {
     pub kind: String,
@@ -16,9 +16,9 @@ pub struct Family {
 pub struct Page(pub BTreeMap<String, Family>);
 
 impl Page {
-    /// Of a member that runs.
+    /// Fetches the metrics of a running member.
     pub async fn of(member: &Member) -> Option<Page> {
-        let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/metrics", PATIENCE).await.ok()?;
+        let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/metrics", TIMEOUT).await.ok()?;
         Some(Page::read(&String::from_utf8_lossy(&page.body)))
     }
 
@@ -26,9 +26,9 @@ impl Page {
         let mut families: BTreeMap<String, Family> = BTreeMap::new();
         let mut present = String::new();
         for line in text.lines() {
-            if let Some(said) = line.strip_prefix("# ") {
-                let mut words = said.splitn(3, ' ');
-                let (what, name, text) = (words.next(), words.next().expect("a name"), words.next().expect("a text"));
+            if let Some(comment) = line.strip_prefix("# ") {
+                let mut parts = comment.splitn(3, ' ');
+                let (what, name, text) = (parts.next(), parts.next().expect("a name"), parts.next().expect("a text"));
                 let family = families.entry(name.to_owned()).or_default();
                 match what {
                     Some("TYPE") => family.kind = text.to_owned(),
@@ -36,17 +36,17 @@ impl Page {
                 }
                 present = name.to_owned();
             } else {
-                let (row, number) = line.rsplit_once(' ').expect("a number behind the last space");
+                let (row, number) = line.rsplit_once(' ').expect("a number after the last space");
                 let number = number.parse().unwrap_or_else(|_| panic!("a number: {line}"));
-                assert!(row.starts_with(&present), "{row} stands below {present}");
+                assert!(row.starts_with(&present), "{row} is listed under {present}");
                 let twice = families.get_mut(&present).expect("a family").rows.insert(row.to_owned(), number);
-                assert_eq!(twice, None, "{row} is there once");
+                assert_eq!(twice, None, "{row} occurs once");
             }
         }
         Page(families)
     }
 
-    /// Adds what another member shows.
+    /// Merges in the metrics of another member.
     pub fn join(&mut self, other: Page) {
         for (name, family) in other.0 {
             let mine = self.0.entry(name).or_insert_with(|| Family { rows: BTreeMap::new(), ..family.clone() });
@@ -54,7 +54,7 @@ impl Page {
         }
     }
 
-    /// The number of a row, `name{labels}`.
+    /// The value of a row, `name{labels}`.
     pub fn value(&self, row: &str) -> Option<f64> {
         let name = row.split('{').next().unwrap_or(row);
         let parts = ["", "_count", "_sum", "_bucket"].into_iter();

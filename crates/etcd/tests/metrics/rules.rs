@@ -1,11 +1,11 @@
-//! Alerts and dashboards that etcd ships (`contrib/mixin`) find what they name.
+//! The metrics exist that etcd's alerts and dashboards (`contrib/mixin`) use.
 
 use crate::page::{Page, labels};
 
-/// A metric, the labels by which it is selected or grouped, and who does.
-type Named = (&'static str, &'static [(&'static str, &'static str)], &'static str);
+/// A metric, the labels by which it is selected or grouped, and the alert or panel that uses it.
+type Selector = (&'static str, &'static [(&'static str, &'static str)], &'static str);
 
-const ALERTS: [Named; 17] = [
+const ALERTS: [Selector; 17] = [
     ("etcd_network_peer_sent_failures_total", &[("To", "")], "etcdMembersDown"),
     ("etcd_server_has_leader", &[], "etcdNoLeader"),
     ("etcd_server_leader_changes_seen_total", &[], "etcdHighNumberOfLeaderChanges"),
@@ -25,7 +25,7 @@ const ALERTS: [Named; 17] = [
     ("etcd_mvcc_db_total_size_in_use_in_bytes", &[], "etcdDatabaseHighFragmentationRatio"),
 ];
 
-const DASHBOARD: [Named; 8] = [
+const DASHBOARD: [Selector; 8] = [
     ("grpc_server_started_total", &[("grpc_type", "unary")], "RPC rate"),
     ("grpc_server_started_total", &[("grpc_service", "etcdserverpb.Watch"), ("grpc_type", "bidi_stream")], "streams"),
     ("grpc_server_handled_total", &[("grpc_service", "etcdserverpb.Lease"), ("grpc_type", "bidi_stream")], "streams"),
@@ -36,16 +36,16 @@ const DASHBOARD: [Named; 8] = [
     ("etcd_network_peer_sent_bytes_total", &[], "peer traffic"),
 ];
 
-/// Panics with the first that finds nothing.
-pub fn find_what_they_name(page: &Page) {
+/// Panics at the first selector that matches no row.
+pub fn expect_all_match(page: &Page) {
     let rows: Vec<&String> = page.0.values().flat_map(|family| family.rows.keys()).collect();
-    for (metric, wanted, who) in ALERTS.iter().chain(&DASHBOARD) {
+    for (metric, wanted, used_by) in ALERTS.iter().chain(&DASHBOARD) {
         let has = |row: &str| {
             let has_label = |(name, value): &(&str, &str)| {
                 labels(row).any(|(label, found)| label == *name && (value.is_empty() || found == *value))
             };
             row.split('{').next() == Some(*metric) && wanted.iter().all(has_label)
         };
-        assert!(rows.iter().any(|row| has(row)), "{who} finds no {metric} with {wanted:?}");
+        assert!(rows.iter().any(|row| has(row)), "{used_by} finds no {metric} with {wanted:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Streams that break off are counted, and those that a client ends are not.
+//! Failed streams are counted. Streams that a client cancels are not.
 
 use crate::edge_client::{Client, frame};
 use crate::harness::Cluster;
@@ -7,7 +7,7 @@ use proto::methods::path;
 use tokio::net::TcpStream;
 
 #[tokio::test]
-async fn a_stream_that_cannot_be_read_has_failed() {
+async fn an_undecodable_stream_counts_as_failed() {
     let cluster = Cluster::start("metrics-streams", 1, &[]).await;
     let member = &cluster.members[0];
     let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("it listens");
@@ -16,7 +16,7 @@ async fn a_stream_that_cannot_be_read_has_failed() {
     drop(client.begin(path::WATCH, &[]));
     let unreadable = client.call(path::WATCH, &[], frame(&[0xff])).await;
     assert_eq!(unreadable.grpc().0, "13", "{unreadable:?}");
-    let page = Page::of(member).await.expect("it runs");
+    let page = Page::of(member).await.expect("the process is running");
     let failures =
         |api| page.value(&format!(r#"etcd_network_server_stream_failures_total{{API="{api}",Type="receive"}}"#));
     assert_eq!((failures("watch"), failures("lease-keepalive")), (Some(1.0), Some(0.0)));

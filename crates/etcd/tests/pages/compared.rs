@@ -1,17 +1,17 @@
 //! Every path of every listener, with several methods: `pages.txt` has what etcd 3.7.4 answers.
 //!
-//! With the feature `real-etcd`, `PAGES_UPDATE=1` writes that file anew.
+//! With the feature `real-etcd`, `PAGES_UPDATE=1` regenerates that file.
 
 use crate::harness::{self, Cluster};
-use crate::page::{Page, ask_in_vain};
+use crate::page::{Page, try_ask};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::PathBuf;
 
-const ETCDS: &str = include_str!("pages.txt");
+const RECORDED: &str = include_str!("pages.txt");
 
 /// Paths of the listeners of clients and of `--listen-metrics-urls`.
-const OF_CLIENTS: [&str; 21] = [
+const CLIENT_PATHS: [&str; 21] = [
     "/",
     "/unknown",
     "/version",
@@ -34,8 +34,8 @@ const OF_CLIENTS: [&str; 21] = [
     "/debug/requests",
     "/debug/pprof/",
 ];
-/// Paths of the listener of members.
-const OF_MEMBERS: [&str; 15] = [
+/// Paths of the peer listener.
+const PEER_PATHS: [&str; 15] = [
     "/",
     "/unknown",
     "/version",
@@ -54,10 +54,10 @@ const OF_MEMBERS: [&str; 15] = [
 ];
 const METHODS: [&str; 5] = ["GET", "HEAD", "POST", "DELETE", "OPTIONS"];
 
-/// Headers that say nothing of the page.
-const PASSED_OVER: [&str; 3] = ["date", "content-length", "transfer-encoding"];
+/// Headers that are not compared.
+const IGNORED_HEADERS: [&str; 3] = ["date", "content-length", "transfer-encoding"];
 
-/// Parts of answers that may differ, because no client depends on them.
+/// Parts of responses that may differ, because no client depends on them.
 const MAY_DIFFER: [&str; 5] = [
     " allow=\"POST\"",
     " vary=\"Accept-Encoding\"",
@@ -65,8 +65,8 @@ const MAY_DIFFER: [&str; 5] = [
     " x-etcd-cluster-id=\"ID\"",
     "; escaping=underscores",
 ];
-/// Requests that no client makes, and that are refused here in another way: a wrong method where also the path is wrong or
-/// where etcd takes any, and a lease request without a body, at which etcd's handler panics.
+/// Requests that no client sends and that Quorate refuses differently: a wrong method on an unknown path or where etcd
+/// accepts any method, and a lease request without a body, on which etcd's handler panics.
 const REFUSED_DIFFERENTLY: [&str; 4] =
     ["/livez/linearizable_read", "/readyz/unknown", "/raft/probing", "POST /leases/internal"];
 
@@ -75,7 +75,7 @@ fn shown(page: &Page, path: &str) -> String {
     let mut line = page.status.as_u16().to_string();
     let headers: BTreeMap<&str, &str> =
         page.headers.keys().map(|name| (name.as_str(), page.header(name.as_str()))).collect();
-    for (name, value) in headers.into_iter().filter(|(name, _)| !PASSED_OVER.contains(name)) {
+    for (name, value) in headers.into_iter().filter(|(name, _)| !IGNORED_HEADERS.contains(name)) {
         let value = if name.starts_with("x-etcd-cluster") { "ID" } else { value };
         let _ = write!(line, " {name}={value:?}");
     }
@@ -93,7 +93,7 @@ fn shown(page: &Page, path: &str) -> String {
     line
 }
 
-/// Every answer of a running member.
+/// Starts a member and collects its responses to all requests.
 async fn answers(program: PathBuf) -> BTreeMap<String, String> {
     let mut cluster = Cluster::plan_of("pages", vec![program], &[]);
     // The second member of a cluster would have this port.
@@ -104,20 +104,20 @@ async fn answers(program: PathBuf) -> BTreeMap<String, String> {
     let member = &cluster.members[0];
     // Etcd raises the version of its storage some time after that of the cluster.
     harness::until("the storage has its version", async || {
-        let page = ask_in_vain(member.client_port, "GET", "/version").await?;
+        let page = try_ask(member.client_port, "GET", "/version").await?;
         page.text().contains("\"storage\":\"3.7.0\"").then_some(())
     })
     .await;
     let listeners = [
-        ("client", member.client_port, &OF_CLIENTS[..]),
-        ("metrics", metrics_port, &OF_CLIENTS[..]),
-        ("peer", member.peer_port, &OF_MEMBERS[..]),
+        ("client", member.client_port, &CLIENT_PATHS[..]),
+        ("metrics", metrics_port, &CLIENT_PATHS[..]),
+        ("peer", member.peer_port, &PEER_PATHS[..]),
     ];
     let mut answers = BTreeMap::new();
     for (listener, port, paths) in listeners {
         for path in paths {
             for method in METHODS {
-                let page = ask_in_vain(port, method, path).await;
+                let page = try_ask(port, method, path).await;
                 let answer = page.map_or_else(|| "no answer".to_owned(), |page| shown(&page, path));
                 answers.insert(format!("{listener} {method} {path}"), answer);
             }
@@ -126,27 +126,27 @@ async fn answers(program: PathBuf) -> BTreeMap<String, String> {
     answers
 }
 
-fn essence(answer: &str) -> String {
+fn normalize(answer: &str) -> String {
     MAY_DIFFER.iter().fold(answer.to_owned(), |answer, part| answer.replace(part, ""))
 }
 
-/// What the file has.
+/// The recorded responses.
 fn recorded() -> BTreeMap<String, String> {
     let line = |line: &'static str| {
         let (request, answer) = line.split_once(" -> ").expect("a request and its answer");
         (request.to_owned(), answer.to_owned())
     };
-    ETCDS.lines().map(line).collect()
+    RECORDED.lines().map(line).collect()
 }
 
-/// One line for each request that is answered in another way.
+/// Describes each response that differs.
 fn differences(found: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>) -> String {
     assert_eq!(found.len(), wanted.len(), "the record has the same requests");
     let mut differences = String::new();
     for (request, answer) in found {
         let wanted = wanted.get(request).map_or("nothing", String::as_str);
         let may_differ = !request.contains(" GET ") && REFUSED_DIFFERENTLY.iter().any(|path| request.ends_with(path));
-        if !may_differ && essence(answer) != essence(wanted) {
+        if !may_differ && normalize(answer) != normalize(wanted) {
             let _ = write!(differences, "{request}\n  etcd: {wanted}\n  here: {answer}\n");
         }
     }
@@ -154,7 +154,7 @@ fn differences(found: &BTreeMap<String, String>, wanted: &BTreeMap<String, Strin
 }
 
 #[tokio::test]
-async fn pages_are_etcds() {
+async fn pages_match_etcd() {
     let _turn = harness::together().await;
     let differences = differences(&answers(harness::our_program()).await, &recorded());
     assert!(differences.is_empty(), "{differences}");
@@ -162,7 +162,7 @@ async fn pages_are_etcds() {
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn the_record_is_what_etcd_answers() {
+async fn etcd_responds_as_recorded() {
     let _turn = harness::together().await;
     let Some(program) = harness::newest_program() else { return };
     let found = answers(program).await;

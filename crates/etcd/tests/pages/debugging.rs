@@ -1,4 +1,4 @@
-//! The pages below `/debug/`, and what a slow request leaves there and in the log.
+//! The pages below `/debug/`, and the reporting of slow requests.
 
 use crate::harness::{self, Cluster, Member, until};
 use crate::page::ask;
@@ -20,10 +20,10 @@ async fn the_variables_are_those_of_this_process() {
     let vars: Value = serde_json::from_slice(&page.body).expect("JSON");
     let names: Vec<&str> = vars.as_object().expect("an object").keys().map(String::as_str).collect();
     assert_eq!(names, ["cmdline", "file_descriptor_limit", "memstats", "raft.status"]);
-    let words = vars["cmdline"].as_array().expect("a list");
+    let arguments = vars["cmdline"].as_array().expect("a list");
     assert!(
-        words.contains(&json!("--data-dir")) && words.contains(&json!("--discovery-password=<hidden>")),
-        "{words:?}"
+        arguments.contains(&json!("--data-dir")) && arguments.contains(&json!("--discovery-password=<hidden>")),
+        "{arguments:?}"
     );
     assert!(vars["memstats"]["Alloc"].as_u64() > Some(1 << 20));
     let raft = &vars["raft.status"];
@@ -31,7 +31,7 @@ async fn the_variables_are_those_of_this_process() {
     assert_eq!(raft["progress"][&id]["state"], "StateReplicate");
     for port in [member.peer_port, member.client_port] {
         let hidden = ask(port, "GET", "/debug/pprof/").await;
-        assert_eq!(hidden.status, StatusCode::NOT_FOUND, "profiles have to be asked for");
+        assert_eq!(hidden.status, StatusCode::NOT_FOUND, "profiling is off by default");
     }
 }
 
@@ -56,7 +56,7 @@ async fn a_profile_names_functions() {
         }
     };
     let profiles = async {
-        // The second one comes while the first is taken, whichever that is.
+        // The requests overlap, so one of them is refused.
         tokio::join!(
             ask(port, "GET", "/debug/pprof/profile?seconds=4"),
             ask(port, "GET", "/debug/pprof/profile?seconds=4")
@@ -73,19 +73,19 @@ async fn a_profile_names_functions() {
     GzDecoder::new(taken.body.as_slice()).read_to_end(&mut profile).expect("it is compressed");
     let profile = String::from_utf8_lossy(&profile);
     assert!(profile.contains("nanoseconds") && profile.contains("etcd::"), "{} bytes", profile.len());
-    // Afterwards the member goes on, and takes another one.
+    // Afterwards another profile can be taken.
     assert!(ask(port, "GET", "/debug/pprof/profile?seconds=1").await.status.is_success());
 }
 
 /// Records of the log with this message.
 fn records(member: &Member, message: &str) -> Vec<Value> {
-    let records = member.said();
+    let records = member.output();
     let records = records.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     records.filter(|record| record["msg"] == message).collect()
 }
 
 #[tokio::test]
-async fn slow_requests_are_told_without_values() {
+async fn slow_requests_are_logged_without_values() {
     let _turn = harness::together().await;
     let flags = ["--warning-unary-request-duration=1ns", "--warning-apply-duration=1ns"];
     let cluster = Cluster::start("slow-requests", 1, &flags).await;
@@ -94,7 +94,7 @@ async fn slow_requests_are_told_without_values() {
     let put = PutRequest { key: "name".into(), value: "secret".into(), ..PutRequest::default() };
     client.put(put).await.expect("a put");
     client.range(RangeRequest { key: "name".into(), ..RangeRequest::default() }).await.expect("a range");
-    let stats = until("the put is told", async || {
+    let stats = until("the put is logged", async || {
         records(member, "request stats").into_iter().find(|record| record["response type"] == "/etcdserverpb.KV/Put")
     })
     .await;
@@ -105,16 +105,16 @@ async fn slow_requests_are_told_without_values() {
     for field in ["start time", "time spent", "request size", "response size"] {
         assert!(!stats[field].is_null(), "{field}: {stats}");
     }
-    let applied = until("the range is told", async || {
-        let mut told = records(member, "apply request took too long").into_iter();
-        told.find(|record| record["prefix"] == "read-only range ")
+    let applied = until("the range is logged", async || {
+        let mut logged = records(member, "apply request took too long").into_iter();
+        logged.find(|record| record["prefix"] == "read-only range ")
     })
     .await;
     assert_eq!(applied["expected-duration"], "1ns");
     assert_eq!(applied["request"], "key:\"name\"");
     assert!(applied["response"].as_str().is_some_and(|text| text.starts_with("range_response_count:1 size:")));
 
-    // The pages are there while everything is logged.
+    // These pages exist only at log level debug.
     let requests = async || ask(member.client_port, "GET", "/debug/requests").await;
     assert_eq!(requests().await.status, StatusCode::NOT_FOUND);
     member.signal(Signal::USR1);
@@ -126,7 +126,7 @@ async fn slow_requests_are_told_without_values() {
     assert!(events.contains("request stats"), "{events}");
     member.signal(Signal::USR2);
     until("the page is gone", async || (requests().await.status == StatusCode::NOT_FOUND).then_some(())).await;
-    for said in [page, events, member.said()] {
-        assert!(!said.contains("secret"), "{said}");
+    for output in [page, events, member.output()] {
+        assert!(!output.contains("secret"), "{output}");
     }
 }

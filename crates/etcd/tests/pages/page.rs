@@ -1,13 +1,13 @@
-//! One HTTP request of any method, and its answer.
+//! One HTTP request of any method, and its response.
 
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-/// An answer.
+/// A response.
 pub struct Page {
     pub status: StatusCode,
     pub headers: HeaderMap,
@@ -24,13 +24,13 @@ impl Page {
     }
 }
 
-/// What is answered at this port of loopback.
+/// Sends a request to this loopback port.
 pub async fn ask(port: u16, method: &str, path: &str) -> Page {
-    ask_in_vain(port, method, path).await.expect("an answer")
+    try_ask(port, method, path).await.expect("a response")
 }
 
-/// The same, where the connection may be closed instead.
-pub async fn ask_in_vain(port: u16, method: &str, path: &str) -> Option<Page> {
+/// Like [`ask`], but returns `None` if the connection closes without a response.
+pub async fn try_ask(port: u16, method: &str, path: &str) -> Option<Page> {
     let answered = async {
         let stream = TcpStream::connect(("127.0.0.1", port)).await.expect("it listens");
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.expect("HTTP");
@@ -42,6 +42,6 @@ pub async fn ask_in_vain(port: u16, method: &str, path: &str) -> Option<Page> {
         connection.abort();
         Some(Page { status: head.status, headers: head.headers, body })
     };
-    let answer = tokio::time::timeout(2 * PATIENCE, answered).await;
+    let answer = tokio::time::timeout(2 * TIMEOUT, answered).await;
     answer.unwrap_or_else(|_| panic!("{method} {path} is not answered"))
 }

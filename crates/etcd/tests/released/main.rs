@@ -1,8 +1,8 @@
-//! Data directories that earlier builds wrote open whole.
+//! Data directories written by earlier builds open without loss.
 //!
-//! `61a0fde-three-members.tar.gz` was written by commit 61a0fde (data format 1): a cluster of three, of which the first two
-//! members were stopped and the third was killed. What it must show was written down then. The members are opened and moved
-//! by hand here, messages included: the ports by which they know each other may be in use.
+//! `61a0fde-three-members.tar.gz` was written by commit 61a0fde (data format 1). It has a cluster of three: two members
+//! were stopped and the third was killed. The expected values were recorded then. The test drives the members and
+//! delivers their messages itself, because their peer ports may be in use.
 
 use disk::OsDisk;
 use member::boot::{self, Opened, Start};
@@ -22,7 +22,7 @@ const LONGEST_BYTES: usize = 300_000;
 const LEASE: i64 = 0x4168_8615_4f4f_a804;
 const LEASED_KEYS: usize = 10;
 
-/// A copy of what was written, removed when this is dropped.
+/// An unpacked archive, removed when dropped.
 struct Unpacked(PathBuf);
 
 impl Unpacked {
@@ -38,7 +38,7 @@ impl Unpacked {
 
     fn open(&self, member: &str) -> Opened<OsDisk> {
         let disk = OsDisk::new(self.0.join(member)).expect("the copy can be opened").without_sync();
-        let identity = boot::identity(&disk).expect("the log can be read").expect("the log says whose it is");
+        let identity = boot::identity(&disk).expect("the log can be read").expect("the log has an identity");
         let settings = store::Settings {
             member_id: identity.member_id,
             cluster_id: identity.cluster_id,
@@ -68,7 +68,7 @@ fn config(identity: Identity) -> member::core::Config {
     }
 }
 
-/// Does all that a member has to do, and returns what it sends.
+/// Processes all outputs of a member and returns the messages that it sends.
 fn work(member: &mut Opened<OsDisk>) -> Vec<raft::Message> {
     let mut sent = Vec::new();
     loop {
@@ -87,7 +87,7 @@ fn carry_out(member: &mut Opened<OsDisk>, outputs: Outputs) {
         member.core.step(Input::Appended(mark));
     }
     for apply in outputs.applies {
-        let Apply::Entries(entries) = apply else { panic!("nobody needs a snapshot") };
+        let Apply::Entries(entries) = apply else { panic!("no member needs a snapshot") };
         let applied = member.store.apply(&entries, &|_| false).expect("each entry can be applied");
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
         member.core.step(Input::Applied(Applied { index: applied.index, changes }));
@@ -106,7 +106,7 @@ fn settle(members: &mut [Opened<OsDisk>]) {
         }
         for message in sent {
             let to = members.iter_mut().find(|member| member.identity.member_id == message.to);
-            to.expect("members write to members").core.step(Input::Message(message));
+            to.expect("the recipient is a member").core.step(Input::Message(message));
         }
     }
 }
@@ -114,7 +114,7 @@ fn settle(members: &mut [Opened<OsDisk>]) {
 fn range(view: &View<OsDisk>, key: &str, range_end: &str) -> RangeResponse {
     let request =
         RangeRequest { key: key.to_owned().into(), range_end: range_end.to_owned().into(), ..RangeRequest::default() };
-    let reply = view.range(&request).expect("the present can be read");
+    let reply = view.range(&request).expect("the current revision can be read");
     RangeResponse::decode(&reply.encode(&Header::default())[..]).expect("our own encoding")
 }
 
@@ -133,10 +133,10 @@ fn expect_all(view: &View<OsDisk>) {
 }
 
 #[test]
-fn what_61a0fde_wrote_opens_whole() {
+fn data_written_by_61a0fde_opens_without_loss() {
     let unpacked = Unpacked::new("61a0fde-three-members.tar.gz");
     let mut members: Vec<Opened<OsDisk>> = ["m1", "m2", "m3"].iter().map(|name| unpacked.open(name)).collect();
-    // Two were stopped: all they had is in their stores.
+    // Two members were stopped gracefully, so their stores are complete.
     members[..2].iter().for_each(|member| expect_all(&member.store.view()));
     settle(&mut members);
     members[0].core.step(Input::Campaign);

@@ -1,5 +1,4 @@
-//! What a client's port answers to OPTIONS, and to scripts of other origins. With the feature `real-etcd` the real one is
-//! asked the same.
+//! OPTIONS and cross-origin requests on the client port. With the feature `real-etcd`, etcd is tested too.
 
 use std::path::PathBuf;
 
@@ -8,11 +7,11 @@ use crate::member::Member;
 
 const ALLOWED: &str = "http://a.example:80,https://b.example:8080";
 
-/// The status, and what is said of origins, methods and headers.
-async fn asked(member: &Member, method: &str, path: &str, origin: Option<&str>) -> (String, Vec<String>) {
+/// Returns the status and the `Access-Control-*` headers.
+async fn cors_headers(member: &Member, method: &str, path: &str, origin: Option<&str>) -> (String, Vec<String>) {
     let origin = origin.map(|origin| format!("\r\nOrigin: {origin}")).unwrap_or_default();
     let answer = member.http(&format!("{method} {path} HTTP/1.1{origin}")).await;
-    let (head, _) = answer.split_once("\r\n\r\n").expect("a head");
+    let (head, _) = answer.split_once("\r\n\r\n").expect("response headers");
     let mut lines = head.lines().map(str::to_owned);
     let status = lines.next().expect("a status").split(' ').nth(1).expect("a number").to_owned();
     let mut about: Vec<String> = lines.filter(|line| line.starts_with("Access-Control-")).collect();
@@ -28,18 +27,18 @@ fn allowed(origin: &str) -> Vec<String> {
     ]
 }
 
-async fn origins_are_told(program: PathBuf) {
+async fn check_cors(program: PathBuf) {
     let open = Member::start_as(program.clone(), &[]).await;
     for path in ["/", "/health", "/version", "/metrics", "/nothing"] {
         for origin in [None, Some("http://c.example:80")] {
-            assert_eq!(asked(&open, "OPTIONS", path, origin).await, ("200".to_owned(), allowed("*")), "{path}");
+            assert_eq!(cors_headers(&open, "OPTIONS", path, origin).await, ("200".to_owned(), allowed("*")), "{path}");
         }
     }
     for (method, path, status) in [("GET", "/health", "200"), ("GET", "/nothing", "404"), ("POST", "/health", "405")] {
-        assert_eq!(asked(&open, method, path, None).await, (status.to_owned(), allowed("*")), "{method} {path}");
+        assert_eq!(cors_headers(&open, method, path, None).await, (status.to_owned(), allowed("*")), "{method} {path}");
     }
     drop(open);
-    let choosy = Member::start_as(program, &["--cors", ALLOWED]).await;
+    let restricted = Member::start_as(program, &["--cors", ALLOWED]).await;
     for (origin, expected) in [
         (None, Vec::new()),
         (Some("http://a.example:80"), allowed("http://a.example:80")),
@@ -48,20 +47,20 @@ async fn origins_are_told(program: PathBuf) {
         (Some("http://c.example:80"), Vec::new()),
     ] {
         for method in ["OPTIONS", "GET"] {
-            let answer = asked(&choosy, method, "/health", origin).await;
+            let answer = cors_headers(&restricted, method, "/health", origin).await;
             assert_eq!(answer, ("200".to_owned(), expected.clone()), "{method} {origin:?}");
         }
     }
 }
 
-/// As HAProxy's `option httpchk` asks without further words.
+/// HAProxy's `option httpchk` sends OPTIONS by default.
 #[tokio::test]
-async fn options_are_answered_and_origins_told() {
-    origins_are_told(harness::our_program()).await;
+async fn options_requests_succeed_and_cors_headers_are_set() {
+    check_cors(harness::our_program()).await;
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_tells_the_same_of_origins() {
-    origins_are_told(harness::real_program()).await;
+async fn etcd_sets_the_same_cors_headers() {
+    check_cors(harness::real_program()).await;
 }

@@ -1,4 +1,4 @@
-//! Which header each RPC answers with. With the feature `real-etcd` the real one is asked the same.
+//! The response header of each RPC. With the feature `real-etcd`, etcd is tested too.
 
 use std::path::PathBuf;
 

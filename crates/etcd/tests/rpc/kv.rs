@@ -1,4 +1,4 @@
-//! Keys: what comes back, under which header.
+//! Responses and headers of the KV service.
 
 use proto::etcdserverpb::compare::TargetUnion;
 use proto::etcdserverpb::request_op::Request;
@@ -18,12 +18,12 @@ fn all() -> RangeRequest {
     RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() }
 }
 
-fn words(code: &str, message: &str) -> (String, String) {
+fn status(code: &str, message: &str) -> (String, String) {
     (code.to_owned(), message.to_owned())
 }
 
 #[tokio::test]
-async fn keys_come_and_go() {
+async fn put_range_delete_and_compact() {
     let member = Member::start().await;
     let mut client = member.client().await;
 
@@ -52,14 +52,14 @@ async fn keys_come_and_go() {
     let _: CompactionResponse =
         call(&mut client, path::COMPACT, CompactionRequest { revision: 4, physical: true }).await;
     let again = CompactionRequest { revision: 4, ..Default::default() };
-    let compacted = words("11", "etcdserver: mvcc: required revision has been compacted");
+    let compacted = status("11", "etcdserver: mvcc: required revision has been compacted");
     assert_eq!(refused(&mut client, path::COMPACT, again).await, compacted);
     let old = RangeRequest { key: "a".into(), revision: 3, ..Default::default() };
     assert_eq!(refused(&mut client, path::RANGE, old).await, compacted);
     let future = RangeRequest { key: "a".into(), revision: 99, ..Default::default() };
-    let words_of_future = words("11", "etcdserver: mvcc: required revision is a future revision");
-    assert_eq!(refused(&mut client, path::RANGE, future).await, words_of_future);
-    let nameless = words("3", "etcdserver: key is not provided");
+    let future_error = status("11", "etcdserver: mvcc: required revision is a future revision");
+    assert_eq!(refused(&mut client, path::RANGE, future).await, future_error);
+    let nameless = status("3", "etcdserver: key is not provided");
     assert_eq!(refused(&mut client, path::PUT, put("", "x")).await, nameless);
     assert_eq!(refused(&mut client, path::RANGE, RangeRequest::default()).await, nameless);
 }
@@ -88,7 +88,7 @@ async fn transactions_read_and_write() {
     assert!(!second.succeeded);
     assert_eq!(second.header.unwrap().revision, 2);
 
-    // One that only reads does not go through the log.
+    // A read-only txn does not go through the log.
     let reading = TxnRequest { success: vec![range("x"), range("y")], ..Default::default() };
     let read: TxnResponse = call(&mut client, path::TXN, reading).await;
     assert!(read.succeeded);
@@ -98,13 +98,13 @@ async fn transactions_read_and_write() {
         success: vec![op(Request::RequestPut(put("x", "1"))), op(Request::RequestPut(put("x", "2")))],
         ..Default::default()
     };
-    let duplicate = words("3", "etcdserver: duplicate key given in txn request");
+    let duplicate = status("3", "etcdserver: duplicate key given in txn request");
     assert_eq!(refused(&mut client, path::TXN, twice).await, duplicate);
 }
 
 /// More keys than are read on the edge's own threads.
 #[tokio::test]
-async fn a_long_range_is_whole() {
+async fn a_long_range_is_complete() {
     let member = Member::start().await;
     let mut client = member.client().await;
     for batch in 0..30 {
@@ -125,15 +125,15 @@ async fn a_long_range_is_whole() {
     assert_eq!((found.count, found.kvs.len()), (3000, 0));
 }
 
-/// What the member has counted under a name.
+/// The value of a metric.
 async fn counted(member: &Member, name: &str) -> f64 {
     let metrics = member.http("GET /metrics HTTP/1.1").await;
     let line = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    // What has not happened has no row, if it has labels.
+    // A labelled metric has no row until its first sample.
     line.map_or(0.0, |number| number.parse().unwrap())
 }
 
-/// Whether it is made at once, or measured and made in pieces.
+/// This holds for responses that are built at once, and for those that are sized first and sent in pieces.
 #[tokio::test]
 async fn a_range_is_counted_once() {
     let member = Member::start().await;

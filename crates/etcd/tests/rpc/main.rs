@@ -1,4 +1,4 @@
-//! The services of a real member, spoken to over loopback as a client would.
+//! Tests the gRPC services of a real member over loopback.
 
 #[path = "../edge/client.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]

@@ -1,4 +1,4 @@
-//! A member of one, as a process, and typed calls to it.
+//! A single-member cluster, and typed calls to it.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use crate::client::{Answer, Client, frame, in_time};
 use crate::harness::{self, Cluster};
 
-/// A member alone leads as soon as it has waited for others.
+/// Short timeouts, so that a single member elects itself quickly.
 const QUICK: [&str; 4] = ["--heartbeat-interval", "10", "--election-timeout", "100"];
 
 pub struct Member {
@@ -21,7 +21,7 @@ impl Member {
         Member::start_as(harness::our_program(), &[]).await
     }
 
-    /// Any program that takes etcd's flags, with more of them.
+    /// Starts any program that accepts etcd's flags, with additional flags.
     pub async fn start_as(program: PathBuf, flags: &[&str]) -> Member {
         let mut cluster = Cluster::plan_of("rpc", vec![program], &[&QUICK, flags].concat());
         cluster.start_all();
@@ -29,7 +29,7 @@ impl Member {
         Member { cluster }
     }
 
-    /// What the process holds in memory.
+    /// The resident memory of the process.
     pub fn resident_bytes(&self) -> usize {
         self.cluster.members[0].memory_bytes("VmRSS") as usize
     }
@@ -46,12 +46,12 @@ impl Member {
         self.cluster.members[0].client_url()
     }
 
-    /// Asks the process to stop, as an operator does.
+    /// Sends SIGTERM.
     pub fn ask_to_stop(&self) {
         self.cluster.members[0].signal(rustix::process::Signal::TERM);
     }
 
-    /// One HTTP/1 request without a body; the whole answer as text.
+    /// One HTTP/1 request without a body; the complete response as text.
     pub async fn http(&self, line: &str) -> String {
         let mut stream = self.connect().await.unwrap();
         let request = format!("{line}\r\nHost: localhost\r\nConnection: close\r\n\r\n");
@@ -62,17 +62,17 @@ impl Member {
     }
 }
 
-/// A unary call that goes well.
+/// A unary call that must succeed.
 pub async fn call<R: Message + Default>(client: &mut Client, path: &str, request: impl Message) -> R {
     let answer = ask(client, path, request).await;
     assert_eq!(answer.grpc(), ("0".to_owned(), String::new()), "{path}");
     answer.message()
 }
 
-/// A unary call that is refused: code and words.
+/// A unary call that must fail. Returns the code and the message.
 pub async fn refused(client: &mut Client, path: &str, request: impl Message) -> (String, String) {
     let answer = ask(client, path, request).await;
-    // gRPC's failures are not HTTP's.
+    // gRPC errors have HTTP status 200.
     assert_eq!(answer.status, 200);
     assert!(answer.body.is_empty());
     answer.grpc()

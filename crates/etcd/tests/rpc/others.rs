@@ -1,4 +1,4 @@
-//! Leases, the cluster, maintenance, health, and the pages beside gRPC.
+//! Leases, the cluster, maintenance, health, and the HTTP endpoints.
 
 use bytes::Bytes;
 use prost::Message;
@@ -15,19 +15,22 @@ use proto::methods::path;
 use crate::client::{Reader, frame, messages};
 use crate::member::{Member, call, refused};
 
-fn words(code: &str, message: &str) -> (String, String) {
+fn grpc_status(code: &str, message: &str) -> (String, String) {
     (code.to_owned(), message.to_owned())
 }
 
 #[tokio::test]
-async fn leases_live_and_end() {
+async fn leases_are_granted_renewed_and_revoked() {
     let member = Member::start().await;
     let mut client = member.client().await;
     let granted: LeaseGrantResponse = call(&mut client, path::LEASE_GRANT, LeaseGrantRequest { ttl: 60, id: 0 }).await;
     assert!(granted.id > 0);
     assert_eq!(granted.ttl, 60);
     let again = LeaseGrantRequest { ttl: 60, id: granted.id };
-    assert_eq!(refused(&mut client, path::LEASE_GRANT, again).await, words("9", "etcdserver: lease already exists"));
+    assert_eq!(
+        refused(&mut client, path::LEASE_GRANT, again).await,
+        grpc_status("9", "etcdserver: lease already exists")
+    );
 
     let request = PutRequest { key: "k".into(), lease: granted.id, ..Default::default() };
     let _: PutResponse = call(&mut client, path::PUT, request).await;
@@ -39,7 +42,7 @@ async fn leases_live_and_end() {
     let left: LeaseTimeToLiveResponse = call(&mut client, path::LEASE_TIME_TO_LIVE, request).await;
     assert_eq!((left.id, left.ttl, left.granted_ttl), (12345, -1, 0));
 
-    // One answer for each request, in their order; then the client's end is the stream's.
+    // Each request gets one response, in order. The stream ends when the client closes its side.
     let mut keeping = client.begin(path::LEASE_KEEP_ALIVE, &[]);
     let ask = |id| frame(&LeaseKeepAliveRequest { id }.encode_to_vec());
     keeping.send.send_data(Bytes::from([ask(granted.id), ask(12345)].concat()), true).unwrap();
@@ -49,7 +52,7 @@ async fn leases_live_and_end() {
     let kept: Vec<_> = kept.iter().map(|kept| (kept.id, kept.ttl)).collect();
     assert_eq!(kept, [(granted.id, 60), (12345, 0)]);
 
-    // Also many at once; what can be read is answered before what cannot.
+    // In a batch, all valid requests get responses before a malformed one ends the stream.
     let mut keeping = client.begin(path::LEASE_KEEP_ALIVE, &[]);
     let id_of = |number: i64| if number % 3 == 0 { granted.id } else { 20_000 + number };
     let asked: Vec<u8> = (0..100).flat_map(|number| ask(id_of(number)).to_vec()).collect();
@@ -68,12 +71,12 @@ async fn leases_live_and_end() {
     let revoke = LeaseRevokeRequest { id: granted.id };
     let revoked: LeaseRevokeResponse = call(&mut client, path::LEASE_REVOKE, revoke).await;
     assert_eq!(revoked.header.unwrap().revision, 3);
-    let gone = words("5", "etcdserver: requested lease not found");
+    let gone = grpc_status("5", "etcdserver: requested lease not found");
     assert_eq!(refused(&mut client, path::LEASE_REVOKE, revoke).await, gone);
 }
 
 #[tokio::test]
-async fn a_member_tells_about_itself() {
+async fn a_member_reports_its_state() {
     let member = Member::start().await;
     let mut client = member.client().await;
     let status: StatusResponse = call(&mut client, path::STATUS, StatusRequest {}).await;
@@ -95,13 +98,13 @@ async fn a_member_tells_about_itself() {
     assert_eq!((hashed.hash_revision, hashed.compact_revision), (1, -1));
     let _: HashResponse = call(&mut client, path::HASH, HashRequest {}).await;
     let future = refused(&mut client, path::HASH_KV, HashKvRequest { revision: 9 }).await;
-    assert_eq!(future, words("11", "etcdserver: mvcc: required revision is a future revision"));
+    assert_eq!(future, grpc_status("11", "etcdserver: mvcc: required revision is a future revision"));
 
     let on = AlarmRequest { action: 1, member_id: header.member_id, alarm: 1 };
     let raised: AlarmResponse = call(&mut client, path::ALARM, on).await;
     assert_eq!((raised.alarms.len(), raised.alarms[0].alarm), (1, 1));
     let put = PutRequest { key: "k".into(), ..Default::default() };
-    let full = words("8", "etcdserver: mvcc: database space exceeded");
+    let full = grpc_status("8", "etcdserver: mvcc: database space exceeded");
     assert_eq!(refused(&mut client, path::PUT, put.clone()).await, full);
     let page = member.http("GET /health HTTP/1.1").await;
     assert!(page.starts_with("HTTP/1.1 503 "), "{page}");
@@ -110,21 +113,21 @@ async fn a_member_tells_about_itself() {
     let _: AlarmResponse = call(&mut client, path::ALARM, off).await;
     let _: PutResponse = call(&mut client, path::PUT, put).await;
 
-    let nobody = refused(&mut client, path::MOVE_LEADER, MoveLeaderRequest { target_id: 1 }).await;
-    assert_eq!(nobody, words("9", "etcdserver: bad leader transferee"));
+    let unknown_target = refused(&mut client, path::MOVE_LEADER, MoveLeaderRequest { target_id: 1 }).await;
+    assert_eq!(unknown_target, grpc_status("9", "etcdserver: bad leader transferee"));
     let itself = MoveLeaderRequest { target_id: header.member_id };
     let _: MoveLeaderResponse = call(&mut client, path::MOVE_LEADER, itself).await;
 }
 
 #[tokio::test]
-async fn health_and_what_is_not_there() {
+async fn health_checks_and_unknown_methods() {
     let member = Member::start().await;
     let mut client = member.client().await;
     let check = |service: &str| HealthCheckRequest { service: service.to_owned() };
     let good: HealthCheckResponse = call(&mut client, path::HEALTH_CHECK, check("")).await;
     assert_eq!(good.status, 1);
     let unknown = refused(&mut client, path::HEALTH_CHECK, check("etcdserverpb.KV")).await;
-    assert_eq!(unknown, words("5", "unknown service"));
+    assert_eq!(unknown, grpc_status("5", "unknown service"));
     let list: HealthListResponse = call(&mut client, path::HEALTH_LIST, HealthListRequest {}).await;
     assert_eq!(list.statuses[""].status, 1);
 
@@ -134,9 +137,9 @@ async fn health_and_what_is_not_there() {
     assert_eq!(first.unwrap().status, 3);
 
     let missing = refused(&mut client, path::USER_ADD, AuthUserAddRequest::default()).await;
-    assert_eq!(missing, words("12", "etcdserver: UserAdd is not implemented yet"));
+    assert_eq!(missing, grpc_status("12", "etcdserver: UserAdd is not implemented yet"));
     let missing = refused(&mut client, "/etcdserverpb.KV/Guess", StatusRequest {}).await;
-    assert_eq!(missing, words("12", "unknown method Guess for service etcdserverpb.KV"));
+    assert_eq!(missing, grpc_status("12", "unknown method Guess for service etcdserverpb.KV"));
     let garbled = client.call(path::PUT, &[], frame(b"\x0a\x05x")).await.grpc();
     assert!(garbled.0 == "13" && garbled.1.starts_with("grpc: error unmarshalling request"), "{garbled:?}");
     let answer = client.call(path::STATUS, &[("hasleader", "true"), ("client-api-version", "3.6")], frame(b"")).await;
@@ -146,7 +149,7 @@ async fn health_and_what_is_not_there() {
 #[tokio::test]
 async fn one_port_for_http_and_grpc() {
     let member = Member::start().await;
-    // Connections that say nothing, or too little to tell, delay nobody.
+    // An idle connection, whose protocol is still unknown, does not delay others.
     let _silent = member.connect().await.unwrap();
     let mut client = member.client().await;
     let _: HashResponse = call(&mut client, path::HASH, HashRequest {}).await;

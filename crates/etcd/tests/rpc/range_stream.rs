@@ -12,18 +12,18 @@ use bytes::Bytes;
 use crate::client::{Client, data, frame, messages};
 use crate::member::{Member, call};
 
-/// All parts, or code and words.
+/// All parts, or the error's code and message.
 async fn parts(client: &mut Client, request: &RangeRequest) -> Result<Vec<RangeResponse>, (String, String)> {
     let answer = client.call(path::RANGE_STREAM, &[], frame(&request.encode_to_vec())).await;
-    let (code, words) = answer.grpc();
+    let (code, message) = answer.grpc();
     if code != "0" {
-        return Err((code, words));
+        return Err((code, message));
     }
     let parts = messages::<RangeStreamResponse>(&answer.body).into_iter();
     Ok(parts.map(|part| part.range_response.unwrap()).collect())
 }
 
-/// The parts as one: only the last may have more than keys.
+/// Merges the parts. Only the last may have fields other than keys.
 fn merged(parts: Vec<RangeResponse>) -> RangeResponse {
     let mut whole = RangeResponse::default();
     let last = parts.len() - 1;
@@ -46,7 +46,7 @@ async fn put(client: &mut Client, key: String, value: Bytes) -> i64 {
 }
 
 #[tokio::test]
-async fn merged_it_is_a_range() {
+async fn the_merged_parts_equal_a_range() {
     let member = Member::start().await;
     let mut client = member.client().await;
     for number in 0..25 {
@@ -78,13 +78,13 @@ async fn merged_it_is_a_range() {
         let parts = parts(&mut client, &request).await.unwrap();
         assert_eq!(merged(parts), whole, "{request:?}");
     }
-    // The first part is short so that it comes soon; none is much longer than half a MiB.
+    // The first part is short so that it arrives early; none is much longer than half a MiB.
     let parts = parts(&mut client, &all()).await.unwrap();
     assert_eq!(parts.iter().map(|part| part.kvs.len()).collect::<Vec<_>>(), [7, 6, 6, 6, 1]);
 }
 
 #[tokio::test]
-async fn refused_with_the_words_of_etcd() {
+async fn refused_with_etcds_messages() {
     let member = Member::start().await;
     let mut client = member.client().await;
     for _ in 0..3 {
@@ -110,9 +110,9 @@ async fn refused_with_the_words_of_etcd() {
         (RangeRequest { revision: 9, ..all() }, "11", "etcdserver: mvcc: required revision is a future revision"),
         (RangeRequest { revision: 2, ..all() }, "11", "etcdserver: mvcc: required revision has been compacted"),
     ];
-    for (request, code, words) in cases {
+    for (request, code, message) in cases {
         let refused = parts(&mut client, &request).await.unwrap_err();
-        assert_eq!(refused, (code.to_owned(), words.to_owned()), "{request:?}");
+        assert_eq!(refused, (code.to_owned(), message.to_owned()), "{request:?}");
     }
 }
 
@@ -143,9 +143,9 @@ async fn a_target_alone_orders_the_whole_answer() {
     assert_eq!(merged(parts(&mut client, &nothing).await.unwrap()).count, 0);
 }
 
-/// A client that stops reading is sent nothing more; what changes meanwhile, compactions too, changes nothing for it.
+/// The stream pauses while the client does not read. Writes and compactions meanwhile do not affect its result.
 #[tokio::test]
-async fn one_moment_however_long_it_takes() {
+async fn a_slow_stream_reads_one_revision() {
     let member = Member::start().await;
     let mut client = member.client().await;
     let mut writer = member.client().await;

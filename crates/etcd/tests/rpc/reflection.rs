@@ -1,23 +1,23 @@
-//! Reflection: what a member offers, one request of each kind.
+//! Server reflection, with one request of each kind.
 
 use bytes::Bytes;
 use prost::Message;
 use prost_types::FileDescriptorProto;
 use proto::methods::path;
-use proto::reflection::server_reflection_request::MessageRequest as Asked;
+use proto::reflection::server_reflection_request::MessageRequest as Query;
 use proto::reflection::server_reflection_response::MessageResponse as Answer;
 use proto::reflection::{ErrorResponse, ExtensionRequest, ServerReflectionRequest, ServerReflectionResponse};
 
 use crate::client::{Client, frame, messages};
 use crate::member::Member;
 
-/// All answers of one stream on which these were asked.
-async fn answers(client: &mut Client, path: &str, asked: Vec<Asked>) -> Vec<Answer> {
+/// Sends these requests on one stream and returns the responses.
+async fn answers(client: &mut Client, path: &str, query: Vec<Query>) -> Vec<Answer> {
     let mut call = client.begin(path, &[]);
     let mut body = Vec::new();
-    let requests: Vec<_> = asked
+    let requests: Vec<_> = query
         .into_iter()
-        .map(|asked| ServerReflectionRequest { host: "here".to_owned(), message_request: Some(asked) })
+        .map(|query| ServerReflectionRequest { host: "here".to_owned(), message_request: Some(query) })
         .collect();
     requests.iter().for_each(|request| body.extend(frame(&request.encode_to_vec())));
     call.send.send_data(Bytes::from(body), true).unwrap();
@@ -39,19 +39,19 @@ fn file(answer: &Answer) -> FileDescriptorProto {
 }
 
 #[tokio::test]
-async fn every_kind_of_question() {
+async fn every_kind_of_request() {
     let member = Member::start().await;
     let mut client = member.client().await;
-    let named = |name: &str| Asked::FileByFilename(name.to_owned());
-    let symbol = |name: &str| Asked::FileContainingSymbol(name.to_owned());
+    let named = |name: &str| Query::FileByFilename(name.to_owned());
+    let symbol = |name: &str| Query::FileContainingSymbol(name.to_owned());
     let extension = |name: &str, number| {
         let extension = ExtensionRequest { containing_type: name.to_owned(), extension_number: number };
-        Asked::FileContainingExtension(extension)
+        Query::FileContainingExtension(extension)
     };
-    let numbers = |name: &str| Asked::AllExtensionNumbersOfType(name.to_owned());
+    let numbers = |name: &str| Query::AllExtensionNumbersOfType(name.to_owned());
     for path in [path::REFLECTION, path::REFLECTION_V1ALPHA] {
-        let asked = vec![
-            Asked::ListServices(String::new()),
+        let query = vec![
+            Query::ListServices(String::new()),
             named("kv.proto"),
             symbol("etcdserverpb.KV"),
             symbol("etcdserverpb.KV.RangeStream"),
@@ -61,7 +61,7 @@ async fn every_kind_of_question() {
             numbers("google.protobuf.FieldOptions"),
             numbers("mvccpb.KeyValue"),
         ];
-        let answers = answers(&mut client, path, asked).await;
+        let answers = answers(&mut client, path, query).await;
         let Answer::ListServicesResponse(listed) = &answers[0] else { panic!("{:?}", answers[0]) };
         let listed: Vec<&str> = listed.service.iter().map(|service| service.name.as_str()).collect();
         let services = [
@@ -92,26 +92,26 @@ async fn every_kind_of_question() {
     }
 }
 
-/// What is not there is an answer, and the stream goes on; a request that asks for nothing ends it.
+/// An unknown name gets an error response, and the stream stays open. An empty request ends it.
 #[tokio::test]
-async fn what_is_not_there() {
+async fn unknown_names() {
     let member = Member::start().await;
     let mut client = member.client().await;
     let nothing = ExtensionRequest { containing_type: "mvccpb.KeyValue".to_owned(), extension_number: 1 };
-    let asked = vec![
-        Asked::FileContainingSymbol("etcdserverpb.KV.Guess".to_owned()),
-        Asked::FileByFilename("guess.proto".to_owned()),
-        Asked::FileContainingExtension(nothing),
-        Asked::AllExtensionNumbersOfType("guess".to_owned()),
+    let query = vec![
+        Query::FileContainingSymbol("etcdserverpb.KV.Guess".to_owned()),
+        Query::FileByFilename("guess.proto".to_owned()),
+        Query::FileContainingExtension(nothing),
+        Query::AllExtensionNumbersOfType("guess".to_owned()),
     ];
-    let words = [
+    let message = [
         "no symbol \"etcdserverpb.KV.Guess\"",
         "no file \"guess.proto\"",
         "no extension 1 of \"mvccpb.KeyValue\"",
         "no message \"guess\"",
     ];
-    for (answer, words) in answers(&mut client, path::REFLECTION, asked).await.into_iter().zip(words) {
-        let error = ErrorResponse { error_code: 5, error_message: words.to_owned() };
+    for (answer, message) in answers(&mut client, path::REFLECTION, query).await.into_iter().zip(message) {
+        let error = ErrorResponse { error_code: 5, error_message: message.to_owned() };
         assert_eq!(answer, Answer::ErrorResponse(error));
     }
     let refused = client.call(path::REFLECTION, &[], frame(b"")).await.grpc();

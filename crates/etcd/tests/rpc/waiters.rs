@@ -1,4 +1,4 @@
-//! What many waiters for a lock cost, and that they go with their connection.
+//! The memory cost of lock waiters, and their removal when the connection closes.
 
 use bytes::Bytes;
 use prost::Message;
@@ -14,14 +14,14 @@ use crate::client::{Client, frame};
 use crate::member::{Member, call};
 use crate::watch::Watching;
 
-/// How many leases there are, by who keeps house: when a write is answered, that one has heard of all before it.
+/// The number of leases in Keeper. The put ensures that Keeper has received all earlier changes.
 async fn leases(client: &mut Client) -> usize {
     let _: PutResponse = call(client, path::PUT, PutRequest { key: "heard".into(), ..Default::default() }).await;
     let all: LeaseLeasesResponse = call(client, path::LEASE_LEASES, LeaseLeasesRequest {}).await;
     all.leases.len()
 }
 
-/// Listens until there are so many keys, of which there were `before`.
+/// Reads events until the number of keys has changed from `before` to `count`.
 async fn listen(watching: &mut Watching, before: usize, count: usize) {
     let mut keys = before;
     while keys != count {
@@ -35,7 +35,7 @@ async fn listen(watching: &mut Watching, before: usize, count: usize) {
 }
 
 #[tokio::test]
-async fn a_waiter_is_small_and_goes_with_its_connection() {
+async fn a_waiter_is_small_and_is_removed_with_its_connection() {
     const WAITERS: usize = 2_000;
     /// A stream of HTTP/2, a task, a watch on two keys, a lease and a key.
     const WAITER_BYTES_MAX: usize = 24 * 1024;
@@ -46,7 +46,7 @@ async fn a_waiter_is_small_and_goes_with_its_connection() {
     let held: LockResponse = call(&mut holder, path::LOCK, request).await;
     assert_eq!(held.key, "many/7");
 
-    // HTTP/2's library counts small frames that wait against this window, and there may be thousands.
+    // `h2` counts small buffered frames against this window, and there may be thousands.
     let mut builder = h2::client::Builder::new();
     builder.initial_connection_window_size(16 << 20);
     let mut watcher = Client::with(member.connect().await.unwrap(), &builder).await;
@@ -62,7 +62,7 @@ async fn a_waiter_is_small_and_goes_with_its_connection() {
         waiting.send.send_data(Bytes::from(frame(&request.encode_to_vec())), true).unwrap();
         calls.push(waiting);
     }
-    // Who has a key has a lease, and loses both at once.
+    // Each waiter with a key has a lease, and both are deleted together.
     listen(&mut watching, 1, WAITERS + 1).await;
     assert_eq!(leases(&mut holder).await, WAITERS + 1);
     let each = member.resident_bytes().saturating_sub(before) / WAITERS;

@@ -1,4 +1,4 @@
-//! Watch streams: what is said, in which order, and what survives.
+//! Watch streams: responses, their order, and errors.
 
 use bytes::Bytes;
 use h2::SendStream;
@@ -16,30 +16,30 @@ use crate::member::{Member, call};
 /// One watch stream.
 pub struct Watching {
     send: SendStream<Bytes>,
-    heard: Reader,
+    reader: Reader,
 }
 
 impl Watching {
     pub async fn open(client: &mut Client) -> Watching {
         let mut call = client.begin(path::WATCH, &[("hasleader", "true")]);
-        let heard = Reader::new(call.body().await);
-        Watching { send: call.send, heard }
+        let reader = Reader::new(call.body().await);
+        Watching { send: call.send, reader }
     }
 
-    fn say(&mut self, request: RequestUnion) {
+    fn send(&mut self, request: RequestUnion) {
         let request = WatchRequest { request_union: Some(request) };
         self.send.send_data(Bytes::from(frame(&request.encode_to_vec())), false).unwrap();
     }
 
     pub async fn create(&mut self, request: WatchCreateRequest) -> WatchResponse {
-        self.say(RequestUnion::CreateRequest(request));
+        self.send(RequestUnion::CreateRequest(request));
         let response = self.next().await;
         assert!(response.created);
         response
     }
 
     pub async fn next(&mut self) -> WatchResponse {
-        self.heard.next().await.expect("the stream goes on")
+        self.reader.next().await.expect("the stream is open")
     }
 }
 
@@ -54,7 +54,7 @@ async fn put(client: &mut Client, key: &'static str, value: &'static str) -> i64
 }
 
 #[tokio::test]
-async fn a_stream_tells_what_happens() {
+async fn a_stream_delivers_events() {
     let member = Member::start().await;
     let mut client = member.client().await;
     let old = put(&mut client, "a", "old").await;
@@ -63,41 +63,41 @@ async fn a_stream_tells_what_happens() {
     let created = watching.create(on("a")).await;
     assert_eq!((created.watch_id, created.header.unwrap().revision), (0, old));
     let revision = put(&mut client, "a", "new").await;
-    let told = watching.next().await;
-    assert_eq!((told.watch_id, told.header.unwrap().revision, told.events.len()), (0, revision, 1));
-    let event = &told.events[0];
+    let response = watching.next().await;
+    assert_eq!((response.watch_id, response.header.unwrap().revision, response.events.len()), (0, revision, 1));
+    let event = &response.events[0];
     assert_eq!((event.r#type, &event.kv.as_ref().unwrap().value[..]), (0, &b"new"[..]));
     assert_eq!(event.prev_kv, None);
 
-    // A second watcher, with an id of its own, the past, and what was before.
+    // A second watch, with a chosen id, a past start revision and previous values.
     let past = WatchCreateRequest { watch_id: 7, start_revision: old, prev_kv: true, ..on("a") };
     assert_eq!(watching.create(past).await.watch_id, 7);
-    let told = watching.next().await;
-    assert_eq!((told.watch_id, told.events.len()), (7, 2));
-    assert_eq!(told.events[1].prev_kv.as_ref().unwrap().value, "old");
+    let response = watching.next().await;
+    assert_eq!((response.watch_id, response.events.len()), (7, 2));
+    assert_eq!(response.events[1].prev_kv.as_ref().unwrap().value, "old");
 
-    watching.say(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 0 }));
+    watching.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 0 }));
     let canceled = watching.next().await;
     assert!(canceled.canceled);
     assert_eq!((canceled.watch_id, canceled.cancel_reason.as_str()), (0, ""));
 
-    watching.say(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+    watching.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
     let progress = watching.next().await;
     assert_eq!((progress.watch_id, progress.header.unwrap().revision, progress.events.len()), (-1, revision, 0));
 
-    // A client that says no more goes on listening.
+    // A client that closes its side still receives events.
     watching.send.send_data(Bytes::new(), true).unwrap();
     let request = DeleteRangeRequest { key: "a".into(), ..Default::default() };
     let _: DeleteRangeResponse = call(&mut client, path::DELETE_RANGE, request).await;
-    let told = watching.next().await;
-    let event = &told.events[0];
-    assert_eq!((told.watch_id, event.r#type), (7, 1));
+    let response = watching.next().await;
+    let event = &response.events[0];
+    assert_eq!((response.watch_id, event.r#type), (7, 1));
     let kv = event.kv.as_ref().unwrap();
     assert_eq!((&kv.key[..], &kv.value[..], kv.mod_revision), (&b"a"[..], &b""[..], revision + 1));
 }
 
 #[tokio::test]
-async fn refused_watches_say_why_and_leave_the_stream() {
+async fn refused_watches_get_a_reason_and_keep_the_stream_open() {
     let member = Member::start().await;
     let mut client = member.client().await;
     for value in ["1", "2", "3"] {
@@ -122,11 +122,11 @@ async fn refused_watches_say_why_and_leave_the_stream() {
     watching.create(WatchCreateRequest { watch_id: 6, ..on("b") }).await;
     let twice = watching.create(WatchCreateRequest { watch_id: 6, ..on("c") }).await;
     assert_eq!(twice.cancel_reason, "mvcc: duplicate watch ID provided on the WatchStream");
-    put(&mut client, "b", "still told").await;
+    put(&mut client, "b", "still delivered").await;
     assert_eq!(watching.next().await.watch_id, 6);
 }
 
-/// A client that does not read gets everything once it does, and delays nobody.
+/// A client that does not read gets everything once it does, and does not delay writers.
 #[tokio::test]
 async fn a_slow_reader_loses_nothing() {
     let member = Member::start().await;

@@ -1,4 +1,4 @@
-//! Many keys under one prefix: read page by page, and all at once by clients that do not read the answer.
+//! Many keys under one prefix: read page by page, and all at once by clients that do not read the response.
 
 use crate::edge_client::{Client as RawClient, Reader, in_time};
 use crate::harness::{self, Member};
@@ -15,20 +15,20 @@ use std::time::{Duration, Instant};
 const KEYS: usize = 1_000_000;
 const VALUE_BYTES: usize = 256;
 const PAGE: usize = 500;
-/// Keys of a long answer, about 7 MB.
+/// Keys of a long response, about 7 MB.
 const ANSWER_KEYS: usize = 25_000;
-/// Such answers that are asked for and not read.
+/// The number of such responses that are requested and not read.
 const UNREAD: usize = 300;
-/// Txns that answer with as many.
+/// The number of txns with responses of that size.
 const TXNS: usize = 80;
 const CONNECTIONS: usize = 6;
-/// So many of the ranges have begun when memory is looked at; the budget has room for a few more.
+/// Memory is measured once this many range responses have started. The budget allows a few more.
 const BEGUN: usize = 240;
-/// And so many of the txns.
+/// The same for txns.
 const TXNS_BEGUN: usize = 6;
-/// Bytes of an answer that a client takes without reading it.
+/// The flow-control window of each stream.
 const WINDOW_BYTES: u32 = 65_535;
-/// What long answers may hold together (docs/operating.md), and what their reading and the allocator may take besides.
+/// The budget of all long responses (docs/operating.md), plus overhead for reading and the allocator.
 const ANSWERS_BYTES: u64 = 128 * MIB + 96 * MIB;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -66,7 +66,7 @@ async fn fill(client: &Client, keys: usize) {
     .await;
 }
 
-/// Every page has what it should, and all together have every key once.
+/// Checks each page, and that the pages contain every key once.
 async fn read_pages(client: &Client, keys: usize) {
     let mut from = RangeRequest { limit: PAGE as i64, ..all() };
     let mut seen = 0;
@@ -97,9 +97,9 @@ async fn read_pages(client: &Client, keys: usize) {
     );
 }
 
-/// Everything in one answer, within the budget of all long answers.
+/// Everything in one response, within the budget of all long responses.
 async fn read_whole(member: &Member, keys: usize) {
-    memory::forget_peak(member);
+    memory::reset_peak(member);
     let before = memory::resident(member);
     whole::read(member, &all(), keys, |number, kv| {
         assert_eq!((&kv.key[..], &kv.value[..]), (key(number).as_bytes(), &value(number)[..]));
@@ -116,8 +116,8 @@ async fn connections(member: &Member) -> Vec<RawClient> {
     connections
 }
 
-/// The member goes on beside what nobody reads.
-async fn is_well(client: &Client, keys: usize) {
+/// The member still serves requests while responses are unread.
+async fn expect_responsive(client: &Client, keys: usize) {
     for number in [0, 7, keys - 1] {
         let short = RangeRequest { key: key(number).into(), ..RangeRequest::default() };
         assert_eq!(client.range(short).await.expect("a short range").kvs[0].value, value(number));
@@ -130,39 +130,39 @@ fn check_peak(member: &Member, before: u64, what: &str) {
     memory::check(what, memory::peak(member).saturating_sub(before), ANSWERS_BYTES);
 }
 
-/// 300 answers, 2 GB together, in the order of keys and in another.
+/// 300 responses of 2 GB in total, in key order or sorted by revision.
 async fn leave_ranges_unread(member: &Member, client: &Client, keys: usize) {
     let unread_max = memory::number("UNREAD", UNREAD);
     let mut connections = connections(member).await;
-    memory::forget_peak(member);
+    memory::reset_peak(member);
     let before = memory::resident(member);
-    let (told, mut begun) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut begun) = tokio::sync::mpsc::unbounded_channel();
     let mut asking = tokio::task::JoinSet::new();
     for number in 0..unread_max {
         let is_sorted = number < 30 && number % 10 == 9;
         let part = RangeRequest { range_end: key(ANSWER_KEYS).into(), ..all() };
         let order = if is_sorted { RangeRequest { sort_order: 2, sort_target: 3, ..part } } else { part };
         let call = slow::ask(&mut connections[number % CONNECTIONS], RANGE, &order);
-        let told = told.clone();
+        let sender = sender.clone();
         asking.spawn(async move {
-            let head = call.response.await.expect("a head");
-            // The test may be over; then nobody wants it.
-            let _ = told.send((is_sorted, Reader::new(head.into_body())));
+            let head = call.response.await.expect("response headers");
+            // The test may have dropped the receiver.
+            let _ = sender.send((is_sorted, Reader::new(head.into_body())));
         });
     }
-    drop(told);
+    drop(sender);
     let mut unread = Vec::new();
     while unread.len() < BEGUN.min(unread_max) {
-        unread.push(in_time("an answer that begins", begun.recv()).await.expect("more begin"));
+        unread.push(in_time("the start of a response", begun.recv()).await.expect("another response starts"));
     }
-    is_well(client, keys).await;
-    check_peak(member, before, &format!("{unread_max} ranges that nobody reads"));
+    expect_responsive(client, keys).await;
+    check_peak(member, before, &format!("{unread_max} unread ranges"));
 
-    // Whoever reads gets all of it, as it was.
+    // A client that starts reading gets the complete response.
     for wanted in [false, true] {
         let at = unread.iter().position(|(is_sorted, _)| *is_sorted == wanted).expect("both kinds have begun");
         let (_, mut body) = unread.swap_remove(at);
-        let whole: RangeResponse = body.next().await.expect("the answer");
+        let whole: RangeResponse = body.next().await.expect("the response");
         assert_eq!((whole.count as usize, whole.more, whole.kvs.len()), (ANSWER_KEYS, false, ANSWER_KEYS));
         if wanted {
             assert!(whole.kvs.is_sorted_by(|left, right| left.mod_revision >= right.mod_revision), "the newest first");
@@ -172,11 +172,11 @@ async fn leave_ranges_unread(member: &Member, client: &Client, keys: usize) {
             assert_eq!((&kv.key[..], &kv.value[..]), (key(number).as_bytes(), &value(number)[..]));
         }
     }
-    // Those who had to wait have their turn too, once others have gone.
+    // Queued requests start once others are cancelled.
     drop(unread);
     if unread_max > BEGUN {
-        let (_, mut last) = in_time("those who waited", begun.recv()).await.expect("they begin");
-        let last: RangeResponse = last.next().await.expect("the answer");
+        let (_, mut last) = in_time("a queued response", begun.recv()).await.expect("a queued response starts");
+        let last: RangeResponse = last.next().await.expect("the response");
         assert_eq!(last.kvs.len(), ANSWER_KEYS);
     }
     check_peak(member, before, "reading some of them");
@@ -186,40 +186,40 @@ async fn leave_ranges_unread(member: &Member, client: &Client, keys: usize) {
 async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let txns = memory::number("TXNS", TXNS);
     let mut connections = connections(member).await;
-    memory::forget_peak(member);
+    memory::reset_peak(member);
     let before = memory::resident(member);
     let part = RangeRequest { range_end: key(ANSWER_KEYS).into(), serializable: false, ..all() };
     let range = RequestOp { request: Some(Request::RequestRange(part)) };
     let put = PutRequest { key: "by txn".into(), ..PutRequest::default() };
     let put = RequestOp { request: Some(Request::RequestPut(put)) };
-    let (told, mut begun) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut begun) = tokio::sync::mpsc::unbounded_channel();
     let mut asking = tokio::task::JoinSet::new();
     for number in 0..txns {
         let success = if number % 2 == 0 { vec![range.clone()] } else { vec![put.clone(), range.clone()] };
         let request = TxnRequest { success, ..TxnRequest::default() };
         let call = slow::ask(&mut connections[number % CONNECTIONS], TXN, &request);
-        let told = told.clone();
+        let sender = sender.clone();
         asking.spawn(async move {
-            let head = call.response.await.expect("a head");
-            // The test may be over; then nobody wants it.
-            let _ = told.send(Reader::new(head.into_body()));
+            let head = call.response.await.expect("response headers");
+            // The test may have dropped the receiver.
+            let _ = sender.send(Reader::new(head.into_body()));
         });
     }
     let mut unread = Vec::new();
     while unread.len() < TXNS_BEGUN.min(txns) {
-        unread.push(in_time("an answer that begins", begun.recv()).await.expect("more begin"));
+        unread.push(in_time("the start of a response", begun.recv()).await.expect("another response starts"));
     }
-    is_well(client, keys).await;
-    check_peak(member, before, &format!("{txns} txns that nobody reads"));
-    // All have their turn, as others are read.
+    expect_responsive(client, keys).await;
+    check_peak(member, before, &format!("{txns} unread txns"));
+    // Queued txns start as others are read.
     for _ in 0..txns.min(3 * TXNS_BEGUN) {
-        let answer: TxnResponse = unread.remove(0).next().await.expect("the answer");
+        let answer: TxnResponse = unread.remove(0).next().await.expect("the response");
         let Some(Response::ResponseRange(range)) = answer.responses.last().and_then(|op| op.response.clone()) else {
-            panic!("a range is the last of them");
+            panic!("the last operation is a range");
         };
         assert_eq!((answer.succeeded, range.kvs.len()), (true, ANSWER_KEYS));
         if unread.is_empty() {
-            unread.push(in_time("an answer that begins", begun.recv()).await.expect("more begin"));
+            unread.push(in_time("the start of a response", begun.recv()).await.expect("another response starts"));
         }
     }
     drop((unread, begun, asking));
@@ -227,15 +227,15 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     if memory::program().1 {
         return;
     }
-    // More than comes from the log is refused before anything happens.
+    // A writing txn whose response would exceed the limit is refused without any effect.
     let put = PutRequest { key: "refused".into(), ..PutRequest::default() };
     let put = RequestOp { request: Some(Request::RequestPut(put)) };
     let whole = RequestOp { request: Some(Request::RequestRange(all())) };
     let too_much = vec![put, whole.clone(), whole.clone(), whole];
     let request = TxnRequest { success: too_much, ..TxnRequest::default() };
-    let (code, words) = slow::ask(&mut connections[0], TXN, &request).answer().await.grpc();
-    assert_eq!(code, "8", "{words}");
-    assert!(words.contains("come from the log"), "{words}");
+    let (code, message) = slow::ask(&mut connections[0], TXN, &request).answer().await.grpc();
+    assert_eq!(code, "8", "{message}");
+    assert!(message.contains("come from the log"), "{message}");
     let refused = client.range(RangeRequest { key: "refused".into(), ..RangeRequest::default() }).await;
     assert_eq!(refused.expect("a range").count, 0, "nothing happened");
 }

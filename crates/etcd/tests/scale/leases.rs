@@ -1,4 +1,4 @@
-//! Many leases that end in the same second.
+//! Many leases that expire in the same second.
 
 use crate::edge_client::in_time;
 use crate::memory::MIB;
@@ -11,10 +11,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const LEASES: usize = 100_000;
-/// What they may take, with a key each (docs/operating.md).
+/// Their memory limit, with one key each (docs/operating.md).
 const LEASES_BYTES: u64 = 128 * MIB;
-/// Seconds from the first grant until all end, if granting takes no longer than that.
-const UNTIL_THE_END: u64 = 30;
+/// Seconds from the first grant until all expire, if granting takes no longer than that.
+const EXPIRY_SECONDS: u64 = 30;
 /// No lease is granted for less.
 const TTL_MIN: u64 = 3;
 
@@ -22,7 +22,7 @@ fn key(number: usize) -> String {
     format!("leased/{number:06}")
 }
 
-/// Counts what lives below the leases' prefix.
+/// Counts the leased keys.
 async fn count(client: &Client) -> i64 {
     let range = RangeRequest {
         key: "leased/".into(),
@@ -34,11 +34,11 @@ async fn count(client: &Client) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_leases_end_in_the_same_second() {
+async fn many_leases_expire_in_the_same_second() {
     let _turn = harness::alone().await;
     let cluster = memory::alone("scale-leases").await;
     let leases = memory::number("LEASES", LEASES);
-    memory::forget_peak(&cluster.members[0]);
+    memory::reset_peak(&cluster.members[0]);
     let idle = memory::resident(&cluster.members[0]);
     let client = cluster.client();
     let watch = WatchCreateRequest {
@@ -48,10 +48,10 @@ async fn many_leases_end_in_the_same_second() {
         ..WatchCreateRequest::default()
     };
     let mut watching = client.watch_stream(watch).await.expect("a stream");
-    assert!(in_time("a watch", watching.next()).await.expect("it lives").expect("an answer").created);
+    assert!(in_time("a watch", watching.next()).await.expect("the watch succeeds").expect("a response").created);
 
     let begun = Instant::now();
-    // The earliest moment at which each may end, in milliseconds since then.
+    // The earliest time at which each may expire, in milliseconds since `begun`.
     let promised: Arc<Vec<AtomicU32>> = Arc::new((0..leases).map(|_| AtomicU32::new(0)).collect());
     let (granting, promises) = (client.clone(), promised.clone());
     many::in_parts(leases, move |part| {
@@ -60,7 +60,7 @@ async fn many_leases_end_in_the_same_second() {
             let mut grants = tokio::task::JoinSet::new();
             for number in part.clone() {
                 let client = client.clone();
-                let ttl = UNTIL_THE_END.saturating_sub(begun.elapsed().as_secs()).max(TTL_MIN);
+                let ttl = EXPIRY_SECONDS.saturating_sub(begun.elapsed().as_secs()).max(TTL_MIN);
                 let promise = begun.elapsed() + Duration::from_secs(ttl);
                 promised[number].store(promise.as_millis() as u32, Ordering::Relaxed);
                 grants.spawn(async move {
@@ -80,7 +80,7 @@ async fn many_leases_end_in_the_same_second() {
     .await;
 
     println!("{leases} leases with a key each were granted after {:?}", begun.elapsed());
-    // Somebody works while they end.
+    // Another client writes and reads while they expire.
     let ended = Arc::new(AtomicBool::new(false));
     let (worker, is_over) = (client.clone(), ended.clone());
     let answered = Arc::new(Mutex::new(0_u32));
@@ -88,11 +88,11 @@ async fn many_leases_end_in_the_same_second() {
     let working = tokio::spawn(async move {
         while !is_over.load(Ordering::Relaxed) {
             let put = PutRequest { key: "beside".into(), ..PutRequest::default() };
-            let revision = worker.put(put).await.expect("a put beside").header.expect("a header").revision;
+            let revision = worker.put(put).await.expect("a concurrent put").header.expect("a header").revision;
             let range = RangeRequest { key: "beside".into(), ..RangeRequest::default() };
-            let read = worker.range(range).await.expect("a read beside");
+            let read = worker.range(range).await.expect("a concurrent read");
             assert!(read.kvs[0].mod_revision >= revision, "it is linearizable");
-            *counted.lock().expect("nobody fails with it") += 1;
+            *counted.lock().expect("the mutex is not poisoned") += 1;
         }
     });
     let mut gone = vec![false; leases];
@@ -103,7 +103,10 @@ async fn many_leases_end_in_the_same_second() {
         if gone.iter().all(|&gone| gone) {
             break;
         }
-        let response = in_time("the end of a lease", watching.next()).await.expect("it lives").expect("it goes on");
+        let response = in_time("the end of a lease", watching.next())
+            .await
+            .expect("the watch succeeds")
+            .expect("the stream is open");
         let now = begun.elapsed();
         for event in response.events {
             assert_eq!(event.r#type, EventType::Delete as i32);
@@ -117,10 +120,10 @@ async fn many_leases_end_in_the_same_second() {
         }
     }
     ended.store(true, Ordering::Relaxed);
-    working.await.expect("all that was asked beside was answered");
+    working.await.expect("all concurrent requests succeed");
     assert_eq!(count(&client).await, 0, "all keys are gone");
     assert_eq!(client.lease_list().await.expect("a list").leases.len(), 0, "all leases are gone");
-    assert!(*answered.lock().expect("nobody fails with it") > 10, "the member went on answering");
-    println!("the first key went after {first_end:?}, the last after {last_end:?}");
+    assert!(*answered.lock().expect("the mutex is not poisoned") > 10, "the member kept serving");
+    println!("the first key expired after {first_end:?}, the last after {last_end:?}");
     memory::check(&format!("{leases} leases"), memory::peak(&cluster.members[0]).saturating_sub(idle), LEASES_BYTES);
 }

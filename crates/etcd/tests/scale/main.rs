@@ -1,8 +1,8 @@
-//! Much of everything: keys, watchers, leases, and clients that do not read. Real processes on loopback.
+//! Large numbers of keys, watchers, leases, and clients that do not read. Real processes on loopback.
 //!
-//! What is asserted is memory and correctness, never how long something took. By hand the same stories measure any etcd, in
-//! any number; docs/performance.md has the figures and the commands. With `QUORATE_SCALE_PROGRAM` they run that program and
-//! print what they would assert of memory, and `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS` and `_LEASES` set how many there are.
+//! The tests assert memory use and correctness, never duration. They can also measure any etcd at any scale;
+//! docs/performance.md has the figures and commands. With `QUORATE_SCALE_PROGRAM`, they run that program and only print
+//! its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS` and `_LEASES` set the counts.
 
 #[path = "../edge/client.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]

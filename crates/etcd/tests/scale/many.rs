@@ -1,4 +1,4 @@
-//! Making much of it.
+//! Bulk loading.
 
 use client::Client;
 use proto::etcdserverpb::request_op::Request;
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Operations of one txn (`--max-txn-ops`).
 pub const OPS: usize = 128;
-/// Requests under way.
+/// Concurrent requests.
 const WORKERS: usize = 16;
 
 /// Puts in one txn.
@@ -18,7 +18,7 @@ pub async fn put_all(client: &Client, puts: impl Iterator<Item = PutRequest>) {
     assert!(answer.succeeded);
 }
 
-/// Does `work` for each part of `0..count` of [`OPS`], many at a time.
+/// Runs `work` concurrently on `0..count`, in chunks of [`OPS`].
 pub async fn in_parts<F>(count: usize, work: impl Fn(std::ops::Range<usize>) -> F + Send + Sync + 'static)
 where
     F: Future<Output = ()> + Send,

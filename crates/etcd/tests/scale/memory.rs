@@ -1,16 +1,16 @@
-//! What a process uses, as the kernel counts it.
+//! The memory use of a process, as the kernel reports it.
 
 use crate::harness::{self, Cluster, Member};
 use std::path::PathBuf;
 
 pub const MIB: u64 = 1 << 20;
 
-/// Forgets the high-water mark: from here on it is counted anew.
-pub fn forget_peak(member: &Member) {
+/// Resets the high-water mark.
+pub fn reset_peak(member: &Member) {
     std::fs::write(format!("/proc/{}/clear_refs", member.pid()), "5").expect("a child's counters can be reset");
 }
 
-/// The most resident memory since then, in bytes (VmHWM).
+/// The peak resident memory since the last reset, in bytes (VmHWM).
 pub fn peak(member: &Member) -> u64 {
     member.memory_bytes("VmHWM")
 }
@@ -20,7 +20,7 @@ pub fn resident(member: &Member) -> u64 {
     member.memory_bytes("VmRSS")
 }
 
-/// The program that is looked at, and whether it is only measured.
+/// The program under test, and whether its memory is only printed, not asserted.
 pub fn program() -> (PathBuf, bool) {
     match std::env::var_os("QUORATE_SCALE_PROGRAM") {
         Some(program) => (program.into(), true),
@@ -28,7 +28,7 @@ pub fn program() -> (PathBuf, bool) {
     }
 }
 
-/// One member of it that leads.
+/// Starts a single-member cluster of that program.
 pub async fn alone(title: &str) -> Cluster {
     let mut cluster = Cluster::plan_of(title, vec![program().0], &["--unsafe-no-fsync"]);
     cluster.start_all();
@@ -36,13 +36,13 @@ pub async fn alone(title: &str) -> Cluster {
     cluster
 }
 
-/// How many of something there are.
+/// The count in `QUORATE_SCALE_<name>`, or the default.
 pub fn number(name: &str, usual: usize) -> usize {
     let given = std::env::var(format!("QUORATE_SCALE_{name}"));
     given.map_or(usual, |given| given.parse().expect("QUORATE_SCALE_… is a number"))
 }
 
-/// Says what was used, and that it is no more than it may be.
+/// Prints the memory use and asserts its limit.
 pub fn check(what: &str, bytes: u64, bytes_max: u64) {
     println!("{what}: {} MiB", bytes / MIB);
     assert!(program().1 || bytes <= bytes_max, "{what} took {} MiB, not {}", bytes / MIB, bytes_max / MIB);

@@ -1,7 +1,7 @@
 //! Ten thousand watchers of prefixes in which nothing happens, while others write as fast as they can.
 
 use crate::edge_client::in_time;
-use crate::harness::{self, PATIENCE};
+use crate::harness::{self, TIMEOUT};
 use crate::memory::{self, MIB};
 use crate::watchers::{WATCHERS_PER_STREAM, open_stream};
 use client::{Client, WatchStream};
@@ -15,7 +15,7 @@ const KEYS: usize = 10_000;
 const WRITERS: usize = 64;
 const PUTS_PER_WRITER: usize = 400;
 const VALUE_BYTES: usize = 512;
-/// What writing may take beside them: what waits for Hub, and Store's own (docs/operating.md).
+/// The memory limit for the writes: Hub's queue and Store's own data (docs/operating.md).
 const WRITING_BYTES: u64 = 64 * MIB;
 
 fn prefix(name: String) -> WatchCreateRequest {
@@ -34,11 +34,12 @@ async fn write(client: Client, writer: usize) {
     }
 }
 
-/// Each revision once, in order; those who watch everything that is written see that nothing is left out.
+/// Checks that a watch of all written keys receives each revision once, in order.
 async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
     let mut next = first;
     while next <= last {
-        let response = in_time("an event", stream.next()).await.expect("the stream lives").expect("it goes on");
+        let response =
+            in_time("an event", stream.next()).await.expect("the stream has no error").expect("the stream is open");
         assert!(!response.canceled, "{response:?}");
         for event in response.events {
             assert_eq!(event.kv.expect("an event has a key").mod_revision, next);
@@ -48,14 +49,14 @@ async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_thousand_watchers_of_other_prefixes_hold_up_nobody() {
+async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
     let _turn = harness::alone().await;
     let cluster = memory::alone("scale-prefixes").await;
     let member = &cluster.members[0];
     let clients: Vec<Client> = (0..CONNECTIONS).map(|_| member.client()).collect();
     let mut opening = tokio::task::JoinSet::new();
     for stream in 0..STREAMS {
-        // Half of them before the keys that are written, half behind, and all begin like them.
+        // Half sort before the written keys and half after. All share a prefix with them.
         let side = if stream % 2 == 0 { "writtem" } else { "writtex" };
         let number = move |watch: usize| stream * WATCHERS_PER_STREAM + watch;
         let create = move |watch: usize| prefix(format!("{side}/{:06}/", number(watch)));
@@ -69,7 +70,7 @@ async fn ten_thousand_watchers_of_other_prefixes_hold_up_nobody() {
     let writer = &clients[0];
     let header = writer.status().await.expect("a status").header.expect("a header");
     let (first, last) = (header.revision + 1, header.revision + (WRITERS * PUTS_PER_WRITER) as i64);
-    memory::forget_peak(member);
+    memory::reset_peak(member);
     let before = memory::resident(member);
 
     let begun = Instant::now();
@@ -78,20 +79,21 @@ async fn ten_thousand_watchers_of_other_prefixes_hold_up_nobody() {
     for number in 0..WRITERS {
         writing.spawn(write(clients[number % CONNECTIONS].clone(), number));
     }
-    tokio::time::timeout(4 * PATIENCE, writing.join_all()).await.expect("who writes is answered");
+    tokio::time::timeout(4 * TIMEOUT, writing.join_all()).await.expect("the writes finish");
     println!("{} puts answered after {:?}", WRITERS * PUTS_PER_WRITER, begun.elapsed());
     memory::check("writing beside 10,000 watchers of prefixes", memory::peak(member) - before, WRITING_BYTES);
-    // Who comes now is told too, however many others there are.
+    // A new watch gets its events too.
     let begun = Instant::now();
     let create = prefix("late/".to_owned());
     let mut late = in_time("a stream", writer.watch_stream(create)).await.expect("a stream");
-    let created = in_time("a watch", late.next()).await.expect("the stream lives").expect("an answer");
+    let created = in_time("a watch", late.next()).await.expect("the stream has no error").expect("a response");
     assert!(created.created && created.header.expect("a header").revision == last);
     let put = PutRequest { key: "late/1".into(), value: "v".into(), ..PutRequest::default() };
     writer.put(put).await.expect("a put");
-    let told = in_time("an event", late.next()).await.expect("the stream lives").expect("it goes on");
-    println!("a watch that comes then is created and told its first event after {:?}", begun.elapsed());
-    assert_eq!(told.events.len(), 1);
-    assert_eq!(told.events[0].kv.as_ref().expect("a key").mod_revision, last + 1);
-    reading.await.expect("the witness is told everything, once and in order");
+    let response =
+        in_time("an event", late.next()).await.expect("the stream has no error").expect("the stream is open");
+    println!("a new watch got its first event after {:?}", begun.elapsed());
+    assert_eq!(response.events.len(), 1);
+    assert_eq!(response.events[0].kv.as_ref().expect("a key").mod_revision, last + 1);
+    reading.await.expect("the watch receives every event once and in order");
 }

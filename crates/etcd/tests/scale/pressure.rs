@@ -1,4 +1,4 @@
-//! More writes than may wait, while nobody leads.
+//! More writes than can be queued while there is no leader.
 
 use crate::harness::{self, Cluster};
 use crate::memory::{self, MIB};
@@ -8,20 +8,20 @@ use std::collections::BTreeMap;
 
 const PUTS: usize = 80;
 const VALUE_BYTES: usize = 1_400_000;
-/// What may wait (`HELD_PROPOSAL_BYTES_MAX`).
+/// The queue limit (`HELD_PROPOSAL_BYTES_MAX`).
 const HELD_BYTES: usize = 64 << 20;
-/// What the member may use for it: it is there once, and comes in pieces that are put together.
+/// The memory limit: one copy of the queued writes, plus buffers for reassembling them.
 const MEMORY_BYTES: u64 = 64 * MIB + 128 * MIB;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_that_cannot_wait_are_refused_at_once_and_the_others_in_time() {
+async fn writes_above_the_queue_limit_are_refused_and_the_rest_time_out() {
     let _turn = harness::alone().await;
     let mut cluster = Cluster::start("scale-pressure", 3, &["--unsafe-no-fsync"]).await;
     cluster.members[1].kill();
     cluster.members[2].kill();
     let member = &cluster.members[0];
-    harness::until("nobody leads", async || (member.status().await?.leader == 0).then_some(())).await;
-    memory::forget_peak(member);
+    harness::until("there is no leader", async || (member.status().await?.leader == 0).then_some(())).await;
+    memory::reset_peak(member);
     let before = memory::resident(member);
     let mut connection = slow::connect(member, 65_535).await;
     let calls: Vec<_> = (0..PUTS)
@@ -35,7 +35,7 @@ async fn writes_that_cannot_wait_are_refused_at_once_and_the_others_in_time() {
     for call in calls {
         *outcomes.entry(call.answer().await.grpc()).or_default() += 1;
     }
-    let of = |code: &str, words: &str| outcomes.get(&(code.to_owned(), words.to_owned())).copied().unwrap_or(0);
+    let of = |code: &str, message: &str| outcomes.get(&(code.to_owned(), message.to_owned())).copied().unwrap_or(0);
     let refused = of("2", "etcdserver: too many requests");
     let late = of("14", "etcdserver: request timed out");
     assert_eq!(late, HELD_BYTES / (VALUE_BYTES + 40), "{outcomes:?}");
@@ -44,7 +44,7 @@ async fn writes_that_cannot_wait_are_refused_at_once_and_the_others_in_time() {
     println!("{PUTS} writes that wait: {} MiB more", more / MIB);
     assert!(more <= MEMORY_BYTES, "it took {} MiB", more / MIB);
 
-    // With the others back it goes on as if nothing had been.
+    // The member recovers when the others return.
     cluster.start_all();
     cluster.leader().await;
     let client = cluster.client();
@@ -55,6 +55,6 @@ async fn writes_that_cannot_wait_are_refused_at_once_and_the_others_in_time() {
         count_only: true,
         ..RangeRequest::default()
     };
-    assert_eq!(client.range(range).await.expect("a count").count, 0, "what was given up never happens");
-    cluster.same_everywhere().await;
+    assert_eq!(client.range(range).await.expect("a count").count, 0, "dropped writes are not applied");
+    cluster.wait_until_consistent().await;
 }

@@ -1,4 +1,4 @@
-//! Clients that ask and read when the test wants it.
+//! Clients that read responses only when the test decides.
 
 use crate::edge_client::{Call, Client, frame};
 use crate::harness::Member;
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::net::TcpStream;
 
-/// A connection of such a client, which takes so many bytes of an answer without reading it.
+/// Connects with this flow-control window for each stream.
 pub async fn connect(member: &Member, window_bytes: u32) -> Client {
     let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("the member listens");
     let mut builder = h2::client::Builder::new();
@@ -14,9 +14,9 @@ pub async fn connect(member: &Member, window_bytes: u32) -> Client {
     Client::with(stream, &builder).await
 }
 
-/// Asks. The answer waits to be read.
+/// Sends a request without reading the response.
 pub fn ask(client: &mut Client, path: &str, request: &impl Message) -> Call {
     let mut call = client.begin(path, &[]);
-    call.send.send_data(Bytes::from(frame(&request.encode_to_vec())), true).expect("the connection lives");
+    call.send.send_data(Bytes::from(frame(&request.encode_to_vec())), true).expect("the connection is open");
     call
 }

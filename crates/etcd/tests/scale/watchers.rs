@@ -1,7 +1,7 @@
 //! Ten thousand watchers of one key, of which one in a hundred does not read.
 
 use crate::edge_client::{Reader, frame, in_time};
-use crate::harness::{self, PATIENCE};
+use crate::harness::{self, TIMEOUT};
 use crate::memory::{self, MIB};
 use crate::slow;
 use client::{Client, WatchStream};
@@ -16,20 +16,19 @@ const STREAMS: usize = 99;
 pub const WATCHERS_PER_STREAM: usize = 100;
 const PUTS: i64 = 40;
 const VALUE_BYTES: usize = 256;
-/// What ten thousand watchers may take that wait for events, and what telling them may take besides
-/// (docs/operating.md).
+/// The memory limits for ten thousand idle watchers, and for delivering events to them (docs/operating.md).
 const WAITING_BYTES: u64 = 64 * MIB;
-const TELLING_BYTES: u64 = 64 * MIB;
+const DELIVERY_BYTES: u64 = 64 * MIB;
 
 fn create() -> WatchCreateRequest {
     WatchCreateRequest { key: "watched".into(), ..WatchCreateRequest::default() }
 }
 
-/// What each watch of a stream was told last.
+/// The next expected revision of each watch on a stream.
 #[derive(Default)]
-struct Told(BTreeMap<i64, i64>);
+struct Cursors(BTreeMap<i64, i64>);
 
-impl Told {
+impl Cursors {
     /// Each event once, in order.
     fn take(&mut self, response: &WatchResponse, first: i64) {
         assert!(!response.canceled, "{response:?}");
@@ -47,24 +46,25 @@ impl Told {
     }
 }
 
-/// A stream on which watches have been created, each as `create` says of its number.
+/// Opens a stream and creates its watches. `create` builds the request for each index.
 pub async fn open_stream(client: Client, create: impl Fn(usize) -> WatchCreateRequest) -> WatchStream {
     let mut stream = client.watch_stream(create(0)).await.expect("a stream");
     for number in 0..WATCHERS_PER_STREAM {
         if number > 0 {
             stream.create(create(number)).await;
         }
-        let created = in_time("a watch", stream.next()).await.expect("the stream lives").expect("an answer");
+        let created = in_time("a watch", stream.next()).await.expect("the stream has no error").expect("a response");
         assert!(created.created && !created.canceled);
     }
     stream
 }
 
 async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
-    let mut told = Told::default();
-    while !told.is_complete(last) {
-        let response = in_time("an event", stream.next()).await.expect("the stream lives").expect("it goes on");
-        told.take(&response, first);
+    let mut cursors = Cursors::default();
+    while !cursors.is_complete(last) {
+        let response =
+            in_time("an event", stream.next()).await.expect("the stream has no error").expect("the stream is open");
+        cursors.take(&response, first);
     }
 }
 
@@ -74,7 +74,7 @@ async fn ten_thousand_watchers_of_one_key_and_some_do_not_read() {
     let cluster = memory::alone("scale-watchers").await;
     let member = &cluster.members[0];
     let clients: Vec<Client> = (0..CONNECTIONS).map(|_| member.client()).collect();
-    memory::forget_peak(member);
+    memory::reset_peak(member);
     let idle = memory::resident(member);
 
     let mut opening = tokio::task::JoinSet::new();
@@ -87,16 +87,16 @@ async fn ten_thousand_watchers_of_one_key_and_some_do_not_read() {
     for _ in 0..WATCHERS_PER_STREAM {
         let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create())) };
         let message = frame(&prost::Message::encode_to_vec(&request));
-        call.send.send_data(message.into(), false).expect("the connection lives");
+        call.send.send_data(message.into(), false).expect("the connection is open");
     }
     let mut slow = Reader::new(call.body().await);
     for _ in 0..WATCHERS_PER_STREAM {
-        let created: WatchResponse = slow.next().await.expect("an answer");
+        let created: WatchResponse = slow.next().await.expect("a response");
         assert!(created.created && !created.canceled);
     }
     memory::check("10,000 watchers that wait", memory::peak(member) - idle, WAITING_BYTES);
 
-    memory::forget_peak(member);
+    memory::reset_peak(member);
     let before = memory::resident(member);
     let writer = &clients[0];
     let header = writer.status().await.expect("a status").header.expect("a header");
@@ -108,19 +108,19 @@ async fn ten_thousand_watchers_of_one_key_and_some_do_not_read() {
         let put = PutRequest { key: "watched".into(), value: vec![b'v'; VALUE_BYTES].into(), ..PutRequest::default() };
         writer.put(put).await.expect("a put");
     }
-    // One stream is not read, and all others are told everything.
-    tokio::time::timeout(4 * PATIENCE, reading.join_all()).await.expect("those who read are told");
-    println!("all that read were told {PUTS} events each after {:?}", begun.elapsed());
-    memory::check("telling them", memory::peak(member).saturating_sub(before), TELLING_BYTES);
+    // One stream is not read. All others receive every event.
+    tokio::time::timeout(4 * TIMEOUT, reading.join_all()).await.expect("all readers get their events");
+    println!("all readers received {PUTS} events each after {:?}", begun.elapsed());
+    memory::check("delivering events", memory::peak(member).saturating_sub(before), DELIVERY_BYTES);
 
-    // It was behind, and now it reads: it is told everything too.
-    let mut told = Told::default();
-    while !told.is_complete(last) {
-        let response = tokio::time::timeout(PATIENCE, slow.next::<WatchResponse>()).await.expect("it is told");
-        told.take(&response.expect("the stream goes on"), first);
+    // Once the slow stream is read, it receives every event too.
+    let mut cursors = Cursors::default();
+    while !cursors.is_complete(last) {
+        let response = tokio::time::timeout(TIMEOUT, slow.next::<WatchResponse>()).await.expect("a message arrives");
+        cursors.take(&response.expect("the stream is open"), first);
     }
-    memory::check("telling those who were behind", memory::peak(member).saturating_sub(before), TELLING_BYTES);
-    // Nothing comes twice.
+    memory::check("delivering to the slow stream", memory::peak(member).saturating_sub(before), DELIVERY_BYTES);
+    // There are no duplicates.
     let silence = tokio::time::timeout(Duration::from_millis(200), slow.next::<WatchResponse>()).await;
     assert!(silence.is_err(), "{silence:?}");
 }

@@ -1,4 +1,4 @@
-//! All keys in one answer, looked at as it comes and forgotten.
+//! Checks a response with all keys incrementally, without buffering it.
 
 use crate::edge_client::{Reader, data};
 use crate::harness::Member;
@@ -10,23 +10,23 @@ use proto::methods::path;
 use proto::mvccpb::KeyValue;
 
 const WINDOW_BYTES: u32 = 1 << 20;
-/// Of a range's answer: the keys (field 2, with a length).
+/// The protobuf tag of `RangeResponse::kvs` (field 2, length-delimited).
 const KVS: u64 = 2 << 3 | 2;
 
-/// Keys as they come, and what stands beside them.
-struct Seen<C> {
+/// Checks keys as they arrive, and collects the other fields.
+struct Decoder<C> {
     check: C,
     keys: usize,
-    beside: BytesMut,
+    other_fields: BytesMut,
 }
 
-impl<C: FnMut(usize, &KeyValue)> Seen<C> {
-    /// Takes the next field, if it is there as a whole.
+impl<C: FnMut(usize, &KeyValue)> Decoder<C> {
+    /// Consumes the next field, if it is complete.
     fn take(&mut self, bytes: &mut BytesMut) -> bool {
         let mut rest = &bytes[..];
         let (Ok(key), whole) = (prost::encoding::decode_varint(&mut rest), rest) else { return false };
         let Ok(number) = prost::encoding::decode_varint(&mut rest) else { return false };
-        // Lengths and numbers are all that this message has.
+        // This message has only length-delimited and varint fields.
         let length = if key & 7 == 2 { number as usize } else { 0 };
         if rest.len() < length {
             return false;
@@ -35,8 +35,8 @@ impl<C: FnMut(usize, &KeyValue)> Seen<C> {
             (self.check)(self.keys, &KeyValue::decode(&rest[..length]).expect("a key"));
             self.keys += 1;
         } else {
-            prost::encoding::encode_varint(key, &mut self.beside);
-            self.beside.extend_from_slice(&whole[..whole.len() - rest.len() + length]);
+            prost::encoding::encode_varint(key, &mut self.other_fields);
+            self.other_fields.extend_from_slice(&whole[..whole.len() - rest.len() + length]);
         }
         let taken = bytes.len() - rest.len() + length;
         bytes.advance(taken);
@@ -44,8 +44,7 @@ impl<C: FnMut(usize, &KeyValue)> Seen<C> {
     }
 }
 
-/// One range of everything is as long as it is, and holds no more of the member's memory than a short one; the same in
-/// parts. `check` looks at each key, by its number.
+/// Reads all keys with one Range, then with RangeStream. Calls `check` with each key and its index.
 pub async fn read(member: &Member, all: &RangeRequest, keys: usize, check: impl Fn(usize, &KeyValue)) {
     let mut connection = slow::connect(member, WINDOW_BYTES).await;
     let mut body = slow::ask(&mut connection, path::RANGE, all).body().await;
@@ -56,16 +55,16 @@ pub async fn read(member: &Member, all: &RangeRequest, keys: usize, check: impl 
     bytes.advance(1);
     let length = bytes.get_u32() as usize;
     let mut read = bytes.len();
-    let mut seen = Seen { check: &check, keys: 0, beside: BytesMut::new() };
+    let mut decoder = Decoder { check: &check, keys: 0, other_fields: BytesMut::new() };
     loop {
-        while seen.take(&mut bytes) {}
+        while decoder.take(&mut bytes) {}
         let Some(piece) = data(&mut body).await else { break };
         read += piece.len();
         bytes.extend_from_slice(&piece);
     }
-    assert_eq!((read, bytes.len(), seen.keys), (length, 0, keys), "the message is as long as it says");
-    let beside = RangeResponse::decode(seen.beside).expect("what stands beside the keys");
-    assert_eq!((beside.count as usize, beside.more, beside.header.is_some()), (keys, false, true));
+    assert_eq!((read, bytes.len(), decoder.keys), (length, 0, keys), "the message has its declared length");
+    let other_fields = RangeResponse::decode(decoder.other_fields).expect("the other fields");
+    assert_eq!((other_fields.count as usize, other_fields.more, other_fields.header.is_some()), (keys, false, true));
     println!("a range of {keys} keys has {length} bytes");
     if memory::program().1 {
         return;

@@ -13,25 +13,25 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The serial number of the certificate that is revoked.
 const REVOKED: u64 = 4711;
 
-/// Everything that the tests of this program show and trust.
+/// All certificates that these tests present or trust.
 pub struct Certificates {
     pub authority: PathBuf,
-    /// Another one, of which the members have not heard.
-    pub stranger: PathBuf,
+    /// An authority that the members do not trust.
+    pub unknown_authority: PathBuf,
     pub revoked: PathBuf,
-    /// What the members show.
+    /// The members' certificate.
     pub member: Pair,
-    /// What every port accepts.
+    /// Accepted by every port.
     pub good: Pair,
     pub expired: Pair,
     pub early: Pair,
     pub foreign: Pair,
     /// Made for servers only.
     pub for_servers: Pair,
-    pub recalled: Pair,
+    pub revoked_pair: Pair,
     pub self_signed: Pair,
-    /// Trusted, with a name that is not let in.
-    pub uninvited: Pair,
+    /// Trusted, with a name that is not allowed.
+    pub not_allowed: Pair,
     /// Trusted, for an address from which no test connects.
     pub elsewhere: Pair,
 }
@@ -39,7 +39,7 @@ pub struct Certificates {
 impl Certificates {
     pub fn make(directory: &Path) -> Certificates {
         let authority = issuer("test authority");
-        let stranger = issuer("unknown test authority");
+        let unknown_authority = issuer("unknown test authority");
         let save = |name: &str, text: &str| {
             let path = directory.join(name);
             std::fs::write(&path, text).expect("the directory can be written");
@@ -62,26 +62,26 @@ impl Certificates {
         let now = SystemTime::now();
         Certificates {
             authority: save("ca.pem", &authority.pem()),
-            stranger: save("stranger.pem", &stranger.pem()),
+            unknown_authority: save("stranger.pem", &unknown_authority.pem()),
             revoked: save("crl.pem", &revoked(&authority)),
             member: sign("member", ours, &|_| {}),
             good: sign("good", ours, &|_| {}),
             expired: sign("expired", ours, &|wanted| wanted.not_after = (now - DAY).into()),
             early: sign("early", ours, &|wanted| wanted.not_before = (now + DAY).into()),
-            foreign: sign("foreign", Some(&stranger), &|_| {}),
+            foreign: sign("foreign", Some(&unknown_authority), &|_| {}),
             for_servers: sign("for-servers", ours, &|wanted| {
                 wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
             }),
-            recalled: sign("recalled", ours, &|wanted| wanted.serial_number = Some(REVOKED.into())),
+            revoked_pair: sign("recalled", ours, &|wanted| wanted.serial_number = Some(REVOKED.into())),
             self_signed: sign("self-signed", None, &|_| {}),
-            uninvited: sign("uninvited", ours, &|wanted| {
+            not_allowed: sign("uninvited", ours, &|wanted| {
                 wanted.distinguished_name.push(DnType::CommonName, "uninvited");
                 wanted.subject_alt_names = vec![SanType::IpAddress([127, 0, 0, 1].into())];
             }),
             elsewhere: sign("elsewhere", ours, &|wanted| {
-                // The name is allowed. No server is asked for the address of a wildcard.
-                let friends = SanType::DnsName("*.example".try_into().unwrap());
-                wanted.subject_alt_names = vec![SanType::IpAddress([10, 9, 9, 9].into()), friends];
+                // The wildcard matches the allowed name and causes no DNS lookup.
+                let wildcard = SanType::DnsName("*.example".try_into().unwrap());
+                wanted.subject_alt_names = vec![SanType::IpAddress([10, 9, 9, 9].into()), wildcard];
             }),
         }
     }
@@ -90,7 +90,7 @@ impl Certificates {
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
 /// The host name that clients and members have to have.
-fn friend() -> SanType {
+fn allowed_name() -> SanType {
     SanType::DnsName("friend.example".try_into().unwrap())
 }
 
@@ -98,7 +98,7 @@ fn usual(name: &str) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     parameters.distinguished_name = rcgen::DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, name);
-    parameters.subject_alt_names = vec![SanType::IpAddress([127, 0, 0, 1].into()), friend()];
+    parameters.subject_alt_names = vec![SanType::IpAddress([127, 0, 0, 1].into()), allowed_name()];
     parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     let now = SystemTime::now();
     (parameters.not_before, parameters.not_after) = ((now - 3 * DAY).into(), (now + 90 * DAY).into());

@@ -1,4 +1,4 @@
-//! A member whose ports all speak TLS: which connections each of them refuses, and what both sides are told.
+//! Members with TLS on all ports: which connections each port refuses, and the errors on both sides.
 
 mod certificates;
 mod connections;

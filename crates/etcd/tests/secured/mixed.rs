@@ -18,7 +18,7 @@ fn secure(cluster: &mut Cluster, flags: &[&str]) {
     }
 }
 
-/// Every member takes a put that all see, also when the leader has changed, and all have the same data then.
+/// A put through any member reaches all, also after a leader change, and all end with the same data.
 async fn works(mut cluster: Cluster) {
     cluster.start_all();
     let leader = cluster.leader().await;
@@ -38,7 +38,7 @@ async fn works(mut cluster: Cluster) {
             }
         }
     }
-    cluster.same_everywhere().await;
+    cluster.wait_until_consistent().await;
 }
 
 async fn with(title: &str, theirs: PathBuf) {

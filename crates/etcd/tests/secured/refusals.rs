@@ -1,12 +1,12 @@
 use crate::certificates::Certificates;
 use crate::connections::{first_line, get, socket};
-use crate::harness::{PATIENCE, until};
+use crate::harness::{TIMEOUT, until};
 use crate::targets::{Members, Purpose, Target};
 use std::path::Path;
 use tls::{ClientSettings, Pair, Protocol, Trust, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// A certificate that is refused, the words of the client's error, and those of the member's log.
+/// Name, refused certificate, and fragments of the client's error and of the member's log.
 type Case = (&'static str, fn(&Certificates) -> Option<&Pair>, &'static str, &'static str);
 
 const CASES: [Case; 7] = [
@@ -15,7 +15,7 @@ const CASES: [Case; 7] = [
     ("another authority", |all| Some(&all.foreign), "it does not trust the authority", "unknown authority"),
     ("self-signed", |all| Some(&all.self_signed), "it does not trust the authority", "authority"),
     ("for servers only", |all| Some(&all.for_servers), "not made for this use", "client"),
-    ("revoked", |all| Some(&all.recalled), "is revoked", "revoked"),
+    ("revoked", |all| Some(&all.revoked_pair), "is revoked", "revoked"),
     ("none", |_| None, "it requires a certificate, and none was sent", "sent no certificate"),
 ];
 
@@ -28,7 +28,7 @@ fn settings(authority: &Path, pair: Option<&Pair>, version: Version) -> ClientSe
     }
 }
 
-/// Counts what was refused, and collects what was not as it should be.
+/// Counts refusals and collects unexpected results.
 #[derive(Default)]
 struct Verdict {
     refused: usize,
@@ -36,10 +36,10 @@ struct Verdict {
 }
 
 impl Verdict {
-    fn refusal(&mut self, what: &str, target: Target, came: Result<String, String>, words: &str) {
+    fn refusal(&mut self, what: &str, target: Target, result: Result<String, String>, fragment: &str) {
         self.refused += 1;
-        if !came.as_ref().is_err_and(|error| error.contains(words)) {
-            self.wrong.push(format!("{what} at {target:?}: {came:?}, expected an error with {words:?}"));
+        if !result.as_ref().is_err_and(|error| error.contains(fragment)) {
+            self.wrong.push(format!("{what} at {target:?}: {result:?}, expected an error with {fragment:?}"));
         }
     }
 }
@@ -53,28 +53,28 @@ async fn every_port_refuses_with_the_cause() {
         for version in [Version::Tls12, Version::Tls13] {
             let what = |name: &str| format!("{name}, {version:?}");
             let good = settings(&certificates.authority, Some(&certificates.good), version);
-            let came = get(good.clone(), target.port, target.path()).await;
-            assert_eq!(came.as_deref(), Ok("HTTP/1.1 200 OK"), "{} at {target:?}", what("a good certificate"));
+            let result = get(good.clone(), target.port, target.path()).await;
+            assert_eq!(result.as_deref(), Ok("HTTP/1.1 200 OK"), "{} at {target:?}", what("a good certificate"));
 
             for (name, pair, at_client, _) in CASES {
                 let shown = settings(&certificates.authority, pair(certificates), version);
                 verdict.refusal(&what(name), target, get(shown, target.port, target.path()).await, at_client);
             }
-            let uninvited = settings(&certificates.authority, Some(&certificates.uninvited), version);
-            let came = get(uninvited, target.port, target.path()).await;
-            verdict.refusal(&what("not on the list"), target, came, "valid but not allowed here");
+            let not_allowed = settings(&certificates.authority, Some(&certificates.not_allowed), version);
+            let result = get(not_allowed, target.port, target.path()).await;
+            verdict.refusal(&what("not on the list"), target, result, "valid but not allowed here");
             // The client refuses too.
-            let strict = settings(&certificates.stranger, Some(&certificates.good), version);
-            let came = get(strict, target.port, target.path()).await;
-            verdict.refusal(&what("a member of another authority"), target, came, "unknown authority");
+            let strict = settings(&certificates.unknown_authority, Some(&certificates.good), version);
+            let result = get(strict, target.port, target.path()).await;
+            verdict.refusal(&what("a member of another authority"), target, result, "unknown authority");
             let other = ClientSettings { server_name: Some("other.example".to_owned()), ..good };
-            let came = get(other, target.port, target.path()).await;
-            verdict.refusal(&what("a member of another name"), target, came, "other.example");
+            let result = get(other, target.port, target.path()).await;
+            verdict.refusal(&what("a member of another name"), target, result, "other.example");
 
             if target.purpose != Purpose::Clients {
                 let elsewhere = settings(&certificates.authority, Some(&certificates.elsewhere), version);
-                let came = get(elsewhere, target.port, target.path()).await;
-                verdict.refusal(&what("of another address"), target, came, "closed");
+                let result = get(elsewhere, target.port, target.path()).await;
+                verdict.refusal(&what("of another address"), target, result, "closed");
             }
         }
         verdict.refusal("an old version", target, old_version(target).await, "protocol version");
@@ -86,19 +86,19 @@ async fn every_port_refuses_with_the_cause() {
     for member in &all.members {
         for (name, _, _, in_log) in CASES {
             until(&format!("the log of {} names the cause: {name}", member.name), async || {
-                let said = member.said();
-                said.lines().any(|line| line.contains("rejected connection") && line.contains(in_log)).then_some(())
+                let output = member.output();
+                output.lines().any(|line| line.contains("rejected connection") && line.contains(in_log)).then_some(())
             })
             .await;
         }
     }
 }
 
-/// The beginning of a handshake with TLS 1.1. The answer in words, since no library here speaks it.
+/// Sends a TLS 1.1 ClientHello and describes the response. No library here supports that version.
 async fn old_version(target: Target) -> Result<String, String> {
     const TLS_1_1: [u8; 2] = [3, 2];
     const PROTOCOL_VERSION: u8 = 70;
-    // Go's: signature_algorithms (RSA-PSS and ECDSA with SHA-256) and supported_versions.
+    // As in Go: signature_algorithms (RSA-PSS and ECDSA with SHA-256) and supported_versions.
     let extensions = [&[0, 13, 0, 6, 0, 4, 8, 4, 4, 3][..], &[0, 43, 0, 3, 2], &TLS_1_1].concat();
     let hello = [&TLS_1_1[..], &[7; 32], &[0], &[0, 2, 0xc0, 0x13], &[1, 0], &[0, extensions.len() as u8], &extensions]
         .concat();
@@ -107,7 +107,7 @@ async fn old_version(target: Target) -> Result<String, String> {
     let mut stream = socket(target.port).await;
     stream.write_all(&record).await.map_err(|error| error.to_string())?;
     let mut answer = Vec::new();
-    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
+    let read = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await;
     read.map_err(|_| "no end".to_owned())?.map_err(|error| error.to_string())?;
     match answer[..] {
         [21, 3, _, 0, 2, 2, PROTOCOL_VERSION] => Err("protocol version".to_owned()),
@@ -126,7 +126,7 @@ async fn plain_text(target: Target) -> Result<String, String> {
 }
 
 #[tokio::test]
-async fn a_port_without_tls_says_so_to_a_client_with_it() {
+async fn a_tls_client_gets_a_clear_error_from_a_plain_port() {
     let all = Members::start("secured-plain").await;
     let shown = settings(&all.certificates.authority, Some(&all.certificates.good), Version::Tls13);
     let error = get(shown, all.plain, "/health").await.unwrap_err();

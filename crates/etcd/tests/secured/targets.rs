@@ -4,7 +4,7 @@ use crate::certificates::Certificates;
 use crate::harness::{Member, Ports, new_directory, our_program, until};
 use std::path::PathBuf;
 
-/// Who connects to a port.
+/// What a port serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Clients,
@@ -23,7 +23,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// Something that the port answers with status 200.
+    /// A path for which the port returns status 200.
     pub fn path(self) -> &'static str {
         if self.purpose == Purpose::Members { "/version" } else { "/health" }
     }
@@ -40,13 +40,13 @@ pub struct Members {
 }
 
 impl Members {
-    /// Started, with certificates, and a way in for clients that have one.
+    /// Starts both members, with client certificates required.
     pub async fn start(title: &str) -> Members {
         let ports = Ports::reserve();
         let directory = new_directory(title);
         let certificates = Certificates::make(&directory);
         let mut next = 0..;
-        let mut port = || ports.port(next.next().expect("numbers do not end"));
+        let mut port = || ports.port(next.next().expect("the range is unbounded"));
         let one = Member::new("one", our_program(), &directory, port(), port());
         let several = Member::new("several", our_program(), &directory, port(), port());
         let mut members = vec![one, several];
@@ -73,7 +73,7 @@ impl Members {
             member.flags(&["--initial-cluster", &pairs.join(",")]);
             secure(member, &certificates);
             member.start();
-            until("the member serves", async || member.said().contains("ready to serve").then_some(())).await;
+            until("the member serves", async || member.output().contains("ready to serve").then_some(())).await;
         }
         Members { members, targets, plain, certificates, _ports: ports, _directory: directory }
     }

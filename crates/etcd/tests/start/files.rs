@@ -1,4 +1,4 @@
-//! Members that a configuration file describes.
+//! Members that are started with a configuration file.
 
 use crate::harness::{self, Cluster, Ports};
 use client::Tls;
@@ -9,7 +9,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use tls::Authority;
 
-/// Files as others write them: what wrote it, its name, and its text with places for ports, directories and certificates.
+/// Typical files: origin, file name, and text with placeholders for ports, directories and certificates.
 const FILES: [(&str, &str, &str); 4] = [
     ("by hand, from etcd's sample", "etcd.conf.yml", include_str!("files/every-key.yml")),
     ("by k3s", "config", include_str!("files/k3s.yml")),
@@ -47,7 +47,7 @@ impl Configured {
             ("HTTP", spare.port(1).to_string()),
         ]
         .iter()
-        .fold(text.to_owned(), |text, (place, value)| fill(&text, place, value));
+        .fold(text.to_owned(), |text, (placeholder, value)| fill(&text, placeholder, value));
         let file = cluster.directory.join(name);
         std::fs::write(&file, text).expect("the directory can be written");
         member.arguments = vec!["--config-file".to_owned(), shown(&file)];
@@ -65,37 +65,37 @@ impl Configured {
     }
 }
 
-/// Puts a value in the place of a word in capitals, and not of a part of one.
-fn fill(text: &str, place: &str, value: &str) -> String {
+/// Replaces an upper-case placeholder, unless it is part of a longer name.
+fn fill(text: &str, placeholder: &str, value: &str) -> String {
     let is_part = |letter: Option<char>| letter.is_some_and(|letter| letter.is_ascii_uppercase() || letter == '_');
     let (mut filled, mut rest) = (String::new(), text);
-    while let Some(at) = rest.find(place) {
-        let (before, after) = (&rest[..at], &rest[at + place.len()..]);
+    while let Some(at) = rest.find(placeholder) {
+        let (before, after) = (&rest[..at], &rest[at + placeholder.len()..]);
         let is_whole = !is_part(before.chars().next_back()) && !is_part(after.chars().next());
         filled.push_str(before);
-        filled.push_str(if is_whole { value } else { place });
+        filled.push_str(if is_whole { value } else { placeholder });
         rest = after;
     }
     filled + rest
 }
 
 #[tokio::test]
-async fn a_member_starts_with_the_files_of_others() {
+async fn a_member_starts_with_typical_files() {
     let _turn = harness::together().await;
     for (written, name, text) in FILES {
         println!("a file that was written {written}");
         let mut configured = Configured::new(name, text);
         configured.run().await;
         configured.stop().await;
-        let said = configured.cluster.members[0].said();
+        let output = configured.cluster.members[0].output();
         let loaded = "loaded server configuration, other configuration command line flags and environment variables will \
                       be ignored if provided";
-        assert!(said.contains(loaded), "{said}");
+        assert!(output.contains(loaded), "{output}");
     }
 }
 
 #[tokio::test]
-async fn the_file_of_the_environment_counts_more_than_flags() {
+async fn etcd_config_file_overrides_flags() {
     let _turn = harness::together().await;
     let mut configured = Configured::new("etcd.yml", FILES[0].2);
     let variable = format!("ETCD_CONFIG_FILE={}", configured.file.display());
@@ -110,13 +110,13 @@ async fn the_file_of_the_environment_counts_more_than_flags() {
         configured.cluster.client().member_list(MemberListRequest::default()).await.expect("the members").members;
     assert_eq!(members[0].name, "m1");
     configured.stop().await;
-    let said = configured.cluster.members[0].said();
-    assert!(said.contains("\"ignored\":[\"--discovery-password\",\"--name\",\"ETCD_NAME\"]"), "{said}");
-    assert!(!said.contains("hunter2"), "{said}");
+    let output = configured.cluster.members[0].output();
+    assert!(output.contains("\"ignored\":[\"--discovery-password\",\"--name\",\"ETCD_NAME\"]"), "{output}");
+    assert!(!output.contains("hunter2"), "{output}");
 }
 
 #[tokio::test]
-async fn a_file_that_cannot_be_used_ends_the_start() {
+async fn an_unusable_file_fails_the_start() {
     let _turn = harness::together().await;
     let mut configured = Configured::new("etcd.yml", "name: m1\nheartbeat-interval: 100ms\n");
     let file = configured.file.display().to_string();
@@ -128,15 +128,15 @@ async fn a_file_that_cannot_be_used_ends_the_start() {
         configured.cluster.members[0].arguments = vec![format!("--config-file={path}")];
         configured.cluster.start_all();
         assert_eq!(configured.cluster.members[0].ended().await.code(), Some(1));
-        let said = configured.cluster.members[0].said();
-        assert!(said.lines().any(|line| line.starts_with(&message)), "{message} is missing: {said}");
+        let output = configured.cluster.members[0].output();
+        assert!(output.lines().any(|line| line.starts_with(&message)), "{message} is missing: {output}");
     }
 }
 
 #[tokio::test]
 async fn memory_is_locked_where_the_limit_allows_it() {
     let _turn = harness::together().await;
-    // A process with this right may lock memory whatever its limit is.
+    // A process with this capability may lock memory whatever its limit is.
     let is_privileged = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK));
     if is_privileged {
         let cluster = Cluster::start("locked-memory", 1, &["--memory-mlock"]).await;
@@ -150,8 +150,8 @@ async fn memory_is_locked_where_the_limit_allows_it() {
     member.arguments = vec!["-c".to_owned(), format!("ulimit -l 64; exec {without} {} {arguments}", program.display())];
     member.start();
     assert_eq!(member.ended().await.code(), Some(1));
-    let said = member.said();
-    assert!(said.contains("the limit on locked memory (RLIMIT_MEMLOCK) is 65536 bytes"), "{said}");
+    let output = member.output();
+    assert!(output.contains("the limit on locked memory (RLIMIT_MEMLOCK) is 65536 bytes"), "{output}");
 }
 
 #[cfg(feature = "real-etcd")]
@@ -160,20 +160,20 @@ mod beside_etcd {
     use serde_json::Value;
     use std::collections::BTreeMap;
 
-    /// Fields of the start record that name the program itself, or what it always does.
+    /// Fields of the start record that identify the program, or a setting that is always on in Quorate.
     const OWN: [&str; 8] =
         ["ts", "caller", "etcd-version", "git-sha", "go-version", "go-os", "go-arch", "initial-corrupt-check"];
 
-    /// What a start has made: the cluster, its members, its versions, and the settings in the log.
+    /// The result of a start: cluster id, members, storage version, and the logged settings.
     async fn effect(configured: &mut Configured) -> (u64, String, Value, BTreeMap<String, Value>) {
         configured.run().await;
         let member = &configured.cluster.members[0];
         let list = member.client().member_list(MemberListRequest::default()).await.expect("the members");
         let status = member.status().await.expect("it answers");
-        let said = member.said();
-        let mut records = said.lines().filter_map(|line| serde_json::from_str::<BTreeMap<String, Value>>(line).ok());
+        let output = member.output();
+        let mut records = output.lines().filter_map(|line| serde_json::from_str::<BTreeMap<String, Value>>(line).ok());
         let record = records.rfind(|record| record.get("msg").is_some_and(|text| text == "starting an etcd server"));
-        let mut record = record.unwrap_or_else(|| panic!("no record of the start: {said}"));
+        let mut record = record.unwrap_or_else(|| panic!("no record of the start: {output}"));
         record.retain(|name, _| !OWN.contains(&name.as_str()));
         configured.stop().await;
         let versions = Value::from(status.storage_version);

@@ -1,4 +1,4 @@
-//! Where the log goes besides the standard streams, and how its level is changed.
+//! Log outputs other than stdout and stderr, and changes of the log level.
 
 use crate::harness::{self, Cluster, new_directory, until};
 use rustix::process::Signal;
@@ -11,7 +11,7 @@ async fn the_journal_gets_every_record() {
     let directory = new_directory("journal");
     let socket = directory.join("socket");
     let journal = UnixDatagram::bind(&socket).expect("a socket");
-    journal.set_read_timeout(Some(harness::PATIENCE)).expect("a timeout");
+    journal.set_read_timeout(Some(harness::TIMEOUT)).expect("a timeout");
     let mut cluster = Cluster::plan("journal", 1, &["--log-outputs=systemd/journal"]);
     let member = &mut cluster.members[0];
     let program = std::mem::replace(&mut member.program, PathBuf::from("env"));
@@ -33,8 +33,8 @@ async fn the_journal_gets_every_record() {
     assert_eq!(fields, ["PRIORITY", "MESSAGE", "PACKAGE", "SYSLOG_IDENTIFIER"]);
     assert!(entry.starts_with("PRIORITY=6\nMESSAGE={\"level\":\"info\""), "{entry}");
     assert!(entry.ends_with("SYSLOG_IDENTIFIER=etcd\n"), "{entry}");
-    assert!(!cluster.members[0].said().contains("ready to serve"), "standard error stays empty");
-    std::fs::remove_dir_all(directory).expect("it is ours");
+    assert!(!cluster.members[0].output().contains("ready to serve"), "standard error stays empty");
+    std::fs::remove_dir_all(directory).expect("the directory exists");
 }
 
 #[tokio::test]
@@ -47,11 +47,11 @@ async fn without_a_journal_a_member_does_not_start() {
     member.arguments.insert(0, format!("QUORATE_JOURNAL_SOCKET={}", cluster.directory.join("none").display()));
     cluster.start_all();
     assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    assert!(cluster.members[0].said().contains("can't find journal"), "{}", cluster.members[0].said());
+    assert!(cluster.members[0].output().contains("can't find journal"), "{}", cluster.members[0].output());
 }
 
 #[tokio::test]
-async fn a_full_file_of_the_log_is_put_aside_and_compressed() {
+async fn a_full_log_file_is_rotated_and_compressed() {
     let _turn = harness::together().await;
     let directory = new_directory("rotated");
     let path = directory.join("etcd.log");
@@ -60,8 +60,9 @@ async fn a_full_file_of_the_log_is_put_aside_and_compressed() {
     let rotation = "--log-rotation-config-json={\"maxsize\": 1, \"compress\": true}";
     let _cluster = Cluster::start("rotated", 1, &[&output, "--enable-log-rotation", rotation]).await;
     until("the full file is compressed", async || {
-        let names =
-            std::fs::read_dir(&directory).expect("it is ours").map(|entry| entry.expect("an entry").file_name());
+        let names = std::fs::read_dir(&directory)
+            .expect("the directory exists")
+            .map(|entry| entry.expect("an entry").file_name());
         let mut names: Vec<String> = names.map(|name| name.to_string_lossy().into_owned()).collect();
         names.sort();
         (names.len() == 2 && names[0].starts_with("etcd-2") && names[0].ends_with(".log.gz")).then_some(())
@@ -69,7 +70,7 @@ async fn a_full_file_of_the_log_is_put_aside_and_compressed() {
     .await;
     let log = std::fs::read_to_string(&path).expect("a new file");
     assert!(log.starts_with("{\"level\":") && log.len() < 1 << 20);
-    std::fs::remove_dir_all(directory).expect("it is ours");
+    std::fs::remove_dir_all(directory).expect("the directory exists");
 }
 
 #[tokio::test]
@@ -77,12 +78,12 @@ async fn signals_change_the_level() {
     let _turn = harness::together().await;
     let cluster = Cluster::start("log-level", 1, &["--log-level=warn"]).await;
     let member = &cluster.members[0];
-    let said = |words: &str| member.said().contains(words);
-    assert!(!said("\"level\":\"info\""));
+    let logged = |fragment: &str| member.output().contains(fragment);
+    assert!(!logged("\"level\":\"info\""));
     let changes = [(Signal::USR1, "\"log-level\":\"debug\""), (Signal::USR2, "\"log-level\":\"warn\"")];
-    for (signal, words) in changes {
+    for (signal, fragment) in changes {
         member.signal(signal);
-        until("the change is told", async || said(words).then_some(())).await;
+        until("the change is logged", async || logged(fragment).then_some(())).await;
     }
     assert!(member.status().await.is_some(), "it serves as before");
 }

@@ -1,6 +1,6 @@
-//! How a member starts and ends, as those see it who write its manifest, watch its log and wait for its process.
+//! Startup and shutdown as operators and tools see them: manifests, log records and exit statuses.
 //!
-//! What is expected here was seen with etcd 3.7.4.
+//! The expected behaviour was observed with etcd 3.7.4.
 
 #[path = "../cluster/harness.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]

@@ -1,4 +1,4 @@
-//! The flags and variables that others start etcd with: a member starts with each of them.
+//! A member starts with the flags and variables that common deployment tools use.
 
 use crate::harness::{self, Cluster, Ports};
 use client::Tls;
@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use tls::Authority;
 
-/// Whose it is, the environment, and the flags besides those that say who and where a member is.
+/// Origin, environment, and the flags other than name, data directory and URLs.
 const MANIFESTS: [(&str, &str, &str); 8] = [
     (
         "kubeadm for etcd 3.6",
@@ -73,7 +73,7 @@ const MANIFESTS: [(&str, &str, &str); 8] = [
         "",
     ),
     (
-        "one that states the usual",
+        "a typical manual setup",
         "ETCD_LOG_LEVEL=INFO ETCD_GRPC_KEEPALIVE_MIN_TIME=10s",
         "--enable-grpc-gateway=false --auto-compaction-mode=revision --auto-compaction-retention= --corrupt-check-time=1h \
          --compact-hash-check-time=5m --v2-deprecation=gone --discovery-fallback=exit --raft-read-timeout=1s \
@@ -82,16 +82,16 @@ const MANIFESTS: [(&str, &str, &str); 8] = [
 ];
 
 #[tokio::test]
-async fn a_member_starts_with_the_manifests_of_others() {
+async fn a_member_starts_with_common_manifests() {
     let _turn = harness::together().await;
-    for (whose, environment, flags) in MANIFESTS {
-        println!("the manifest of {whose}");
+    for (origin, environment, flags) in MANIFESTS {
+        println!("the manifest of {origin}");
         let mut cluster = Cluster::plan("manifest", 1, &[]);
         let spare = Ports::reserve();
         let authority = Authority::new(&cluster.directory, "test authority").expect("an authority");
         let pair = authority.sign("member", &["127.0.0.1".to_owned()]).expect("a certificate");
         let file = |path: &Path| path.display().to_string();
-        let words = |text: &str| {
+        let expand = |text: &str| {
             let text = text.replace("METRICS", &spare.port(0).to_string()).replace("HTTP", &spare.port(1).to_string());
             let text = text.replace("=CERT", &format!("={}", file(&pair.certificate)));
             let text = text.replace("=KEY", &format!("={}", file(&pair.key)));
@@ -99,20 +99,20 @@ async fn a_member_starts_with_the_manifests_of_others() {
             text.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
         };
         let member = &mut cluster.members[0];
-        // `env` becomes the member, with these variables.
+        // `env` sets the variables and execs the member.
         member.program = PathBuf::from("env");
         if format!("{environment}{flags}").contains("=CERT") {
             let authorities = Some(authority.certificate());
             member.tls = Some(Tls { authorities, pair: Some(pair.clone()), ..Tls::default() });
         }
-        member.arguments = words(environment);
+        member.arguments = expand(environment);
         member.arguments.push(harness::our_program().display().to_string());
-        member.place();
+        member.add_identity_flags();
         member.flags(&["--initial-cluster", &member.pair()]);
-        member.arguments.append(&mut words(flags));
+        member.arguments.append(&mut expand(flags));
         member.start();
         cluster.leader().await;
         cluster.members[0].signal(Signal::TERM);
-        assert_eq!(cluster.members[0].ended().await.signal(), Some(15), "{whose}");
+        assert_eq!(cluster.members[0].ended().await.signal(), Some(15), "{origin}");
     }
 }

@@ -1,4 +1,4 @@
-//! What the log says of a start and a stop, in the words and fields that tools and etcd's own tests wait for.
+//! The log records of startup and shutdown, with the messages and fields that tools and etcd's tests wait for.
 
 use crate::harness::{self, Cluster};
 use rustix::process::Signal;
@@ -40,7 +40,7 @@ const START: &str = "etcd-version git-sha go-version go-os go-arch max-cpu-set m
     discovery-key discovery-cacert discovery-user downgrade-check-interval max-learners v2-deprecation";
 
 #[tokio::test]
-async fn the_log_goes_to_files_and_streams_and_what_they_hold_stays() {
+async fn the_log_is_appended_to_all_outputs() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::plan("log-files", 1, &[]);
     let files = ["one.log", "two.log"].map(|name| cluster.directory.join(name));
@@ -53,18 +53,18 @@ async fn the_log_goes_to_files_and_streams_and_what_they_hold_stays() {
     cluster.members[0].ended().await;
     let [one, two] = files.map(|file| std::fs::read_to_string(file).expect("it was written"));
     assert_eq!(one, format!("from before\n{two}"));
-    assert_eq!(two, cluster.members[0].said());
+    assert_eq!(two, cluster.members[0].output());
     assert!(two.contains("closed etcd server"), "{two}");
 
     let mut refused = Cluster::plan("log-nowhere", 1, &["--log-outputs=/dev/null/a.log"]);
     refused.start_all();
     assert_eq!(refused.members[0].ended().await.code(), Some(1));
-    let said = refused.members[0].said();
-    assert!(said.contains("open sink") && said.contains("Not a directory"), "{said}");
+    let output = refused.members[0].output();
+    assert!(output.contains("open sink") && output.contains("Not a directory"), "{output}");
 }
 
 #[tokio::test]
-async fn a_start_and_a_stop_are_said_in_etcds_words() {
+async fn startup_and_shutdown_log_etcds_messages() {
     let _turn = harness::together().await;
     let flags = [
         "--snapshot-catchup-entries=1000",
@@ -77,19 +77,19 @@ async fn a_start_and_a_stop_are_said_in_etcds_words() {
     let mut cluster = Cluster::start("records", 1, &flags).await;
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
-    let said = cluster.members[0].said();
+    let output = cluster.members[0].output();
     let records: Vec<Value> =
-        said.lines().map(|line| serde_json::from_str(line).expect("each line is a record")).collect();
+        output.lines().map(|line| serde_json::from_str(line).expect("each line is a record")).collect();
     let mut rest = records.iter();
     for (message, fields) in RECORDS {
         let found = rest.find(|record| record["msg"] == message);
-        let record = found.unwrap_or_else(|| panic!("{message:?} is missing or too early: {said}"));
+        let record = found.unwrap_or_else(|| panic!("{message:?} is missing or too early: {output}"));
         for field in fields.split_whitespace() {
             assert!(!record[field].is_null(), "{message:?} has no {field}: {record}");
         }
     }
-    // Etcd's tests wait for these very words.
-    for words in [
+    // etcd's tests wait for exactly these texts.
+    for message in [
         "\"snapshot-catchup-entries\":1000",
         "\"v2-deprecation\":\"write-only\"",
         "\"feature-gates\":\"CompactHashCheck=true,LeaseCheckpoint=true\"",
@@ -99,6 +99,6 @@ async fn a_start_and_a_stop_are_said_in_etcds_words() {
         "ready to serve client requests",
         " became leader at term ",
     ] {
-        assert!(said.contains(words), "{words} is missing: {said}");
+        assert!(output.contains(message), "{message} is missing: {output}");
     }
 }

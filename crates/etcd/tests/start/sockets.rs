@@ -1,4 +1,4 @@
-//! Where a member listens besides, and with whom.
+//! Additional listeners, socket options and keepalive.
 
 use crate::harness::{self, Cluster, Ports};
 use crate::http2_frames::{ACK, PING, PREFACE, SETTINGS, frame};
@@ -10,24 +10,24 @@ use tokio::net::{TcpSocket, TcpStream};
 async fn clients_are_served_at_the_http_urls_too() {
     let _turn = harness::together().await;
     let spare = Ports::reserve();
-    let place = format!("127.0.0.1:{}", spare.port(0));
-    let cluster = Cluster::start("http-urls", 1, &["--listen-client-http-urls", &format!("http://{place}")]).await;
-    for place in [place, format!("127.0.0.1:{}", cluster.members[0].client_port)] {
-        let health = ask::get(&place, "/health", harness::PATIENCE).await.expect("it answers");
-        assert!(health.status.is_success(), "{place}");
+    let address = format!("127.0.0.1:{}", spare.port(0));
+    let cluster = Cluster::start("http-urls", 1, &["--listen-client-http-urls", &format!("http://{address}")]).await;
+    for address in [address, format!("127.0.0.1:{}", cluster.members[0].client_port)] {
+        let health = ask::get(&address, "/health", harness::TIMEOUT).await.expect("it answers");
+        assert!(health.status.is_success(), "{address}");
     }
 }
 
 #[tokio::test]
-async fn a_port_is_shared_with_whoever_shares_it() {
+async fn a_port_can_be_shared_with_reuse_port() {
     let _turn = harness::together().await;
     for is_shared in [true, false] {
         let mut cluster = Cluster::plan("shared-port", 1, &[&format!("--socket-reuse-port={is_shared}")]);
         let other = TcpSocket::new_v4().expect("a socket");
         other.set_reuseport(true).expect("a port can be shared");
-        let place = ([127, 0, 0, 1], cluster.members[0].peer_port).into();
-        other.bind(place).expect("the port is free");
-        // It listens, so that its port is taken, and is never asked: only a member of more would dial this one.
+        let address = ([127, 0, 0, 1], cluster.members[0].peer_port).into();
+        other.bind(address).expect("the port is free");
+        // The listener only occupies the port. A single-member cluster has no peer connections.
         let _listener = other.listen(1).expect("it listens");
         cluster.start_all();
         if is_shared {
@@ -39,18 +39,20 @@ async fn a_port_is_shared_with_whoever_shares_it() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_answer_is_given_up_after_the_times_of_the_flags() {
+async fn the_keepalive_flags_disconnect_an_unresponsive_client() {
     let _turn = harness::together().await;
     let flags = ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s"];
     let cluster = Cluster::start("keepalive", 1, &flags).await;
     let mut client = TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.expect("it listens");
     let greeting = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, ACK, 0, &[])].concat();
     client.write_all(&greeting).await.expect("it reads");
-    let mut heard = Vec::new();
-    // Whatever is left unread when the other end closes resets the connection.
-    let _ended = tokio::time::timeout(harness::PATIENCE, client.read_to_end(&mut heard)).await.expect("it is given up");
+    let mut received = Vec::new();
+    // Closing with unread data resets the connection, so the read may fail.
+    let _ended = tokio::time::timeout(harness::TIMEOUT, client.read_to_end(&mut received))
+        .await
+        .expect("the member disconnects");
     let mut kinds = Vec::new();
-    let mut rest = heard.as_slice();
+    let mut rest = received.as_slice();
     while let [a, b, c, kind, _, _, _, _, _, after @ ..] = rest {
         kinds.push(*kind);
         let length = u32::from_be_bytes([0, *a, *b, *c]) as usize;

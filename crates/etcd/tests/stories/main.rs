@@ -1,33 +1,33 @@
-//! Stories: files in `testdata` that say what a client asks and what it is answered, told to a running member.
+//! Runs stories against a member. A story is a script in `testdata` with requests and their expected responses.
 //!
-//! Each file has a member of its own, so that revisions begin at 1. With the feature `real-etcd` the same files are told
-//! to etcd 3.5.1: what is written there is what the real thing says, save for steps that name the reason why not.
-//! `STORY=name` tells one; `STORY_UPDATE=1` writes down what ours answers, to be read and judged before it is kept.
+//! Each story gets a new member, so that revisions begin at 1. With the feature `real-etcd`, the stories also run
+//! against etcd 3.5.1, except for steps that name a known difference. `STORY=name` selects stories. `STORY_UPDATE=1`
+//! rewrites them with Quorate's responses; review the diff before committing it.
 
 #[path = "../edge/client.rs"]
-#[allow(dead_code, reason = "made for the edge's own tests too")]
+#[allow(dead_code, reason = "each test program uses its own part")]
 mod client;
 #[path = "../cluster/harness.rs"]
-#[allow(dead_code, reason = "made for clusters of several members too")]
+#[allow(dead_code, reason = "each test program uses its own part")]
 mod harness;
 
-mod ask;
-mod say;
+mod parse;
+mod render;
+mod runner;
 mod script;
-mod teller;
-mod words;
+mod tokens;
 
 use std::path::{Path, PathBuf};
 
 use harness::Cluster;
+use runner::Runner;
 use script::Story;
-use teller::Teller;
 use tokio::task::LocalSet;
 
 /// Members that run at once.
 const AT_ONCE: usize = 3;
 
-/// A member alone leads as soon as it has waited for others.
+/// Short timeouts, so that a single member elects itself quickly.
 const QUICK: [&str; 4] = ["--heartbeat-interval", "10", "--election-timeout", "100"];
 
 fn stories() -> Vec<Story> {
@@ -44,24 +44,24 @@ fn stories() -> Vec<Story> {
     paths.into_iter().map(|path| Story::read(path, &excluded)).collect()
 }
 
-/// Tells one story to a member of its own; what went otherwise than written.
-async fn tell(story: &Story, program: PathBuf, is_real: bool) -> Vec<String> {
+/// Runs one story against a new member. Returns the mismatches.
+async fn run(story: &Story, program: PathBuf, is_real: bool) -> Vec<String> {
     let mut cluster = Cluster::plan_of(&format!("story-{}", story.name), vec![program], &QUICK);
     cluster.start_all();
     cluster.leader().await;
-    let mut teller = Teller::new(cluster.members[0].client_port).await;
+    let mut runner = Runner::new(cluster.members[0].client_port).await;
     let mut wrong = Vec::new();
     let mut answers = Vec::new();
-    // What 3.5 answers otherwise may change it otherwise too, or end it.
+    // A step that differs in 3.5 may also change its state differently, or crash it.
     for step in story.steps.iter().filter(|step| !(is_real && step.not_in_etcd_3_5)) {
-        let said = teller.tell(step).await;
-        if said != step.expected {
-            wrong.push(format!("{}:{}\n{}", story.path.display(), step.line, difference(&step.expected, &said)));
+        let actual = runner.run(step).await;
+        if actual != step.expected {
+            wrong.push(format!("{}:{}\n{}", story.path.display(), step.line, difference(&step.expected, &actual)));
         }
-        answers.push(said);
+        answers.push(actual);
     }
-    if let Some(left) = teller.unheard().await {
-        wrong.push(format!("{}: a stream was told what the story does not say: {left}", story.path.display()));
+    if let Some(left) = runner.unread().await {
+        wrong.push(format!("{}: a stream received an unexpected response: {left}", story.path.display()));
     }
     if !is_real && std::env::var_os("STORY_UPDATE").is_some() {
         story.write(&answers);
@@ -70,37 +70,37 @@ async fn tell(story: &Story, program: PathBuf, is_real: bool) -> Vec<String> {
     wrong
 }
 
-fn difference(expected: &[String], said: &[String]) -> String {
-    format!("  written:\n    {}\n  answered:\n    {}", expected.join("\n    "), said.join("\n    "))
+fn difference(expected: &[String], actual: &[String]) -> String {
+    format!("  expected:\n    {}\n  actual:\n    {}", expected.join("\n    "), actual.join("\n    "))
 }
 
-async fn tell_all(program: &Path, is_real: bool) {
+async fn run_all(program: &Path, is_real: bool) {
     let mut waiting = stories().into_iter();
-    let mut telling = tokio::task::JoinSet::new();
+    let mut running = tokio::task::JoinSet::new();
     let mut wrong = Vec::new();
-    let mut told = 0;
+    let mut finished = 0;
     loop {
-        while telling.len() < AT_ONCE
+        while running.len() < AT_ONCE
             && let Some(story) = waiting.next()
         {
             let program = program.to_owned();
-            telling.spawn_local(async move { tell(&story, program, is_real).await });
+            running.spawn_local(async move { run(&story, program, is_real).await });
         }
-        let Some(ended) = telling.join_next().await else { break };
+        let Some(ended) = running.join_next().await else { break };
         wrong.extend(ended.expect("a story does not panic"));
-        told += 1;
+        finished += 1;
     }
-    assert!(told > 0);
-    assert!(wrong.is_empty(), "{} steps went otherwise:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(finished > 0);
+    assert!(wrong.is_empty(), "{} steps failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
 #[tokio::test]
-async fn stories_end_as_they_are_told() {
-    LocalSet::new().run_until(tell_all(&harness::our_program(), false)).await;
+async fn stories_pass() {
+    LocalSet::new().run_until(run_all(&harness::our_program(), false)).await;
 }
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_tells_the_same_stories() {
-    LocalSet::new().run_until(tell_all(&harness::real_program(), true)).await;
+async fn stories_pass_on_etcd() {
+    LocalSet::new().run_until(run_all(&harness::real_program(), true)).await;
 }

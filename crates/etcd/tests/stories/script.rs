@@ -16,8 +16,8 @@
 //! count 0 @3
 //! ```
 //!
-//! A step is some commands, a line, what is answered to them, and an empty line. A command goes on in the indented lines
-//! behind it.
+//! A step consists of commands, a separator, the expected responses, and an empty line. Indented lines continue a
+//! command.
 
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ pub struct Story {
 }
 
 pub struct Step {
-    /// Where its first command stands, from 1.
+    /// The line number of its first command, from 1.
     pub line: usize,
     comments: Vec<String>,
     pub commands: Vec<Command>,
@@ -41,7 +41,7 @@ pub struct Step {
     pub expected: Vec<String>,
 }
 
-/// A line, and the indented ones below it as they are.
+/// A command line and its unparsed continuation lines.
 #[derive(Debug, Clone)]
 pub struct Command {
     pub text: String,
@@ -80,7 +80,7 @@ impl Story {
             if let Some(reason) = separator.strip_prefix(LINE).and_then(|rest| rest.strip_prefix(" not 3.5: ")) {
                 assert!(excluded.contains(&format!("| {reason} |")), "{name}: COMPAT.md does not exclude {reason}");
             } else {
-                assert_eq!(separator, LINE, "{name}: a step that is not for 3.5 says why");
+                assert_eq!(separator, LINE, "{name}: a step that skips 3.5 must name the reason");
             }
             steps.push(Step {
                 line: number + 1,
@@ -91,21 +91,21 @@ impl Story {
                 expected,
             });
         }
-        assert!(steps.first().is_some_and(|step| !step.comments.is_empty()), "{name} says what it is about");
+        assert!(steps.first().is_some_and(|step| !step.comments.is_empty()), "{name} must start with a comment");
         Story { name, path, steps, rest: comments }
     }
 
-    /// Writes the story anew with these answers.
+    /// Rewrites the story with these responses.
     pub fn write(&self, answers: &[Vec<String>]) {
         let mut lines = Vec::new();
-        for (step, said) in self.steps.iter().zip(answers) {
+        for (step, output) in self.steps.iter().zip(answers) {
             lines.extend(step.comments.iter().cloned());
             for command in &step.commands {
                 lines.push(command.text.clone());
                 lines.extend(command.below.iter().cloned());
             }
             lines.push(step.separator.clone());
-            lines.extend(said.iter().cloned());
+            lines.extend(output.iter().cloned());
         }
         lines.extend(self.rest.iter().cloned());
         std::fs::write(&self.path, lines.join("\n") + "\n").expect("a story can be written");

@@ -1,4 +1,4 @@
-# A member that is alone, with the settings that most installations state, whether or not they change something.
+# A single member with the settings that most installations list, including those left at their defaults.
 
 name: 'm1'
 data-dir: DIR/m1

@@ -1,11 +1,11 @@
-//! Answers in the words of a story. What is not zero is said, so nothing can come back unseen.
+//! Formats responses in the notation of stories. Every non-zero field is shown, so that none goes unchecked.
 
 use bytes::Bytes;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{RangeResponse, ResponseHeader, TxnResponse, WatchResponse};
 use proto::mvccpb::{Event, KeyValue};
 
-/// Values longer than this are told by their length.
+/// Longer values are shown by their length.
 const SHOWN_MAX: usize = 60;
 
 /// The revision of a header that names cluster, member and term.
@@ -41,13 +41,13 @@ pub fn text(bytes: &Bytes) -> String {
 }
 
 pub fn kv(kv: &KeyValue) -> String {
-    let mut said = format!("{} = {}", text(&kv.key), text(&kv.value));
+    let mut output = format!("{} = {}", text(&kv.key), text(&kv.value));
     let numbers =
         [("create", kv.create_revision), ("mod", kv.mod_revision), ("version", kv.version), ("lease", kv.lease)];
     for (name, number) in numbers.into_iter().filter(|(_, number)| *number != 0) {
-        said.push_str(&format!(" {name} {number}"));
+        output.push_str(&format!(" {name} {number}"));
     }
-    said
+    output
 }
 
 pub fn before(kvs: &[KeyValue]) -> Vec<String> {
@@ -56,14 +56,14 @@ pub fn before(kvs: &[KeyValue]) -> Vec<String> {
 
 pub fn range(response: &RangeResponse, at: &str) -> Vec<String> {
     let more = if response.more { " more" } else { "" };
-    let mut said = vec![format!("count {}{more} {at}", response.count)];
-    said.extend(response.kvs.iter().map(|found| format!("  {}", kv(found))));
-    said
+    let mut output = vec![format!("count {}{more} {at}", response.count)];
+    output.extend(response.kvs.iter().map(|found| format!("  {}", kv(found))));
+    output
 }
 
 pub fn txn(response: &TxnResponse, at: &str) -> Vec<String> {
     let succeeded = if response.succeeded { "succeeded" } else { "failed" };
-    let mut said = vec![format!("{succeeded} {at}")];
+    let mut output = vec![format!("{succeeded} {at}")];
     for answer in &response.responses {
         let lines = match &answer.response {
             None => vec!["nothing".to_owned()],
@@ -80,13 +80,13 @@ pub fn txn(response: &TxnResponse, at: &str) -> Vec<String> {
             }
             Some(Response::ResponseTxn(response)) => txn(response, &inner(&response.header)),
         };
-        said.extend(lines.into_iter().map(|line| format!("  {line}")));
+        output.extend(lines.into_iter().map(|line| format!("  {line}")));
     }
-    said
+    output
 }
 
 pub fn watch(response: &WatchResponse) -> Vec<String> {
-    let mut said = format!("watch {}", response.watch_id);
+    let mut output = format!("watch {}", response.watch_id);
     for (name, there) in [
         ("created", response.created),
         ("canceled", response.canceled),
@@ -94,17 +94,17 @@ pub fn watch(response: &WatchResponse) -> Vec<String> {
         ("progress", !response.created && !response.canceled && response.events.is_empty()),
     ] {
         if there {
-            said.push_str(&format!(" {name}"));
+            output.push_str(&format!(" {name}"));
         }
     }
-    said.push_str(&format!(" {}", at(&response.header)));
+    output.push_str(&format!(" {}", at(&response.header)));
     if response.compact_revision != 0 {
-        said.push_str(&format!(" compacted {}", response.compact_revision));
+        output.push_str(&format!(" compacted {}", response.compact_revision));
     }
     if !response.cancel_reason.is_empty() {
-        said.push_str(&format!(": {}", response.cancel_reason));
+        output.push_str(&format!(": {}", response.cancel_reason));
     }
-    let mut lines = vec![said];
+    let mut lines = vec![output];
     lines.extend(response.events.iter().flat_map(event));
     lines
 }
