@@ -18,6 +18,9 @@ pub(super) const SECTOR_BYTES: u64 = 512;
 /// First byte of a frame. Not zero, so that a frame is never taken for space that was not written.
 pub(super) const FRAME_MARK: u8 = 0xA7;
 
+/// The kind of the writer's internal frames, which readers skip.
+pub(super) const MARK_KIND: u8 = 0;
+
 const MAGIC: [u8; 8] = *b"QUORSEG\n";
 const FORMAT_VERSION: u16 = 1;
 
@@ -165,6 +168,14 @@ pub(super) fn zero_sectors(offset: u64, bytes: &[u8]) -> u64 {
         sector_rest = SECTOR_BYTES as usize;
     }
     count
+}
+
+/// Counts a frame's all-zero sectors, except those that overlap its header.
+pub(super) fn body_zero_sectors(at: u64, frame: &[u8]) -> u64 {
+    let header_end = at + FRAME_HEADER_BYTES;
+    let first = header_end.next_multiple_of(SECTOR_BYTES);
+    let skip = (first - at) as usize;
+    frame.get(skip..).map_or(0, |rest| zero_sectors(first, rest))
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {

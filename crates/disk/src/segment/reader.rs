@@ -6,9 +6,9 @@ use bytes::{Bytes, BytesMut};
 
 use super::SegmentError;
 use super::layout::{
-    FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, SECTOR_BYTES, SEGMENT_BYTES_MAX, SegmentHeader, zero_sectors,
+    FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SECTOR_BYTES, SEGMENT_BYTES_MAX, SegmentHeader,
+    body_zero_sectors, zero_sectors,
 };
-use super::writer::{MARK_KIND, body_zero_sectors};
 use crate::{Disk, DiskFile, OpenMode};
 
 /// How much is read from the disk at once. A longer frame is read whole.

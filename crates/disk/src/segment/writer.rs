@@ -11,13 +11,11 @@ use std::io;
 use std::sync::Arc;
 
 use super::layout::{
-    BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, SEGMENT_BYTES_MAX, SegmentHeader, zero_sectors,
+    BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SEGMENT_BYTES_MAX, SegmentHeader,
+    body_zero_sectors,
 };
 use super::reader::Tail;
 use crate::{Disk, DiskFile, OpenMode, parent};
-
-/// The kind of the writer's internal frames, which readers skip.
-pub(super) const MARK_KIND: u8 = 0;
 
 /// A buffer larger than this is freed after use.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
@@ -291,14 +289,6 @@ impl<F: DiskFile> SegmentWriter<F> {
             Some(why) => Err(io::Error::other(why)),
         }
     }
-}
-
-/// Counts a frame's all-zero sectors, except those that overlap its header.
-pub(super) fn body_zero_sectors(at: u64, frame: &[u8]) -> u64 {
-    let header_end = at + FRAME_HEADER_BYTES;
-    let first = header_end.next_multiple_of(super::layout::SECTOR_BYTES);
-    let skip = (first - at) as usize;
-    frame.get(skip..).map_or(0, |rest| zero_sectors(first, rest))
 }
 
 fn clamp(count: u64) -> u16 {

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::faults::SimStats;
 use super::rng::Rng;
-use super::{SECTOR_BYTES, SimStats};
+
+/// The unit that the disk writes atomically.
+pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// One file, with or without a name.
 #[derive(Debug, Default)]

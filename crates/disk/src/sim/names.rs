@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::SimStats;
+use super::faults::SimStats;
 use super::rng::Rng;
 use crate::parent;
 
