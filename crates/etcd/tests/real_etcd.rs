@@ -5,6 +5,9 @@
 
 #![cfg(feature = "real-etcd")]
 
+#[path = "cluster/ports.rs"]
+mod ports;
+
 use std::io;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -15,6 +18,7 @@ use bytes::Bytes;
 use etcd::peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
 };
+use ports::Ports;
 use proto::etcdserverpb::Member;
 use raft::{CAMPAIGN_TRANSFER, Entry, Message, MessageKind};
 use sha1::{Digest, Sha1};
@@ -240,9 +244,9 @@ impl Ours {
     }
 }
 
-async fn free_url() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    format!("http://{}", listener.local_addr().unwrap())
+/// The peer URL and the client URL of etcd.
+fn urls(ports: &Ports) -> [String; 2] {
+    [0, 1].map(|number| format!("http://127.0.0.1:{}", ports.port(number)))
 }
 
 /// Starts the peer transport of the mock member on this listener.
@@ -264,14 +268,14 @@ fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &s
 }
 
 /// Starts a new cluster of etcd and the mock.
-async fn begin() -> (RealEtcd, Ours) {
+async fn begin(ports: &Ports) -> (RealEtcd, Ours) {
     // etcd derives these ids from its default peer URL. The rest depends on computing the same ones.
     assert_eq!(member_id("http://localhost:2380"), 0x8e9e_05c5_2164_694d);
     assert_eq!(cluster_id(vec![0x8e9e_05c5_2164_694d]), 0xcdf8_1819_4e3a_8c32);
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
-    let (real_url, client_url) = (free_url().await, free_url().await);
+    let [real_url, client_url] = urls(ports);
     let (id, real) = (member_id(&our_url), member_id(&real_url));
     let members = [(id, &our_url), (real, &real_url)];
     let members = members.map(|(id, url)| Member { id, peer_urls: vec![url.clone()], ..Member::default() }).to_vec();
@@ -294,7 +298,8 @@ async fn elect(ours: &mut Ours) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_leads_us_and_a_key_arrives() {
-    let (etcd, mut ours) = begin().await;
+    let ports = Ports::reserve();
+    let (etcd, mut ours) = begin(&ports).await;
     elect(&mut ours).await;
     assert!(ours.peers.active_since(ours.real).is_some());
     {
@@ -313,7 +318,8 @@ async fn etcd_leads_us_and_a_key_arrives() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_follows_us_and_accepts_our_appends() {
-    let (_etcd, mut ours) = begin().await;
+    let ports = Ports::reserve();
+    let (_etcd, mut ours) = begin(&ports).await;
     // Campaign as in a leadership transfer, so that etcd steps down. While it still appends entries, our log may be
     // shorter. It then rejects the vote and is elected again, and we retry.
     let (term, last) = loop {
@@ -380,7 +386,8 @@ async fn etcd_follows_us_and_accepts_our_appends() {
 async fn etcd_sends_us_a_snapshot() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
-    let (real_url, client_url) = (free_url().await, free_url().await);
+    let ports = Ports::reserve();
+    let [real_url, client_url] = urls(&ports);
     let alone = format!("real={real_url}");
     // etcd writes and takes snapshots alone, then adds the mock. A restart drops the entries before its snapshot.
     let etcd = RealEtcd::start(&real_url, &client_url, &alone);

@@ -44,7 +44,7 @@ async fn after_a_graceful_shutdown() {
     let mut early = Member::new("early", harness::our_program(), &cluster.directory, 1, 1);
     // Use other ports, because a port conflict would be reported first.
     let (client_port, peer_port) = (cluster.members[0].client_port, cluster.members[0].peer_port);
-    let elsewhere = |port: u16| (port.to_string(), (port + 4).to_string());
+    let elsewhere = |port: u16| (format!(":{port}"), format!(":{}", port + 4));
     let moved = [elsewhere(client_port), elsewhere(peer_port)];
     early.arguments = cluster.members[0].arguments.clone();
     for argument in &mut early.arguments {
