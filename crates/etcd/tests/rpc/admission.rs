@@ -34,7 +34,8 @@ async fn the_api_version_may_be_any_utf8_text() {
 /// Over the quota, a member refuses writes that add data, and raises an alarm that makes all members do so.
 #[tokio::test]
 async fn the_quota_is_enforced() {
-    let member = Member::start_as(harness::our_program(), &["--quota-backend-bytes", "200000"]).await;
+    let flags = ["--quota-backend-bytes", "200000", "--auto-disarm-nospace=false"];
+    let member = Member::start_as(harness::our_program(), &flags).await;
     let mut client = member.client().await;
     let put = |number: i64| {
         let key = format!("k{number}").into();
