@@ -11,7 +11,7 @@ use bytes::Bytes;
 use client::range::prefix_end;
 use client::{Client, Config, Tls};
 pub use ports::Ports;
-use proto::etcdserverpb::{RangeRequest, StatusResponse, WatchCreateRequest};
+use proto::etcdserverpb::{MemberListRequest, RangeRequest, StatusResponse, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
 use std::collections::BTreeMap;
@@ -387,6 +387,16 @@ impl Cluster {
     pub async fn id(&self, number: usize) -> u64 {
         let member = &self.members[number];
         until("a member reports its id", async || Some(member.status().await?.header?.member_id)).await
+    }
+
+    /// Waits until all running members have applied the committed membership changes. They must all be voters.
+    ///
+    /// A member that starts without data checks their local member lists, which may lag.
+    pub async fn wait_for_membership(&self) {
+        for member in self.members.iter().filter(|member| member.is_running()) {
+            let list = async || member.client().member_list(MemberListRequest { linearizable: true }).await.ok();
+            until("a member has the current member list", list).await;
+        }
     }
 
     /// The indexes of all other members.

@@ -42,6 +42,7 @@ async fn add_last(cluster: &mut Cluster, through: usize) {
     // With several voters, etcd refuses until they have been connected for five seconds.
     let added = async || raw::unary::<_, MemberAddResponse>(&voter, path::MEMBER_ADD, add.clone()).await.ok();
     harness::until("it is added", added).await;
+    cluster.wait_for_membership().await;
     cluster.members[last].start();
     cluster.leader().await;
 }

@@ -60,6 +60,7 @@ async fn join(cluster: &mut Cluster, number: usize) -> u64 {
     let id = added.member.expect("the new member").id;
     let pairs: Vec<String> = cluster.members[..=number].iter().map(Member::pair).collect();
     set_cluster(&mut cluster.members[number], &pairs.join(","));
+    cluster.wait_for_membership().await;
     cluster.members[number].start();
     harness::until("the learner is promoted", async || match promote(cluster, through, id).await {
         Ok(_) => Some(()),

@@ -290,6 +290,7 @@ async fn data_of_another_cluster() {
 async fn an_empty_directory_in_a_running_cluster() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("refused-amnesia", 3, &[]).await;
+    cluster.wait_for_membership().await;
     let leader = cluster.leader().await;
     for (number, state) in
         [(cluster.others(leader)[0], "new"), (cluster.others(leader)[1], "existing"), (leader, "existing")]
@@ -420,6 +421,7 @@ async fn a_member_that_lost_its_data_rejoins_after_remove_and_add() {
     // etcd refuses until its voters have been connected for five seconds.
     let _: MemberAddResponse =
         harness::until("it is added", async || raw::unary(&voter, path::MEMBER_ADD, add.clone()).await.ok()).await;
+    cluster.wait_for_membership().await;
     cluster.members[2].start();
     cluster.leader().await;
     assert_ne!(cluster.id(2).await, lost);
