@@ -126,9 +126,14 @@ async fn expect_full_disk_reported(member: &Member) {
 async fn expect_recovered(member: &Member) {
     harness::until("it is ready", async || (page(member, "/readyz").await.0 == 200).then_some(())).await;
     assert!(member.status().await.expect("a status").errors.is_empty());
-    let full = records(member, "no space left on device: writes to the ");
-    let recovered = records(member, "there is room on the disk again; writes to the ");
-    let begun = full.iter().filter(|record| record["waited"].is_null()).count();
+    // The record is logged after the member becomes ready.
+    let (recovered, begun) = harness::until("the recovery is logged", async || {
+        let full = records(member, "no space left on device: writes to the ");
+        let recovered = records(member, "there is room on the disk again; writes to the ");
+        let begun = full.iter().filter(|record| record["waited"].is_null()).count();
+        (recovered.len() >= begun).then_some((recovered, begun))
+    })
+    .await;
     assert_eq!(recovered.len(), begun, "one record for each blocked log: {}", member.output());
     assert!(recovered.iter().all(|record| record["waited"].is_string()), "{recovered:?}");
 }

@@ -116,7 +116,7 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
         playground.wait_for_banner().await;
         for number in 0..3 {
             let endpoint = format!("127.0.0.1:{}", ports.port(0) + 10 * number);
-            assert!(output().contains(&endpoint), "{endpoint} is not in {}", output());
+            playground.wait_for("out", &endpoint).await;
         }
         let client = member(2).client();
         if round == 0 {

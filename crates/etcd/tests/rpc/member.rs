@@ -29,6 +29,13 @@ impl Member {
         Member { cluster }
     }
 
+    /// Waits until the leader has set the cluster version, which it does in the background.
+    pub async fn wait_for_cluster_version(&self) {
+        let status =
+            async || self.cluster.members[0].status().await.filter(|status| !status.storage_version.is_empty());
+        harness::until("the cluster version is set", status).await;
+    }
+
     /// The resident memory of the process.
     pub fn resident_bytes(&self) -> usize {
         self.cluster.members[0].memory_bytes("VmRSS") as usize

@@ -78,6 +78,7 @@ async fn leases_are_granted_renewed_and_revoked() {
 #[tokio::test]
 async fn a_member_reports_its_state() {
     let member = Member::start().await;
+    member.wait_for_cluster_version().await;
     let mut client = member.client().await;
     let status: StatusResponse = call(&mut client, path::STATUS, StatusRequest {}).await;
     let header = status.header.unwrap();
@@ -149,6 +150,7 @@ async fn health_checks_and_unknown_methods() {
 #[tokio::test]
 async fn one_port_for_http_and_grpc() {
     let member = Member::start().await;
+    member.wait_for_cluster_version().await;
     // An idle connection, whose protocol is still unknown, does not delay others.
     let _silent = member.connect().await.unwrap();
     let mut client = member.client().await;

@@ -169,7 +169,9 @@ mod beside_etcd {
         configured.run().await;
         let member = &configured.cluster.members[0];
         let list = member.client().member_list(MemberListRequest::default()).await.expect("the members");
-        let status = member.status().await.expect("it answers");
+        // The storage version is set in the background.
+        let status = async || member.status().await.filter(|status| status.storage_version == "3.7.0");
+        let status = harness::until("the storage version is set", status).await;
         let output = member.output();
         let mut records = output.lines().filter_map(|line| serde_json::from_str::<BTreeMap<String, Value>>(line).ok());
         let record = records.rfind(|record| record.get("msg").is_some_and(|text| text == "starting an etcd server"));
