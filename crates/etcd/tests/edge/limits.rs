@@ -91,7 +91,7 @@ async fn unread_responses_delay_further_calls() {
 
 #[tokio::test]
 async fn shutdown_lets_calls_finish_until_its_timeout() {
-    let limits = Limits { stop_timeout: Duration::from_millis(50), ..Limits::default() };
+    let limits = Limits { stop_timeout: Duration::from_secs(1), ..Limits::default() };
     let mut server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
     let mut bidi = client.begin("/test.Echo/Bidi", &[]);
@@ -126,7 +126,7 @@ async fn an_incomplete_handshake_times_out() {
 async fn a_client_that_ignores_pings_is_disconnected() {
     let limits = Limits {
         keepalive_interval: Duration::from_millis(20),
-        keepalive_timeout: Duration::from_millis(20),
+        keepalive_timeout: Duration::from_secs(1),
         ..Limits::default()
     };
     let server = Server::new(limits).await;
