@@ -41,11 +41,16 @@ async fn torn(title: &str, tear: impl Fn(&Path)) {
     assert!(cut.contains(path.file_name().and_then(|name| name.to_str()).expect("a name")), "{cut}");
 }
 
-/// Reads a segment to the end of its last frame. Preallocated zeros may follow.
-fn read_to_the_end(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
+fn open_segment(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
     let (directory, name) = (path.parent().expect("a directory"), path.file_name().expect("a name").to_string_lossy());
     let disk = OsDisk::new(directory).expect("the directory is there");
-    let mut reader = SegmentReader::open(&disk, &name, Standing::Last).expect("a segment");
+    let reader = SegmentReader::open(&disk, &name, Standing::Last).expect("a segment");
+    (disk, reader)
+}
+
+/// Reads a segment to the end of its last frame. Preallocated zeros may follow.
+fn read_to_the_end(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
+    let (disk, mut reader) = open_segment(path);
     while reader.next().expect("valid frames").is_some() {}
     (disk, reader)
 }
@@ -134,11 +139,20 @@ async fn one_dead(title: &str) -> (Cluster, usize, load::Acknowledged) {
     (cluster, dead, load.stop().await)
 }
 
+/// The start of the frame that contains the byte at `offset` of a segment.
+fn frame_start(path: &Path, offset: usize) -> usize {
+    let (_, mut reader) = open_segment(path);
+    let frames = std::iter::from_fn(|| reader.next().expect("valid frames"));
+    let starts = frames.map(|frame| (frame.offset - disk::segment::FRAME_HEADER_BYTES) as usize);
+    starts.take_while(|start| *start <= offset).last().expect("a frame")
+}
+
 /// One bit in the middle of a file: no crash does that.
 async fn a_flipped_bit(title: &str, directory: &str) {
     let (mut cluster, dead, acknowledged) = one_dead(title).await;
     let path = newest(&cluster.members[dead].data.join(directory));
     let middle = written(&path).len() / 2;
+    let frame = frame_start(&path, middle);
     let mut bytes = std::fs::read(&path).expect("the file is there");
     bytes[middle] ^= 0x10;
     std::fs::write(&path, &bytes).expect("the file can be written");
@@ -157,7 +171,9 @@ async fn a_flipped_bit(title: &str, directory: &str) {
         digits.parse::<usize>().ok()
     });
     let place = place.unwrap_or_else(|| panic!("no offset in {:?}", plain[0]));
-    assert!(place <= middle && middle - place < 512, "byte {middle} was flipped, {place} is named");
+    // A frame holds a whole batch, so it can be long on a follower that lagged.
+    let is_near = place == frame || (place <= middle && middle - place < 512);
+    assert!(is_near, "byte {middle} was flipped, {place} is named");
     assert!(std::fs::read(&path).unwrap() == bytes, "the damaged file was changed");
 
     // The other members are unaffected.
