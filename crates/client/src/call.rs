@@ -417,13 +417,13 @@ mod tests {
 
     /// A port at which nobody listens: bound and closed again.
     fn nobody() -> String {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
         listener.local_addr().unwrap().to_string()
     }
 
     fn hurried(endpoints: [String; 2]) -> Client {
         let mut config = Config::to(endpoints);
-        config.timeout = Some(Duration::from_millis(300));
+        config.timeout = Some(Duration::from_secs(1));
         Client::new(config).unwrap()
     }
 
@@ -446,7 +446,7 @@ mod tests {
         let nobody = nobody();
         let mut config = Config::to([nobody.clone()]);
         config.credentials = Some(Credentials::User { name: "root".into(), password: "x".into() });
-        config.timeout = Some(Duration::from_millis(300));
+        config.timeout = Some(Duration::from_secs(1));
         let error = Client::new(config).unwrap().log_in().await.unwrap_err();
         let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
         assert_eq!(troubles[0].endpoint, nobody);

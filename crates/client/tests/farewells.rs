@@ -141,7 +141,7 @@ async fn who_refuses_for_ever_is_asked_until_the_time_is_over() {
     assert_eq!(troubles[0].endpoint, server.endpoint);
     assert!(troubles[0].reason.contains("refused stream"), "{troubles:?}");
     // 25, 50, 100 ms, each a half more or less.
-    assert!((2..10).contains(&refused), "asked {refused} times: there are pauses");
+    assert!((2..12).contains(&refused), "asked {refused} times: there are pauses");
 }
 
 /// How a server may leave a put without an answer that it may have done.

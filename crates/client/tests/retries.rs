@@ -70,7 +70,7 @@ async fn a_deadline_blames_who_was_asked_whatever_it_was_asked() {
 async fn a_refused_login_ends_with_the_first_who_refuses() {
     const WRONG: &str = "etcdserver: authentication failed, invalid user ID or password";
     let server = Server::new(|_, _, _| Answer::No(Code::InvalidArgument, WRONG)).await;
-    let error = user(&[&dead().await, &server.endpoint, &dead().await]).log_in().await.unwrap_err();
+    let error = user(&[&dead().await, &server.endpoint, &dead().await]).with_timeout(None).log_in().await.unwrap_err();
     assert_eq!((error.to_string(), server.asked()), (WRONG.to_owned(), 1));
 }
 
@@ -86,7 +86,7 @@ async fn a_login_that_one_member_cannot_serve_goes_to_the_others() {
     }
     assert_eq!((leaderless.asked(), server.asked()), (1, logins));
     // With nobody else there, its refusal is the answer.
-    let error = user(&[&leaderless.endpoint, &dead().await]).log_in().await.unwrap_err();
+    let error = user(&[&leaderless.endpoint, &dead().await]).with_timeout(None).log_in().await.unwrap_err();
     assert_eq!((error.to_string(), leaderless.asked()), ("etcdserver: no leader".to_owned(), 2));
 }
 

@@ -2,6 +2,10 @@
 //! Output that cannot be written for another reason is an error, with one code for all commands.
 
 use std::process::{Command, Output, Stdio};
+use std::sync::Mutex;
+
+/// Prevents spawning while the read end of a pipe is open. The child would hold a copy of it until `exec`.
+static SPAWN: Mutex<()> = Mutex::new(());
 
 /// What a shell shows for a program that SIGPIPE has ended.
 const ENDED_BY_SIGPIPE: i32 = 128 + 13;
@@ -11,8 +15,10 @@ const NOT_WRITTEN: i32 = 6;
 
 /// Runs an etcdctl whose standard output, or error, has no reader.
 fn unread(arguments: &[&str], output: fn(&mut Command, Stdio)) -> Output {
+    let guard = SPAWN.lock();
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
+    drop(guard);
     run(arguments, output, writer.into())
 }
 
@@ -26,7 +32,9 @@ fn run(arguments: &[&str], output: fn(&mut Command, Stdio), to: Stdio) -> Output
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcdctl"));
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     output(&mut command, to);
-    let child = command.spawn().expect("it starts");
+    let guard = SPAWN.lock();
+    let child = command.spawn().expect("etcdctl starts");
+    drop(guard);
     // It holds an end of the pipe.
     drop(command);
     child.wait_with_output().expect("it ends")

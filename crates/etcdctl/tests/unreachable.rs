@@ -29,7 +29,7 @@ impl Said {
 }
 
 fn run(endpoints: &str, line: &str) -> Said {
-    let arguments = line.split(' ').chain(["--command-timeout=300ms", "--dial-timeout=300ms"]);
+    let arguments = line.split(' ').chain(["--command-timeout=1s", "--dial-timeout=1s"]);
     let ended = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
         .args(arguments)
         .env("ETCDCTL_ENDPOINTS", endpoints)

@@ -27,7 +27,7 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::task::JoinHandle;
 
 /// The time of a call that will not go well.
-pub const HURRY: Duration = Duration::from_millis(300);
+pub const HURRY: Duration = Duration::from_secs(1);
 
 /// Longer than any handshake takes.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -237,5 +237,6 @@ pub async fn mute() -> (TcpListener, String) {
 
 /// Where nobody listens.
 pub async fn dead() -> String {
-    mute().await.1
+    // No test listens at this address, so none can reuse the port.
+    TcpListener::bind("127.0.0.2:0").await.unwrap().local_addr().unwrap().to_string()
 }

@@ -37,7 +37,7 @@ pub static FILES: LazyLock<Files> = LazyLock::new(|| {
         ctl(&format!("put key{} value{number}", number % 20));
     }
     ctl("del key3");
-    ctl("compaction 30");
+    ctl("compaction 30 --physical");
     ctl("del key4 key7");
     ctl("lease grant 1000");
     ctl("put last one");

@@ -1,26 +1,44 @@
 //! Changes of members, defragmentation and downgrades.
 
-use crate::support::{Outcome, free_ports, ours, real, run};
+use prost::Message;
+use proto::etcdserverpb::{Member, MemberAddResponse, MemberListResponse};
+
+use crate::support::{Outcome, free_ports, ours, poll, real, run};
 use crate::twins::Twins;
 
 const FORMATS: [&str; 6] = ["simple", "json", "fields", "protobuf", "table", "json --hex"];
 
-/// What an outcome says, without the id of the member that was added: it depends on when that was, and the order of the
-/// members depends on it.
+/// Masks the id of the added member, which depends on the time, and sorts the members, whose order depends on the id.
 fn without_id(outcome: Outcome, id: u64) -> Outcome {
     let forms = [format!("{id:16x}"), format!("{id:x}"), id.to_string()];
-    let in_order = |line: &str| match line.strip_prefix("ETCD_INITIAL_CLUSTER=\"") {
-        Some(list) => {
-            let mut members: Vec<&str> = list.trim_end().trim_end_matches('"').split(',').collect();
-            members.sort_unstable();
-            format!("ETCD_INITIAL_CLUSTER={}\n", members.join(","))
-        }
-        None => line.to_owned(),
+    outcome.map(|text| sort_members(forms.iter().fold(text, |text, form| text.replace(form, "ID"))))
+}
+
+/// Sorts the member list in simple or JSON output. All other bytes are kept.
+fn sort_members(text: String) -> String {
+    for (open, separator, close) in [("ETCD_INITIAL_CLUSTER=\"", ",", "\""), ("\"members\":[{", "},{", "}]")] {
+        let Some((before, rest)) = text.split_once(open) else { continue };
+        let (list, after) = rest.split_once(close).expect("the list is closed");
+        let mut members: Vec<&str> = list.split(separator).collect();
+        members.sort_unstable();
+        return [before, open, &members.join(separator), close, after].concat();
+    }
+    text
+}
+
+/// Like [`without_id`], for protobuf output.
+fn protobuf_without_id(outcome: Outcome, id: u64, is_add: bool) -> Outcome {
+    let mut response = if is_add {
+        MemberAddResponse::decode(&*outcome.stdout).expect("a valid response")
+    } else {
+        // The responses to remove, update and promote have the same fields as this one.
+        let MemberListResponse { header, members } = Message::decode(&*outcome.stdout).expect("a valid response");
+        MemberAddResponse { header, member: None, members }
     };
-    outcome.map(|text| {
-        let text = forms.iter().fold(text, |text, form| text.replace(form, "ID"));
-        text.split_inclusive('\n').map(in_order).collect()
-    })
+    let is_added = |member: &&mut Member| member.id == id;
+    response.members.iter_mut().chain(&mut response.member).filter(is_added).for_each(|member| member.id = 0);
+    response.members.sort_by_key(|member| member.id);
+    Outcome { stdout: response.encode_to_vec(), ..outcome }
 }
 
 /// The id of the member that has not started.
@@ -44,14 +62,15 @@ fn learners_come_and_go() {
                 let line = line.replace(" ID", &format!(" {:x}", before.unwrap_or_default()));
                 let words: Vec<&str> = line.split(' ').chain(["-w"]).chain(format.split(' ')).collect();
                 let outcome = run(&binary, endpoint, &words, "");
-                without_id(outcome, before.unwrap_or_else(|| added(endpoint)))
+                let id = before.unwrap_or_else(|| added(endpoint));
+                if format == "protobuf" {
+                    protobuf_without_id(outcome, id, before.is_none())
+                } else {
+                    without_id(outcome, id)
+                }
             });
-            if format == "protobuf" {
-                // Ids are not text there.
-                assert_eq!((ours.exit, ours.stdout.len().abs_diff(theirs.stdout.len())), (theirs.exit, 0), "{line}");
-            } else {
-                assert_eq!(ours, theirs, "{line} -w {format}");
-            }
+
+            assert_eq!(ours, theirs, "{line} -w {format}");
             ours
         };
         let new = same(&format!("member add new --learner --peer-urls={first}"));
@@ -76,7 +95,7 @@ fn a_voter_is_added() {
         let words: Vec<&str> = first.split_whitespace().collect();
         format!("{} {}\n{rest}", words[0], words[2..].join(" "))
     };
-    let [ours, theirs] = [ours, theirs].map(|outcome| outcome.map(without_new));
+    let [ours, theirs] = [ours, theirs].map(|outcome| outcome.map(without_new).map(sort_members));
     assert_eq!(ours, theirs);
     assert!(ours.text().contains(&format!("\nETCD_INITIAL_ADVERTISE_PEER_URLS=\"{one},{two}\"\n")), "{ours:?}");
 }
@@ -129,13 +148,27 @@ fn refused_changes() {
 
 #[test]
 fn downgrades() {
-    let twins = Twins::new();
     for format in FORMATS {
-        for verb in ["validate 3.6", "enable 3.6", "cancel"] {
-            twins.same(&format!("downgrade {verb} -w {format}"));
+        let attempt = || {
+            let twins = Twins::new();
+            let can_downgrade = || {
+                let validate = |endpoint| run(&real("etcdctl"), endpoint, &["downgrade", "validate", "3.6"], "");
+                [&twins.for_ours, &twins.for_real].iter().all(|member| validate(&member.endpoint).exit == Some(0))
+            };
+            // The cluster version is set shortly after the start.
+            poll(can_downgrade, |can| *can);
+            let outcomes = ["validate 3.6", "enable 3.6", "cancel"].map(|verb| {
+                let line = format!("downgrade {verb} -w {format}");
+                twins.both(&line.split(' ').collect::<Vec<_>>(), "")
+            });
+            (outcomes, can_downgrade())
+        };
+        // A timer in etcd may lower the cluster version between `enable` and `cancel`. The twins then differ.
+        let (outcomes, _) = poll(attempt, |(_, is_version_unchanged)| *is_version_unchanged);
+        for (ours, theirs) in outcomes {
+            assert_eq!(ours, theirs, "{format}");
         }
     }
-    assert_eq!(twins.same("downgrade validate 3.6").exit, Some(0));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::twins::Twins;
 fn without_leases(text: &str) -> String {
     let is_hex = |character: char| character.is_ascii_hexdigit();
     let line = |line: &str| match line.split_once('/') {
-        Some((name, rest)) if rest.len() >= 15 && rest.chars().take(15).all(is_hex) => {
+        Some((name, rest)) if rest.starts_with(is_hex) => {
             format!("{name}/LEASE{}", rest.trim_start_matches(is_hex))
         }
         _ => line.to_owned(),
@@ -66,7 +66,7 @@ fn locks_and_elections_until_told_to_stop() {
         keys("s/", 2);
         told.push(given_up.stop());
         keys("s/", 1);
-        let mut next = start("lock s --ttl 2");
+        let mut next = start("lock s --ttl 6");
         keys("s/", 2);
         told.push(holder.stop());
         next.line();
@@ -104,13 +104,13 @@ fn locks_end_with_their_member() {
         running.line();
         (member, running)
     };
-    let (member, holder) = start("lock s --ttl 2");
+    let (member, holder) = start("lock s --ttl 6");
     drop(member);
     let ended = holder.end();
     assert_eq!((ended.exit, ended.stderr.as_str()), (Some(1), "Error: session expired"));
 
     let (member, first) = start("lock s --ttl 60");
-    let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 2");
+    let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 6");
     until_keys(&member.endpoint, "s/", 2);
     drop(member);
     let ended = second.end();

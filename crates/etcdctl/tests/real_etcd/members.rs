@@ -1,6 +1,6 @@
 //! Members, endpoints, alarms, users, and the leader.
 
-use crate::support::{Member, free_ports, ours, real, run};
+use crate::support::{Member, free_ports, on_same_state, ours, real, run};
 
 #[test]
 fn members_endpoints_and_alarms() {
@@ -26,7 +26,9 @@ fn members_endpoints_and_alarms() {
     for verb in verbs {
         for format in ["simple", "json", "fields", "protobuf", "table", "json --hex", "fields --hex"] {
             let line = format!("{verb} -w {format}");
-            assert_eq!(ours_of(&line), theirs_of(&line), "{line}");
+            let words: Vec<&str> = line.split(' ').collect();
+            let [ours, theirs] = on_same_state(|binary| run(&binary, &member.endpoint, &words, ""));
+            assert_eq!(ours, theirs, "{line}");
         }
     }
     // Only how long it took differs.
@@ -120,7 +122,8 @@ fn authentication() {
         "get a --user root:secret -w json",
         "endpoint hashkv -w json --user root:secret",
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
+        // The dial timeout also limits the login, and bcrypt is slow on a busy machine.
+        let words: Vec<&str> = line.split(' ').chain(["--dial-timeout=30s"]).collect();
         let ours_said = run(&ours(), &member.endpoint, &words, "");
         let theirs_said = run(&real("etcdctl"), &member.endpoint, &words, "");
         // A put of a key that was there differs in nothing but its revision, which is not shown.

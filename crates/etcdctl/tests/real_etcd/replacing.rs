@@ -4,11 +4,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::support::{Member, Outcome, Running, free_ports, ours, run};
+use crate::support::{Member, Outcome, Running, free_ports, ours, poll, run};
 
-/// Tries until a learner must have caught up, and the time between them.
-const PROMOTIONS_MAX: usize = 200;
-const PAUSE: Duration = Duration::from_millis(100);
+/// The output of a linearizable `member list`. Retries during an election or while the member starts.
+fn member_list(endpoint: &str) -> String {
+    let list = || run(&ours(), endpoint, &["member", "list"], "");
+    poll(list, |list| list.exit == Some(0)).text()
+}
 
 /// Members, and ports for one more.
 struct Cluster {
@@ -56,7 +58,7 @@ impl Cluster {
 
     /// Each member as `name:learner`, sorted.
     fn members(&self) -> Vec<String> {
-        let list = self.run("member list").text();
+        let list = member_list(self.endpoint());
         let member = |row: &str| {
             let cells: Vec<&str> = row.split(", ").collect();
             format!("{}{}", cells[2], if cells[5] == "true" { "+" } else { "" })
@@ -66,21 +68,27 @@ impl Cluster {
         members
     }
 
+    /// Waits for these members. A new member may publish its name after it was promoted.
+    #[track_caller]
+    fn assert_members(&self, expected: &[&str]) {
+        poll(|| self.members(), |members| members == expected);
+    }
+
+    /// Kills a member, counted from 1, and waits until the others have a leader.
+    fn kill(&mut self, number: usize) {
+        drop(self.members.remove(number - 1));
+        member_list(self.endpoint());
+    }
+
     fn id(&self, url: &str) -> String {
-        let list = self.run("member list").text();
-        let row = list.lines().find(|row| row.contains(url)).expect("a member at this URL");
+        let list = member_list(self.endpoint());
+        let row = list.lines().find(|row| row.split(", ").nth(3) == Some(url)).expect("a member at this URL");
         row.split(", ").next().expect("an id").to_owned()
     }
 
     /// Gives a learner its vote as soon as it has caught up, which nobody tells.
     fn promote(&self, id: &str) {
-        for _ in 0..PROMOTIONS_MAX {
-            if self.run(&format!("member promote {id}")).exit == Some(0) {
-                return;
-            }
-            std::thread::sleep(PAUSE);
-        }
-        panic!("learner {id} has not caught up");
+        poll(|| self.run(&format!("member promote {id}")), |promoted| promoted.exit == Some(0));
     }
 
     /// Raises the alarm that the data of this member differs.
@@ -98,11 +106,22 @@ impl Cluster {
 
     /// Starts a member at the place with this number, with the settings that the command prints.
     fn join(&mut self, number: usize, printing: &mut Running) {
-        let first = printing.line_with("ETCD_NAME=");
-        let settings = [first, printing.line(), printing.line(), printing.line()];
-        let [client, peer] = self.ports[number - 1];
-        self.members.push(Member::join(client, peer, &settings));
+        self.join_with(number, &settings(printing));
     }
+
+    fn join_with(&mut self, number: usize, settings: &[String]) {
+        // A new member exits if it fetches the membership from a member that has not applied the change yet.
+        for member in &self.members {
+            member_list(&member.endpoint);
+        }
+        let [client, peer] = self.ports[number - 1];
+        self.members.push(Member::join(client, peer, settings));
+    }
+}
+
+/// Reads the settings for the new member from the command's output.
+fn settings(command: &mut Running) -> [String; 4] {
+    [command.line_with("ETCD_NAME="), command.line(), command.line(), command.line()]
 }
 
 /// Lines that tell of a step, without ids and reasons.
@@ -123,7 +142,7 @@ fn a_live_member_goes_last() {
         (vec!["added as learner", "promoted in", "removed from", "is replaced by"], Some(0)),
         "{ended:?}"
     );
-    assert_eq!(cluster.members(), ["m1", "m2", "m3-2"]);
+    cluster.assert_members(&["m1", "m2", "m3-2"]);
     // Again, there is nothing to do.
     let again = cluster.run(&line);
     assert_eq!((steps(&again), again.exit), (vec!["is complete"], Some(0)), "{again:?}");
@@ -149,23 +168,25 @@ fn interrupted_everywhere_while_the_old_one_lives() {
     added.line_with("Waiting: the new member has not started.");
     let added = added.stop();
     assert_eq!((added.exit, added.stderr.as_str()), (Some(130), "Interrupted. The same command goes on from here."));
-    assert_eq!(cluster.members(), ["+", "m1", "m2", "m3"]);
+    cluster.assert_members(&["+", "m1", "m2", "m3"]);
 
-    let late = cluster.run(&format!("{line} --timeout 1500ms"));
-    assert_eq!(late.stderr, "Error: the new member has not started after 1.5s. The same command goes on from here");
+    let late = cluster.run(&format!("{line} --timeout 5500ms"));
+    assert_eq!(late.stderr, "Error: the new member has not started after 5.5s. The same command goes on from here");
     assert_eq!((steps(&late), late.exit), (vec![], Some(1)));
 
     // The settings are shown again.
     let mut found = cluster.start(&line);
-    cluster.join(4, &mut found);
+    let settings = settings(&mut found);
+    // The command must exit before the member starts, or it may promote the member.
     drop(found);
+    cluster.join_with(4, &settings);
     let new = cluster.id(&cluster.url(4));
     cluster.promote(&new);
-    assert_eq!(cluster.members(), ["m1", "m2", "m3", "new"]);
+    cluster.assert_members(&["m1", "m2", "m3", "new"]);
 
     let ended = cluster.run(&line);
     assert_eq!((steps(&ended), ended.exit), (vec!["removed from", "is replaced by"], Some(0)), "{ended:?}");
-    assert_eq!(cluster.members(), ["m1", "m3", "new"]);
+    cluster.assert_members(&["m1", "m3", "new"]);
     let again = cluster.run(&line);
     assert_eq!((steps(&again), again.exit), (vec!["is complete"], Some(0)), "{again:?}");
 }
@@ -173,7 +194,7 @@ fn interrupted_everywhere_while_the_old_one_lives() {
 #[test]
 fn a_dead_member_goes_first() {
     let mut cluster = Cluster::new(3);
-    drop(cluster.members.remove(2));
+    cluster.kill(3);
     let line = format!("member replace m3 {}", cluster.url(4));
     let mut first = cluster.start(&line);
     first.line_with("removed from");
@@ -183,13 +204,13 @@ fn a_dead_member_goes_first() {
     cluster.join(4, &mut second);
     let ended = second.end();
     assert_eq!(steps(&ended).last(), Some(&"is complete"), "{ended:?}");
-    assert_eq!(cluster.members(), ["m1", "m2", "m3"]);
+    cluster.assert_members(&["m1", "m2", "m3"]);
 }
 
 #[test]
 fn a_member_whose_disk_is_lost_comes_back_at_its_urls() {
     let mut cluster = Cluster::new(3);
-    drop(cluster.members.remove(2));
+    cluster.kill(3);
     // It could also be the new member, out of reach: only its id says which one is meant.
     let (url, id) = (cluster.url(3), cluster.id(&cluster.url(3)));
     let doubted = cluster.run(&format!("member replace m3 {url}"));
@@ -204,7 +225,7 @@ fn a_member_whose_disk_is_lost_comes_back_at_its_urls() {
         (vec!["removed from", "added as learner", "promoted in", "is replaced by"], Some(0)),
         "{ended:?}"
     );
-    assert_eq!(cluster.members(), ["m1", "m2", "m3"]);
+    cluster.assert_members(&["m1", "m2", "m3"]);
     // It answers, so there is nothing to replace.
     let again = cluster.run(&line);
     assert_eq!((steps(&again), again.exit), (vec!["is complete"], Some(0)), "{again:?}");
@@ -218,7 +239,7 @@ fn the_only_member_moves() {
     cluster.join(2, &mut moving);
     let ended = moving.end();
     assert_eq!((steps(&ended).last(), ended.exit), (Some(&"is replaced by"), Some(0)), "{ended:?}");
-    let left = run(&ours(), &cluster.members[1].endpoint, &["member", "list"], "").text();
+    let left = member_list(&cluster.members[1].endpoint);
     assert!(left.lines().count() == 1 && left.contains("m1-2"), "{left}");
 }
 
@@ -240,7 +261,7 @@ fn mistakes_change_nothing() {
         assert!(refused.stderr.contains(text), "{line}: {refused:?}");
         assert_ne!(refused.exit, Some(0), "{line}");
     }
-    assert_eq!(cluster.members(), ["m1", "m2", "m3"]);
+    cluster.assert_members(&["m1", "m2", "m3"]);
 }
 
 /// After an interruption the number of voters may be even as well.
@@ -257,7 +278,7 @@ fn mistakes_in_a_cluster_of_four_change_nothing() {
         let refused = cluster.run(&format!("member replace {old} {url}"));
         assert!(refused.exit == Some(128) && refused.stderr.contains(text), "{old} {url}: {refused:?}");
     }
-    assert_eq!(cluster.members(), ["m1", "m2", "m3", "m4"]);
+    cluster.assert_members(&["m1", "m2", "m3", "m4"]);
 }
 
 #[test]
@@ -276,26 +297,27 @@ fn a_member_is_replaced_while_its_data_differs() {
     let mut cluster = Cluster::new(3);
     let (id, url) = (cluster.id(&cluster.url(3)), cluster.url(3));
     cluster.raise_corrupt(&id);
-    drop(cluster.members.remove(2));
+    cluster.kill(3);
 
     // The alarm allows no note, so a run that is interrupted is completed by hand.
     let line = format!("member replace {id} {url}");
     let mut first = cluster.start(&line);
-    cluster.join(3, &mut first);
+    let settings = settings(&mut first);
     let stopped = first.stop();
+    cluster.join_with(3, &settings);
     let how = "Interrupted. The same command goes on from here, or says how to complete the replacement.";
     assert_eq!((stopped.exit, &*stopped.stderr), (Some(130), how));
     let (again, new) = (cluster.run(&line), cluster.id(&url));
     let advice = format!("use `etcdctl member promote {new}`");
     assert!(again.exit == Some(128) && again.stderr.contains(&advice), "{again:?}");
     cluster.promote(&new);
-    assert_eq!(cluster.members(), ["m1", "m2", "m3"]);
+    cluster.assert_members(&["m1", "m2", "m3"]);
 
     let mut whole = cluster.start(&format!("member replace m2 {}", cluster.url(4)));
     cluster.join(4, &mut whole);
     let ended = whole.end();
     assert_eq!((steps(&ended).last(), ended.exit), (Some(&"is replaced by"), Some(0)), "{ended:?}");
-    assert_eq!(cluster.members(), ["m1", "m2-2", "m3"]);
+    cluster.assert_members(&["m1", "m2-2", "m3"]);
 }
 
 #[test]

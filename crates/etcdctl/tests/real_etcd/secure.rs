@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::support::{Member, Outcome, ours, real, run_with};
+use crate::support::{Member, Outcome, on_same_state, ours, real, run_with};
 
 /// A directory with an authority, what it has signed, and files that are of no use.
 fn files() -> tempfile::TempDir {
@@ -28,10 +28,16 @@ fn both(directory: &Path, endpoint: &str, line: &str, environment: &[(&str, &str
         None => word.to_owned(),
     };
     let words: Vec<String> = line.split(' ').map(file).collect();
-    let words: Vec<&str> = ["--command-timeout=2s"].into_iter().chain(words.iter().map(String::as_str)).collect();
+    let words: Vec<&str> = ["--command-timeout=30s"].into_iter().chain(words.iter().map(String::as_str)).collect();
     let environment: Vec<(&str, String)> = environment.iter().map(|(name, value)| (*name, file(value))).collect();
     let environment: Vec<(&str, &str)> = environment.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    [ours(), real("etcdctl")].map(|binary| run_with(&binary, endpoint, &words, "", &environment))
+    let run = |binary| run_with(&binary, endpoint, &words, "", &environment);
+    if line.contains("status --cluster") { on_same_state(run) } else { [ours(), real("etcdctl")].map(run) }
+}
+
+/// Shortens the timeout of a command that is expected to fail.
+fn with_timeout(line: &str, exit: i32) -> String {
+    if exit == 0 { line.to_owned() } else { format!("--command-timeout=2s {line}") }
 }
 
 #[test]
@@ -64,7 +70,7 @@ fn each_form_of_endpoint() {
         (format!("https://localhost:{port}"), "--cacert @stranger/ca.pem endpoint status", 1),
         (format!("https://localhost:{port}"), "--cacert @stranger/ca.pem endpoint health", 1),
     ] {
-        let [ours, theirs] = both(directory, &endpoint, line, &[]);
+        let [ours, theirs] = both(directory, &endpoint, &with_timeout(line, exit), &[]);
         assert_eq!((ours.exit, &ours), (Some(exit), &theirs), "{endpoint} {line}");
     }
 }
@@ -100,7 +106,7 @@ fn certificates_of_clients() {
         ("--cacert @ca.pem get a", &[key], 128),
         ("--cacert @ca.pem get a", &[("ETCDCTL_CACERT", "@ca.pem")], 1),
     ] {
-        let [ours, theirs] = both(files.path(), &endpoint, line, environment);
+        let [ours, theirs] = both(files.path(), &endpoint, &with_timeout(line, exit), environment);
         assert_eq!((ours.exit, &ours), (Some(exit), &theirs), "{line} {environment:?}");
     }
 }

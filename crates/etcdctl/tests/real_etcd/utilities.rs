@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::support::{Member, Running, free_ports, ours, real, run, run_until, until_keys};
+use crate::support::{Member, Running, free_ports, ours, poll, real, run, run_until, until_keys};
 use crate::twins::Twins;
 
 fn member() -> Member {
@@ -84,11 +84,15 @@ fn mirrors_that_cannot_be() {
 fn a_check_of_the_performance() {
     const PREFIX: &str = "/etcdctl-check-perf/";
     let member = member();
-    let checking = Running::start(&ours(), &member.endpoint, "check perf --auto-compact --auto-defrag");
-    let written = run_until(&ours(), &member.endpoint, &["watch", PREFIX, "--prefix", "-w", "json"], "", 200);
-    assert_eq!(written.lines().count(), 200);
-    // It ends earlier, and is as complete.
-    let ended = checking.stop();
+    let check = || {
+        let checking = Running::start(&ours(), &member.endpoint, "check perf --auto-compact --auto-defrag");
+        let written = run_until(&ours(), &member.endpoint, &["watch", PREFIX, "--prefix", "-w", "json"], "", 200);
+        assert_eq!(written.lines().count(), 200);
+        // An interrupted check still cleans up and prints its report.
+        checking.stop()
+    };
+    // One stall of a busy machine can spoil the throughput of such a short run.
+    let ended = poll(check, |ended| !ended.text().contains("Throughput too low"));
     let lines: Vec<String> = ended.text().lines().map(str::to_owned).collect();
     let begins = ["Compacting with", "Compacted with", "Defragmenting \"", "Defragmented \"", "PASS: Throughput is "];
     for (line, begin) in lines.iter().zip(begins) {

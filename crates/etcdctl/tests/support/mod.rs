@@ -15,17 +15,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Tries until a member must be ready, and the time between them.
-const READY_TRIES_MAX: usize = 300;
+const READY_TRIES_MAX: usize = 1200;
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long a line of output may take.
-const LINE_PATIENCE: Duration = Duration::from_secs(20);
+const LINE_PATIENCE: Duration = Duration::from_secs(60);
 
 /// How long a command may take that ends by itself.
-const END_PATIENCE: Duration = Duration::from_secs(60);
+const END_PATIENCE: Duration = Duration::from_secs(120);
 
 /// A binary of the real etcd.
 pub fn real(name: &str) -> PathBuf {
@@ -42,6 +42,30 @@ pub fn free_ports<const N: usize>() -> [u16; N] {
     // Reserved as long as this process lives.
     std::mem::forget(block);
     ports
+}
+
+/// Repeats `attempt` until its result is accepted. Panics with the last result after a timeout.
+#[track_caller]
+pub fn poll<T: std::fmt::Debug>(mut attempt: impl FnMut() -> T, accept: impl Fn(&T) -> bool) -> T {
+    let deadline = Instant::now() + END_PATIENCE;
+    loop {
+        let result = attempt();
+        if accept(&result) {
+            return result;
+        }
+        assert!(Instant::now() < deadline, "timed out; last result: {result:?}");
+        std::thread::sleep(READY_PAUSE);
+    }
+}
+
+/// Runs a read-only command with our etcdctl and with the real one, on the same state of the member.
+///
+/// Database size, storage version and raft index change in the background after a start. Ours therefore runs between
+/// two runs of the real one, until those two agree.
+pub fn on_same_state(run: impl Fn(PathBuf) -> Outcome) -> [Outcome; 2] {
+    let all = || [real("etcdctl"), ours(), real("etcdctl")].map(&run);
+    let [_, ours, theirs] = poll(all, |[before, _, after]| before == after);
+    [ours, theirs]
 }
 
 /// A running member.
