@@ -351,3 +351,21 @@ fn a_mistake_that_is_repeated_removes_nothing() {
     assert_eq!(cluster.members(), ["m1", "m2-2", "m3"], "{repeated:?}");
     assert!(repeated.exit == Some(128) && repeated.stderr.contains("belongs to another member"), "{repeated:?}");
 }
+
+#[test]
+fn an_existing_learner_is_not_adopted_during_an_alarm() {
+    let mut cluster = Cluster::new(3);
+    cluster.raise_corrupt("0");
+    let url = cluster.url(4);
+    let mut mistaken = cluster.start(&format!("member replace m3 {url}"));
+    let settings = settings(&mut mistaken);
+    drop(mistaken);
+    cluster.join_with(4, &settings);
+
+    let advice = format!("use `etcdctl member promote {}` and then", cluster.id(&url));
+    for old in ["m2", "m3"] {
+        let refused = cluster.run(&format!("member replace {old} {url}"));
+        assert!(refused.exit == Some(128) && refused.stderr.contains(&advice), "{old}: {refused:?}");
+    }
+    cluster.assert_members(&["m1", "m2", "m3", "m3-2+"]);
+}

@@ -17,7 +17,7 @@ use proto::etcdserverpb::{Member, MemberListRequest};
 use tokio::time::sleep;
 
 use self::life::Life;
-use self::mistakes::{doubtful, in_the_way, taken};
+use self::mistakes::{doubtful, in_the_way, taken, unknown_learner};
 use self::plan::{Meant, Step, called};
 use self::waiting::{Told, Waiting};
 use super::split;
@@ -77,6 +77,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         name,
         old: None,
         is_noted: false,
+        added: None,
         new: None,
         can_resume: true,
         has_promoted: false,
@@ -99,6 +100,8 @@ struct Work {
     old: Option<Member>,
     /// Whether this replacement has begun, in this run or by a note in the cluster.
     is_noted: bool,
+    /// The id of the learner that this run has added.
+    added: Option<u64>,
     /// The id of the new member, once it is known to be there for the old one.
     new: Option<u64>,
     /// Whether the cluster has taken all notes. An alarm can keep it from that.
@@ -174,7 +177,13 @@ impl Work {
             if !new.is_learner {
                 return Ok(false);
             }
-            self.can_resume &= note::write_pair(&self.client, old.id, new.id).await?;
+            let is_written = note::write_pair(&self.client, old.id, new.id).await?;
+            // During an alarm the note of another replacement may be missing or unreadable. If both replacements used
+            // this learner, two members would be removed for it.
+            if !is_written && self.added != Some(new.id) {
+                return Err(Failure::arguments(unknown_learner(new, old)).into());
+            }
+            self.can_resume &= is_written;
         }
         self.new = Some(new.id);
         Ok(true)
@@ -278,6 +287,7 @@ impl Work {
             (response, _) => response?,
         };
         let id = response.member.as_ref().map_or(0, |member| member.id);
+        self.added = Some(id);
         let cluster = response.header.map_or(0, |header| header.cluster_id);
         Ok(out::line(&format!("Member {id:16x} added as learner to cluster {cluster:16x}"))?)
     }

@@ -34,3 +34,16 @@ pub fn in_the_way(learner: &Member) -> String {
         learner.id
     )
 }
+
+/// A learner already has the new URLs, and an alarm hides which member it was added for.
+pub fn unknown_learner(new: &Member, old: &Member) -> String {
+    format!(
+        "cannot check during an alarm which member learner {} was added to replace. If it replaces {}, use `etcdctl \
+         member promote {new:x}` and then `etcdctl member remove {old:x}`. Otherwise use `etcdctl member remove \
+         {new:x}` first",
+        called(new),
+        called(old),
+        new = new.id,
+        old = old.id,
+    )
+}
