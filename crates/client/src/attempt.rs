@@ -22,12 +22,12 @@ use std::task::{Context, Poll, ready};
 use prost::Message;
 use tokio::time::Instant;
 use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::tokio_stream::{Stream, once};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Streaming};
 use tonic_prost::ProstCodec;
 
-use crate::call::http_path;
 use crate::error::{left_aside, reason_broken};
 
 /// An attempt without an answer, or with a refusal for one.
@@ -75,7 +75,7 @@ where
     let request = request.map(|messages| Given { messages, taken: taken.clone(), deadline, is_out: false });
     let opened = match grpc.ready().await {
         Err(error) => Err(tonic::Status::from_error(error.into())),
-        Ok(()) => grpc.streaming(request, http_path(path), ProstCodec::<M, R>::default()).await,
+        Ok(()) => grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::<M, R>::default()).await,
     };
     opened.map_err(|status| {
         let was_taken = taken.swap(true, Ordering::AcqRel);

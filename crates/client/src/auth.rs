@@ -6,7 +6,8 @@ use tonic::Code;
 
 use crate::Client;
 use crate::attempt::{Failed, ask};
-use crate::call::{Asked, Repeat, TRIES_MAX, refused_by_learner, rest_lost};
+use crate::backoff::rest_lost;
+use crate::call::{Asked, Repeat, TRIES_MAX, refused_by_learner};
 use crate::endpoints::Who;
 use crate::error::Result;
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use prost::Message;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
@@ -22,6 +22,7 @@ use tonic::{Code, Request};
 
 use crate::API_VERSION;
 use crate::attempt::{Failed, ask, is_past};
+use crate::backoff::{rest, rest_lost};
 use crate::config::{Config, Credentials, Tls};
 use crate::endpoints::{Endpoints, Who};
 use crate::error::{Error, Result, Status, Trouble, reason_broken};
@@ -29,11 +30,6 @@ use crate::error::{Error, Result, Status, Trouble, reason_broken};
 /// Most repetitions of a call that was sent, and most dials of each endpoint
 /// for a call that has no deadline.
 pub(crate) const TRIES_MAX: usize = 100;
-/// The pause after the first round over all endpoints, and the longest one; also
-/// between dials of one endpoint. Go's gRPC dials again after 1 s and at last
-/// every 120 s; a member that comes back is found sooner here.
-const PAUSE_MIN: Duration = Duration::from_millis(25);
-const PAUSE_MAX: Duration = Duration::from_millis(400);
 
 /// Whether a call may be sent again although a member may have seen it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -333,10 +329,6 @@ impl Client {
     }
 }
 
-pub(crate) fn http_path(path: &'static str) -> tonic::codegen::http::uri::PathAndQuery {
-    tonic::codegen::http::uri::PathAndQuery::from_static(path)
-}
-
 /// The result of the work, unless the deadline comes first. Past the deadline the
 /// work does not begin: a timer alone would let it run until its next tick.
 pub(crate) async fn in_time<T>(deadline: Option<Instant>, work: impl Future<Output = Result<T>>) -> Result<T> {
@@ -352,57 +344,9 @@ pub(crate) fn refused_by_learner(error: &Error) -> bool {
         && matches!(error.code(), Some(Code::Unavailable | Code::FailedPrecondition))
 }
 
-/// Waits after this many failures in a row, or rounds of them.
-pub(crate) async fn rest(failures: usize) {
-    if failures > 0 {
-        sleep(pause(failures)).await;
-    }
-}
-
-/// Waits after this many attempts whose connections were lost: not at all
-/// before each endpoint's turn has come once.
-pub(crate) async fn rest_lost(lost: usize, endpoints: usize) {
-    if lost.is_multiple_of(endpoints) {
-        rest(lost / endpoints - 1).await;
-    }
-}
-
-/// The pause after this many rounds, half of it by chance so that clients that
-/// failed together do not come back together.
-pub(crate) fn pause(rounds: usize) -> Duration {
-    let doublings = rounds.saturating_sub(1).min(8) as u32;
-    let full = (PAUSE_MIN * 2u32.pow(doublings)).min(PAUSE_MAX);
-    full.mul_f64(0.5 + fastrand::f64())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn pauses_grow_to_a_bound() {
-        for (round, full) in [(1, 25), (2, 50), (3, 100), (5, 400), (1000, 400)] {
-            let full = Duration::from_millis(full);
-            let pause = pause(round);
-            assert!(pause >= full / 2 && pause <= full * 3 / 2, "{pause:?}");
-        }
-    }
-
-    #[tokio::test]
-    async fn no_endpoint_waits_for_its_first_turn() {
-        let is_at_once = async |lost, endpoints| {
-            tokio::select! {
-                biased;
-                () = rest_lost(lost, endpoints) => true,
-                () = std::future::ready(()) => false,
-            }
-        };
-        for (lost, endpoints, expected) in
-            [(1, 1, true), (2, 1, false), (2, 3, true), (3, 3, true), (5, 3, true), (6, 3, false)]
-        {
-            assert_eq!(is_at_once(lost, endpoints).await, expected, "{lost} of {endpoints}");
-        }
-    }
 
     #[tokio::test]
     async fn a_write_too_large_is_not_sent() {

@@ -24,7 +24,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::address::Address;
-use crate::call::pause;
+use crate::backoff::pause;
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
 use crate::error::{Error, Result, Status, Trouble, reason_broken, was_refused_alone};

@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::Code;
 
 use crate::Client;
-use crate::call::{Asked, rest};
+use crate::backoff::rest;
+use crate::call::Asked;
 use crate::error::{Error, LEASE_NOT_FOUND, Result, Status};
 use crate::streams::Bidi;
 use crate::watch::is_passing;

@@ -47,6 +47,7 @@
 mod address;
 mod attempt;
 mod auth;
+mod backoff;
 mod call;
 mod cluster;
 mod config;

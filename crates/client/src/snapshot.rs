@@ -5,7 +5,8 @@ use proto::methods::path;
 use tonic::{Code, Streaming};
 
 use crate::Client;
-use crate::call::{TRIES_MAX, rest};
+use crate::backoff::rest;
+use crate::call::TRIES_MAX;
 use crate::endpoints::Held;
 use crate::error::Result;
 

@@ -11,7 +11,8 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
 use crate::Client;
 use crate::attempt::{Failed, open};
-use crate::call::{Asked, TRIES_MAX, rest_lost};
+use crate::backoff::rest_lost;
+use crate::call::{Asked, TRIES_MAX};
 use crate::endpoints::{Held, Who};
 use crate::error::{Error, Result};
 

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use crate::Client;
-use crate::call::rest;
+use crate::backoff::rest;
 use crate::error::{COMPACTED, Error, FUTURE_REVISION, NO_LEADER, Result, Status};
 use crate::streams::Bidi;
 

@@ -9,9 +9,7 @@ use std::ffi::{OsStr, OsString};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 
-use crate::cmd;
 use crate::flag::{Flag, Kind};
-use crate::global::GLOBAL;
 use crate::verb::{Rest, Verb, arguments};
 
 /// Commands under a title, as help shows them.
@@ -40,57 +38,6 @@ pub struct Program {
     pub repeats_errors: bool,
 }
 
-/// `etcdctl`
-pub static ETCDCTL: Program = Program {
-    name: "etcdctl",
-    about: "A simple command line client for etcd3.",
-    groups: GROUPS,
-    global: GLOBAL,
-    lists_global: Some("options"),
-    repeats_errors: false,
-};
-
-/// All commands of etcdctl.
-const GROUPS: &[Group] = &[
-    Group {
-        title: "Key-value commands",
-        verbs: &[
-            cmd::get::VERB,
-            cmd::put::VERB,
-            cmd::del::VERB,
-            cmd::txn::VERB,
-            cmd::compaction::VERB,
-            cmd::watch::VERB,
-            cmd::lease::VERB,
-        ],
-    },
-    Group {
-        title: "Cluster maintenance commands",
-        verbs: &[
-            cmd::member::VERB,
-            cmd::endpoint::VERB,
-            cmd::alarm::VERB,
-            cmd::move_leader::VERB,
-            cmd::defrag::VERB,
-            cmd::snapshot::VERB,
-            cmd::downgrade::VERB,
-        ],
-    },
-    Group { title: "Concurrency commands", verbs: &[cmd::lock::VERB, cmd::elect::VERB] },
-    Group { title: "Authentication commands", verbs: &[cmd::auth::VERB, cmd::absent::USER, cmd::absent::ROLE] },
-    Group {
-        title: "Utility commands",
-        verbs: &[
-            cmd::absent::MAKE_MIRROR,
-            cmd::absent::CHECK,
-            cmd::completion::VERB,
-            cmd::version::VERB,
-            cmd::options::VERB,
-            HELP,
-        ],
-    },
-];
-
 /// The command that shows help.
 pub const HELP: Verb = Verb {
     long: "\
@@ -116,11 +63,6 @@ pub enum Parsed {
     UnknownCommand(String),
     /// The command line of this command is wrong, in these words.
     Misused(Vec<&'static Verb>, String),
-}
-
-/// The whole tree of etcdctl, for scripts that complete command lines.
-pub fn tree() -> Command {
-    ETCDCTL.tree()
 }
 
 impl Program {
@@ -162,7 +104,7 @@ pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
     let matches = match parser(program, &path).try_get_matches_from(&rest) {
         Ok(matches) => matches,
         Err(error) => {
-            let text = refusal(program, &path, &rest, &error);
+            let text = refusal(program.global, &path, &rest, &error);
             return Parsed::Misused(path, text);
         }
     };
@@ -254,7 +196,7 @@ fn topic(program: &Program, words: &[Vec<u8>]) -> Parsed {
 }
 
 /// pflag's words for what clap refused.
-fn refusal(program: &Program, path: &[&Verb], line: &[OsString], error: &clap::Error) -> String {
+fn refusal(global: &[Flag], path: &[&Verb], line: &[OsString], error: &clap::Error) -> String {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.clone(),
         _ => String::new(),
@@ -274,7 +216,7 @@ fn refusal(program: &Program, path: &[&Verb], line: &[OsString], error: &clap::E
         ErrorKind::InvalidValue if value.is_empty() => needs_argument(line, &argument),
         ErrorKind::ValueValidation | ErrorKind::InvalidValue => {
             let quoted = crate::go::quote(value.as_bytes());
-            let flag = full_name(program, path, &argument);
+            let flag = full_name(global, path, &argument);
             let why = std::error::Error::source(error).map_or(String::new(), ToString::to_string);
             format!("invalid argument {quoted} for \"{flag}\" flag: {why}")
         }
@@ -316,10 +258,10 @@ fn needs_argument(line: &[OsString], argument: &str) -> String {
 }
 
 /// A flag with its short name in front, as pflag calls it.
-fn full_name(program: &Program, path: &[&Verb], argument: &str) -> String {
+fn full_name(global: &[Flag], path: &[&Verb], argument: &str) -> String {
     let long = argument.split([' ', '=', '[']).next().unwrap_or_default();
     let of_path = path.iter().flat_map(|verb| verb.flags.iter().chain(verb.shared));
-    let flag = program.global.iter().chain(of_path).find(|flag| long.strip_prefix("--") == Some(flag.name));
+    let flag = global.iter().chain(of_path).find(|flag| long.strip_prefix("--") == Some(flag.name));
     match flag.and_then(|flag| flag.short) {
         Some(short) => format!("-{short}, {long}"),
         None => long.to_owned(),
@@ -332,12 +274,13 @@ pub fn parse_alone(verb: &Verb, words: &[Vec<u8>]) -> Result<ArgMatches, String>
     let words: Vec<OsString> = words.iter().cloned().map(OsString::from_vec).collect();
     let command = verb.command().no_binary_name(true);
     assert!(verb.rest != Rest::Anything, "such a verb is never part of a line");
-    command.try_get_matches_from(&words).map_err(|error| refusal(&ETCDCTL, &[verb], &words, &error))
+    command.try_get_matches_from(&words).map_err(|error| refusal(&[], &[verb], &words, &error))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cmd::{self, ETCDCTL};
 
     fn parsed(line: &str) -> Parsed {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();

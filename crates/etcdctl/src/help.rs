@@ -178,8 +178,7 @@ fn distance(left: &str, right: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::ETCDCTL;
-    use crate::cmd;
+    use crate::cmd::{self, ETCDCTL};
 
     #[test]
     fn help_of_a_command() {

@@ -28,10 +28,6 @@ pub const ROLE: Verb = Verb::new("role <subcommand>", "Role related commands").v
     absent("grant-permission [options] <role name> <permission type> <key> [endkey]", "Grants a key to a role"),
     absent("revoke-permission <role name> <key> [endkey]", "Revokes a key from a role"),
 ]);
-/// `make-mirror`
-pub const MAKE_MIRROR: Verb = super::make_mirror::VERB;
-/// `check`
-pub const CHECK: Verb = super::check::VERB;
 
 /// Says so.
 pub fn run(names: &[&str]) -> Result<()> {

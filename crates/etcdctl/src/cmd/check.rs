@@ -3,109 +3,11 @@
 pub mod datascale;
 mod load;
 pub mod perf;
+mod progress;
+mod steps;
 
-use std::io::{IsTerminal, stderr};
-use std::time::Duration;
-
-use client::Client;
-use client::range::prefix_end;
-use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest};
-
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
-use crate::out;
 use crate::verb::Verb;
-
-const AUTO_COMPACT: Flag = Flag::switch("auto-compact", "Compact storage with last revision after test is finished.");
-const AUTO_DEFRAG: Flag = Flag::switch("auto-defrag", "Defragment storage after test is finished.");
 
 /// The commands.
 pub const VERB: Verb = Verb::new("check <subcommand>", "commands for checking properties of the etcd cluster")
     .verbs(&[datascale::VERB, perf::VERB]);
-
-/// How long removing what was written may take.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// What a load means to a command that has four of them, from the smallest to the largest.
-fn load_of<T: Copy>(name: &str, loads: [T; 4]) -> Result<T> {
-    match name {
-        "s" | "small" => Ok(loads[0]),
-        "m" | "medium" => Ok(loads[1]),
-        "l" | "large" => Ok(loads[2]),
-        "xl" | "xLarge" => Ok(loads[3]),
-        other => Err(Failure::new(Exit::BadFeature, format!("unknown load option {other}"))),
-    }
-}
-
-/// Refuses a prefix below which there are keys: they would be deleted. `quote` stands around the command that does it.
-async fn must_be_empty(client: &Client, prefix: &str, quote: &str) -> Result<()> {
-    let request = RangeRequest {
-        key: prefix.to_owned().into(),
-        range_end: prefix_end(prefix.as_bytes()),
-        limit: 1,
-        ..RangeRequest::default()
-    };
-    if client.range(request).await?.kvs.is_empty() {
-        return Ok(());
-    }
-    let quoted = crate::go::quote(prefix.as_bytes());
-    let text = format!("prefix {quoted} has keys. Delete with {quote}etcdctl del --prefix {prefix}{quote} first");
-    Err(Failure::new(Exit::InvalidInput, text))
-}
-
-/// Deletes what was written. Returns the revision of that.
-async fn delete(client: &Client, prefix: &str) -> client::Result<i64> {
-    let all = DeleteRangeRequest {
-        key: prefix.to_owned().into(),
-        range_end: prefix_end(prefix.as_bytes()),
-        ..DeleteRangeRequest::default()
-    };
-    Ok(client.delete(all).await?.header.map_or(0, |header| header.revision))
-}
-
-/// Deletes the history up to a revision.
-async fn compact(client: &Client, revision: i64) -> Result<()> {
-    out::line(&format!("Compacting with revision {revision}"))?;
-    let client = client.clone().with_timeout(Some(CLEANUP_TIMEOUT));
-    client.compact(CompactionRequest { revision, physical: true }).await?;
-    out::line(&format!("Compacted with revision {revision}"))
-}
-
-/// Defragments each endpoint.
-async fn defragment(client: &Client) -> Result<()> {
-    for endpoint in client.endpoints() {
-        let quoted = crate::go::quote(endpoint.as_bytes());
-        out::line(&format!("Defragmenting {quoted}"))?;
-        client.at(endpoint)?.with_timeout(Some(CLEANUP_TIMEOUT)).defragment().await?;
-        out::line(&format!("Defragmented {quoted}"))?;
-    }
-    Ok(())
-}
-
-/// A line on a terminal that says how far a check is. It is removed in the end.
-struct Progress {
-    is_terminal: bool,
-    shown: Option<usize>,
-}
-
-impl Progress {
-    fn new() -> Progress {
-        Progress { is_terminal: stderr().is_terminal(), shown: None }
-    }
-
-    /// Shows a number and what it counts, if it is another one than before.
-    fn show(&mut self, done: usize, what: &str) {
-        if self.is_terminal && self.shown != Some(done) {
-            self.shown = Some(done);
-            out::replace_line(&format!("{done}{what}"));
-        }
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if self.shown.is_some() {
-            out::replace_line("");
-        }
-    }
-}

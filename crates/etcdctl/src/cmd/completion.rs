@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 use clap_complete::Shell;
 
-use crate::cli;
+use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 use crate::verb::{Verb, arguments};
@@ -28,7 +28,7 @@ To load completions for each session, write the script to a file that the shell 
 };
 
 /// Runs it.
-pub fn run(matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let count = arguments.len();
     let [shell] = arguments.as_slice() else {
@@ -46,7 +46,7 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
             return Err(Failure::new(Exit::Error, text));
         }
     };
-    let mut command = cli::tree();
+    let mut command = program.tree();
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "etcdctl", &mut script);
     out::write(&script)

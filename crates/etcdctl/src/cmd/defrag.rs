@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 
+use super::deprecated::{PATIENCE_OF_ETCDCTL, advertise};
 use super::endpoint::{CLUSTER, endpoints};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
@@ -11,7 +12,7 @@ use crate::global::Session;
 use crate::go;
 use crate::log;
 use crate::out;
-use crate::utl::{self, PATIENCE_OF_ETCDCTL, advertise};
+use crate::utl;
 use crate::verb::Verb;
 
 /// Only etcdctl 3.5 has it. Scripts for maintenance may use it.

@@ -1,11 +1,13 @@
 //! `member`: who is in the cluster.
 
 pub mod add;
+mod peer_urls;
 pub mod replace;
 
 use clap::ArgMatches;
 use proto::etcdserverpb::MemberListRequest;
 
+use self::peer_urls::split;
 use crate::cmd::get::serializable;
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
@@ -75,12 +77,4 @@ fn id(matches: &ArgMatches) -> Result<u64> {
     let [id] = arguments.as_slice() else { return Err(Failure::arguments("member ID is not provided")) };
     let bad = |why| Failure::arguments(format!("bad member ID arg ({why}), expecting ID in Hex"));
     parse_uint(id, 16).map_err(bad)
-}
-
-/// Peer URLs with commas between them.
-fn split(urls: &str) -> Result<Vec<String>> {
-    match urls {
-        "" => Err(Failure::arguments("member peer urls not provided")),
-        urls => Ok(urls.split(',').map(str::to_owned).collect()),
-    }
 }

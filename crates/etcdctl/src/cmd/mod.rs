@@ -12,6 +12,7 @@ pub mod compaction;
 pub mod completion;
 pub mod defrag;
 pub mod del;
+mod deprecated;
 pub mod downgrade;
 pub mod elect;
 pub mod endpoint;
@@ -32,8 +33,46 @@ pub mod watch;
 
 use clap::ArgMatches;
 
+use crate::cli::{Group, HELP, Program};
 use crate::fail::Result;
+use crate::global::GLOBAL;
 use crate::verb::{Rest, Verb};
+
+/// `etcdctl`
+pub static ETCDCTL: Program = Program {
+    name: "etcdctl",
+    about: "A simple command line client for etcd3.",
+    groups: GROUPS,
+    global: GLOBAL,
+    lists_global: Some("options"),
+    repeats_errors: false,
+};
+
+/// All commands of etcdctl.
+const GROUPS: &[Group] = &[
+    Group {
+        title: "Key-value commands",
+        verbs: &[get::VERB, put::VERB, del::VERB, txn::VERB, compaction::VERB, watch::VERB, lease::VERB],
+    },
+    Group {
+        title: "Cluster maintenance commands",
+        verbs: &[
+            member::VERB,
+            endpoint::VERB,
+            alarm::VERB,
+            move_leader::VERB,
+            defrag::VERB,
+            snapshot::VERB,
+            downgrade::VERB,
+        ],
+    },
+    Group { title: "Concurrency commands", verbs: &[lock::VERB, elect::VERB] },
+    Group { title: "Authentication commands", verbs: &[auth::VERB, absent::USER, absent::ROLE] },
+    Group {
+        title: "Utility commands",
+        verbs: &[make_mirror::VERB, check::VERB, completion::VERB, version::VERB, options::VERB, HELP],
+    },
+];
 
 /// Runs the command at the end of this path.
 pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
@@ -78,7 +117,7 @@ pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
         ["check", "datascale"] => check::datascale::run(matches).await,
         ["check", "perf"] => check::perf::run(matches).await,
         ["make-mirror"] => make_mirror::run(matches).await,
-        ["completion"] => completion::run(matches),
+        ["completion"] => completion::run(&ETCDCTL, matches),
         ["version"] => version::run(),
         ["options"] => options::run(),
         _ => unreachable!("every verb has a line here: {names:?}"),

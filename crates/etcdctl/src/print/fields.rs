@@ -8,7 +8,8 @@ use proto::etcdserverpb::{
 };
 use proto::mvccpb::KeyValue;
 
-use super::{Answer, rows, unsupported};
+use super::style::unsupported;
+use super::{Answer, rows};
 use crate::fail::Result;
 use crate::go::quote;
 

@@ -3,7 +3,8 @@
 use prost::Message;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 
-use super::{Answer, unsupported};
+use super::Answer;
+use super::style::unsupported;
 use crate::fail::{Exit, Failure, Result};
 
 /// The answer as it is on the wire.

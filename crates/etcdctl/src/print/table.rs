@@ -4,7 +4,8 @@ use tabled::builder::Builder;
 use tabled::settings::object::Rows;
 use tabled::settings::{Alignment, Modify, Style};
 
-use super::{Answer, rows, unsupported};
+use super::style::unsupported;
+use super::{Answer, rows};
 use crate::fail::Result;
 
 /// The answer as a table.

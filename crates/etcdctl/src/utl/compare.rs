@@ -6,11 +6,12 @@ use clap::ArgMatches;
 use offline::Survivor;
 use serde_json::json;
 
+use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 use crate::print::Format;
+use crate::utl::args::{WRITE_OUT, misused, paths, patience};
 use crate::utl::show::{format, table};
-use crate::utl::{WRITE_OUT, misused, paths, patience};
 use crate::verb::Verb;
 
 /// The command.
@@ -23,10 +24,10 @@ pub const VERB: Verb = Verb {
 const TITLES: [&str; 7] = ["data dir", "member", "last term", "last index", "applied index", "revision", "newest"];
 
 /// Runs it. It writes a table unless another format is given.
-pub fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let dirs: Vec<PathBuf> = paths(matches);
     if dirs.is_empty() {
-        return Err(misused(path, "requires at least 1 arg(s), only received 0"));
+        return Err(misused(program, path, "requires at least 1 arg(s), only received 0"));
     }
     let format = if WRITE_OUT.is_given(matches) { format(matches)? } else { Format::Table };
     let found = offline::freshest(&dirs, patience(matches))?;

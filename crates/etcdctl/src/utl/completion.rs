@@ -3,29 +3,36 @@
 use clap::ArgMatches;
 use clap_complete::Shell;
 
+use crate::cli::Program;
 use crate::fail::Result;
 use crate::go::quote;
 use crate::out;
-use crate::utl::{ETCDUTL, misused};
+use crate::utl::args::misused;
 use crate::verb::{Verb, arguments};
 
 /// The command.
 pub const VERB: Verb = Verb::new("completion [bash|zsh|fish|powershell]", "Generate completion script");
 
 /// Runs it.
-pub fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [shell] = arguments.as_slice() else {
-        return Err(misused(path, &format!("accepts 1 arg(s), received {}", arguments.len())));
+        return Err(misused(program, path, &format!("accepts 1 arg(s), received {}", arguments.len())));
     };
     let shell = match shell.as_slice() {
         b"bash" => Shell::Bash,
         b"zsh" => Shell::Zsh,
         b"fish" => Shell::Fish,
         b"powershell" => Shell::PowerShell,
-        other => return Err(misused(path, &format!("invalid argument {} for \"etcdutl completion\"", quote(other)))),
+        other => {
+            return Err(misused(
+                program,
+                path,
+                &format!("invalid argument {} for \"etcdutl completion\"", quote(other)),
+            ));
+        }
     };
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut ETCDUTL.tree(), ETCDUTL.name, &mut script);
+    clap_complete::generate(shell, &mut program.tree(), program.name, &mut script);
     out::write(&script)
 }

@@ -5,10 +5,11 @@ use std::path::Path;
 use clap::ArgMatches;
 use offline::Patience;
 
+use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::log;
-use crate::utl::{patience, require};
+use crate::utl::args::{patience, require};
 use crate::verb::Verb;
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. Defragments a data directory not in use by etcd.");
@@ -17,8 +18,8 @@ const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. Defragments a data 
 pub const VERB: Verb = Verb::new("defrag", "Defragments the storage of the etcd").flags(&[DATA_DIR]);
 
 /// Runs it.
-pub fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
-    require(path, matches, &[DATA_DIR])?;
+pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+    require(program, path, matches, &[DATA_DIR])?;
     defragment(&DATA_DIR.value(matches), patience(matches))
 }
 

@@ -2,10 +2,11 @@
 
 use clap::ArgMatches;
 
+use crate::cli::Program;
 use crate::fail::Result;
 use crate::flag::Flag;
+use crate::utl::args::{misused, paths, patience};
 use crate::utl::show::{Found, format, show};
-use crate::utl::{misused, paths, patience};
 use crate::verb::Verb;
 
 const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest revision)");
@@ -14,10 +15,10 @@ const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest re
 pub const VERB: Verb = Verb::new("hashkv <filename>", "Prints the KV history hash of a given file").flags(&[REV]);
 
 /// Runs it.
-pub fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let files = paths(matches);
     let [file] = files.as_slice() else {
-        return Err(misused(path, &format!("accepts 1 arg(s), received {}", files.len())));
+        return Err(misused(program, path, &format!("accepts 1 arg(s), received {}", files.len())));
     };
     let format = format(matches)?;
     let hash = offline::hash_kv(file, REV.number(matches), patience(matches))?;

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use clap::ArgMatches;
 use offline::Place;
 
+use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::log;
-use crate::utl::require;
+use crate::utl::args::require;
 use crate::verb::Verb;
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Path to the etcd data dir");
@@ -29,8 +30,8 @@ pub const VERB: Verb =
         .flags(&[DATA_DIR, TARGET_VERSION, FORCE]);
 
 /// Runs it.
-pub fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
-    require(path, matches, &[DATA_DIR, TARGET_VERSION])?;
+pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+    require(program, path, matches, &[DATA_DIR, TARGET_VERSION])?;
     let target = TARGET_VERSION.value(matches);
     check_version(&target).map_err(Failure::arguments)?;
     match Place::of(&PathBuf::from(DATA_DIR.value(matches))) {

@@ -11,7 +11,7 @@ use crate::fail::{Exit, Failure, Result};
 use crate::go::size::si;
 use crate::out;
 use crate::print::Format;
-use crate::utl::WRITE_OUT;
+use crate::utl::args::WRITE_OUT;
 
 /// What a command has found.
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@ use offline::{Patience, Restore, Status};
 use crate::fail::{Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::log;
+use crate::utl::args::{paths, patience};
 use crate::utl::show::{Found, format, show};
-use crate::utl::{paths, patience};
 use crate::verb::Verb;
 
 /// `etcdctl` has it under another help text.

@@ -14,8 +14,10 @@ use std::path::{Path, PathBuf};
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk};
 
-use super::PARTIAL;
 use crate::Error;
+
+/// The file that marks the directory as part of an unfinished restore.
+const MARKER: &str = "restore.partial";
 
 /// See the module. Removed when dropped.
 pub(super) struct WalDir {
@@ -50,7 +52,7 @@ impl WalDir {
     fn mark(&self, data_dir: &Path) -> std::io::Result<()> {
         fs::set_permissions(&self.dir, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
         let disk = OsDisk::new(&self.dir)?;
-        let file = disk.open(PARTIAL, OpenMode::Create)?;
+        let file = disk.open(MARKER, OpenMode::Create)?;
         file.write_at(0, &[std::path::absolute(data_dir)?.as_os_str().as_bytes()])?;
         file.sync()?;
         disk.sync_dir("")?;
@@ -65,7 +67,7 @@ impl WalDir {
     /// Comes before the log counts, so that no log that counts is ever taken for one that is left over.
     pub(super) fn unmark(&self) -> Result<(), Error> {
         let disk = OsDisk::new(&self.dir).map_err(Error::file("open", &self.dir))?;
-        disk.remove(PARTIAL).and_then(|()| disk.sync_dir("")).map_err(Error::file("remove", &self.dir.join(PARTIAL)))
+        disk.remove(MARKER).and_then(|()| disk.sync_dir("")).map_err(Error::file("remove", &self.dir.join(MARKER)))
     }
 
     /// The log counts now.
@@ -93,7 +95,7 @@ fn remove(dir: &Path) -> std::io::Result<()> {
 
 fn is_left_over(dir: &Path, data_dir: &Path) -> bool {
     let Ok(data_dir) = std::path::absolute(data_dir) else { return false };
-    fs::read(dir.join(PARTIAL)).is_ok_and(|owner| owner == data_dir.as_os_str().as_bytes())
+    fs::read(dir.join(MARKER)).is_ok_and(|owner| owner == data_dir.as_os_str().as_bytes())
 }
 
 fn taken(dir: &Path) -> Error {

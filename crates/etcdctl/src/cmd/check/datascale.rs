@@ -5,7 +5,8 @@ use client::Client;
 use tokio::sync::mpsc;
 
 use super::load::{self, random_put};
-use super::{AUTO_COMPACT, AUTO_DEFRAG, Progress, compact, defragment, delete, load_of, must_be_empty};
+use super::progress::Progress;
+use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
 use crate::cmd::limit::Limit;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
@@ -90,7 +91,7 @@ async fn produce(puts: mpsc::Sender<proto::etcdserverpb::PutRequest>, prefix: &s
 
 /// The memory of the member at the first endpoint, in bytes. `when` is for the refusal.
 async fn memory(client: &Client, when: &str) -> Result<f64> {
-    let metrics = client.clone().with_timeout(Some(super::CLEANUP_TIMEOUT)).metrics().await;
+    let metrics = client.clone().with_timeout(Some(CLEANUP_TIMEOUT)).metrics().await;
     let found = metrics.map_err(|error| format!("fetch error: {error}")).and_then(|metrics| resident(&metrics));
     match found {
         Ok(bytes) => Ok(bytes),

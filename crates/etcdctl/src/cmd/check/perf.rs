@@ -9,9 +9,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, interval};
 
 use super::load::{self, Outcome, random_put};
-use super::{
-    AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, Progress, compact, defragment, delete, load_of, must_be_empty,
-};
+use super::progress::Progress;
+use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
 use crate::cmd::limit::Limit;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;

@@ -2,7 +2,7 @@
 
 use clap::ArgMatches;
 
-use super::split;
+use super::peer_urls::split;
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;

@@ -20,7 +20,7 @@ use self::life::Life;
 use self::mistakes::{doubtful, in_the_way, taken, unknown_learner};
 use self::plan::{Meant, Step, called};
 use self::waiting::{Told, Waiting};
-use super::split;
+use super::peer_urls::split;
 use crate::cmd::limit::{Cut, Limit};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};

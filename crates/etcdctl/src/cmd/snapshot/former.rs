@@ -3,6 +3,7 @@
 
 use clap::ArgMatches;
 
+use crate::cmd::deprecated::{PATIENCE_OF_ETCDCTL, advertise};
 use crate::fail::Result;
 use crate::flag::Flag;
 use crate::utl::show::Found;
@@ -10,7 +11,6 @@ use crate::utl::snapshot::{
     DATA_DIR, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, PEER_URLS, SKIP_HASH_CHECK, WAL_DIR, restore_with,
     status_as,
 };
-use crate::utl::{PATIENCE_OF_ETCDCTL, advertise};
 use crate::verb::Verb;
 
 /// `snapshot status`

@@ -1,0 +1,62 @@
+//! The part of `main` that etcdctl and etcdutl share: parse the command line, run the command, report the result.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::ArgMatches;
+
+use crate::cli::{self, Parsed, Program};
+use crate::fail::{Exit, Failure, Result};
+use crate::verb::Verb;
+use crate::{help, log, out};
+
+/// Whether this process was started under the given name.
+pub fn is_called_as(program: &str) -> bool {
+    let name = std::env::args_os().next().unwrap_or_default();
+    std::path::Path::new(&name).file_name().is_some_and(|name| name == program)
+}
+
+/// Says why a command has failed, if it has.
+pub fn end(result: Result<()>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            log::troubles(&failure.troubles);
+            if let Some(text) = &failure.text {
+                out::complain(format_args!("Error: {text}"));
+            }
+            ExitCode::from(failure.exit.code())
+        }
+    }
+}
+
+/// Finds out what the command line of this process means, and gives help or runs the command.
+pub fn serve(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatches) -> Result<()>) -> Result<()> {
+    let line: Vec<OsString> = std::env::args_os().skip(1).collect();
+    match cli::parse(program, &line) {
+        Parsed::Help(path) => out::write(help::help(program, &path).as_bytes()),
+        Parsed::UnknownTopic(words) => {
+            let quote = |word: &Vec<u8>| format!("`{}`", String::from_utf8_lossy(word));
+            let words: Vec<String> = words.iter().map(quote).collect();
+            out::complain(format_args!(
+                "Unknown help topic [{}]\n{}",
+                words.join(" "),
+                help::usage(program, &[]).trim_end_matches('\n')
+            ));
+            Ok(())
+        }
+        Parsed::UnknownCommand(word) => {
+            let text = help::unknown_command(program, &word);
+            let Some((unknown, _)) = text.rsplit_once('\n').filter(|_| program.repeats_errors) else {
+                return Err(Failure::new(Exit::Error, text));
+            };
+            out::complain(format_args!("Error: {text}"));
+            Err(Failure::new(Exit::Error, unknown))
+        }
+        Parsed::Misused(path, text) => {
+            out::complain(format_args!("Error: {text}\n{}", help::usage(program, &path)));
+            Err(if program.repeats_errors { Failure::new(Exit::Error, text) } else { Failure::silent(Exit::Error) })
+        }
+        Parsed::Run(path, matches) => run(&path, &matches),
+    }
+}

@@ -1,0 +1,72 @@
+//! The results of commands, before formatting.
+
+use proto::etcdserverpb::{
+    AlarmResponse, AuthStatusResponse, DeleteRangeResponse, DowngradeResponse, HashKvResponse, LeaseGrantResponse,
+    LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeResponse, LeaseTimeToLiveResponse, MemberAddResponse,
+    MemberListResponse, MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse, MoveLeaderResponse,
+    PutResponse, RangeResponse, StatusResponse, TxnResponse, WatchResponse,
+};
+
+use super::joining;
+
+/// What a command has learned.
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant)] // One lives at a time.
+pub enum Answer {
+    /// `get`
+    Get(RangeResponse),
+    /// `put`
+    Put(PutResponse),
+    /// `del`
+    Delete(DeleteRangeResponse),
+    /// `txn`
+    Txn(TxnResponse),
+    /// `watch`, one response at a time
+    Watch(WatchResponse),
+    /// `lease grant`
+    Grant(LeaseGrantResponse),
+    /// `lease revoke` of this id
+    Revoke(i64, LeaseRevokeResponse),
+    /// `lease keep-alive`, one renewal at a time
+    KeepAlive(LeaseKeepAliveResponse),
+    /// `lease timetolive`, and whether keys were asked for
+    TimeToLive(LeaseTimeToLiveResponse, bool),
+    /// `lease list`
+    Leases(LeaseLeasesResponse),
+    /// `member list`
+    Members(MemberListResponse),
+    /// `member add`, with what the new member is started with
+    MemberAdd(MemberAddResponse, joining::Joining),
+    /// `member remove` of this id
+    MemberRemove(u64, MemberRemoveResponse),
+    /// `member update` of this id
+    MemberUpdate(u64, MemberUpdateResponse),
+    /// `member promote` of this id
+    MemberPromote(u64, MemberPromoteResponse),
+    /// `endpoint health`
+    Health(Vec<Health>),
+    /// `endpoint status`, by endpoint
+    Status(Vec<(String, StatusResponse)>),
+    /// `endpoint hashkv`, by endpoint
+    HashKv(Vec<(String, HashKvResponse)>),
+    /// `move-leader` from one member to another
+    MoveLeader(u64, u64, MoveLeaderResponse),
+    /// `downgrade`, and which of its commands
+    Downgrade(&'static str, DowngradeResponse),
+    /// `alarm list`
+    Alarms(AlarmResponse),
+    /// `auth status`
+    Auth(AuthStatusResponse),
+}
+
+/// How one endpoint is.
+#[derive(Clone, Debug)]
+pub struct Health {
+    /// The endpoint as given.
+    pub endpoint: String,
+    /// Why it is unhealthy; empty when it is healthy.
+    pub error: String,
+    /// How long it took to find out, as Go prints durations; empty when it could
+    /// not be tried.
+    pub took: String,
+}
