@@ -1,45 +1,45 @@
-//! What an endpoint says: where it is, and whether it expects TLS.
+//! Parsing of endpoints: the socket address, and whether TLS is required.
 
 use std::path::PathBuf;
 
 use crate::error::{Error, Result};
 
-/// An endpoint, understood.
+/// A parsed endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Address {
-    pub(crate) place: Place,
-    /// Whether it expects TLS, if it says so.
+    pub(crate) location: Location,
+    /// Whether to use TLS, or `None` if the scheme does not specify it.
     pub(crate) is_tls: Option<bool>,
 }
 
-/// Where it is.
+/// The socket to connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     /// Host and port.
     Tcp(String),
-    /// A socket of this machine.
+    /// The path of a Unix socket.
     Unix(PathBuf),
 }
 
 impl Address {
-    /// What an endpoint says, of which scheme and path may be left out.
+    /// Parses an endpoint. Scheme and path are optional.
     pub(crate) fn of(endpoint: &str) -> Result<Address> {
         let bad = |why: &str| Error::Config(format!("bad endpoint {endpoint:?}: {why}"));
         if endpoint.is_empty() {
             return Err(bad("it is empty"));
         }
-        // As in etcd, `unix:` leaves open whether TLS is expected.
+        // As in etcd, `unix:` does not specify whether to use TLS.
         for (scheme, is_tls) in [("unix:", None), ("unixs:", Some(true))] {
             if let Some(path) = endpoint.strip_prefix(scheme) {
                 let path = path.strip_prefix("//").unwrap_or(path);
                 return match path {
                     "" => Err(bad("it has no path")),
-                    path => Ok(Address { place: Place::Unix(path.into()), is_tls }),
+                    path => Ok(Address { location: Location::Unix(path.into()), is_tls }),
                 };
             }
         }
         let (host, is_tls) = match endpoint.split_once("://") {
-            // A scheme may be written in capitals (RFC 3986, section 3.1).
+            // Schemes are case-insensitive (RFC 3986, section 3.1).
             Some((scheme, rest)) => match scheme.to_ascii_lowercase().as_str() {
                 "http" => (rest, Some(false)),
                 "https" => (rest, Some(true)),
@@ -47,25 +47,25 @@ impl Address {
             },
             None => (endpoint, None),
         };
-        // etcd's client looks at host and port alone; a trailing slash is common.
+        // etcd's client uses only host and port. A trailing slash is common.
         let authority = host.split(['/', '?', '#']).next().unwrap_or_default();
         match authority.rsplit('@').next() {
             None | Some("") => Err(bad("it has no host")),
-            // What comes after the brackets of an IPv6 address, or all of it.
+            // Ignore the colons inside the brackets of an IPv6 address.
             Some(host) if !host.rsplit(']').next().is_some_and(|end| end.contains(':')) => Err(bad("it has no port")),
-            Some(host) => Ok(Address { place: Place::Tcp(host.to_owned()), is_tls }),
+            Some(host) => Ok(Address { location: Location::Tcp(host.to_owned()), is_tls }),
         }
     }
 
-    /// What requests name as their host. That of a socket is the name of its file, as in etcd's client.
+    /// The `:authority` of requests. For a Unix socket it is the file name, as in etcd's client.
     pub(crate) fn authority(&self) -> String {
-        match &self.place {
-            Place::Tcp(host) => host.clone(),
-            Place::Unix(path) => path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+        match &self.location {
+            Location::Tcp(host) => host.clone(),
+            Location::Unix(path) => path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
         }
     }
 
-    /// Whom the server's certificate must be for: the same without the port.
+    /// The name that the server's certificate must match: the authority without the port.
     pub(crate) fn host(&self) -> String {
         let authority = self.authority();
         match authority.rsplit_once(':') {
@@ -81,9 +81,9 @@ mod tests {
 
     /// The authorities are those that etcd's client sends (3.7.4).
     #[test]
-    fn endpoints_are_understood_as_in_etcds_client() {
+    fn endpoints_are_parsed_as_in_etcds_client() {
         let (open, plain, secure) = (None, Some(false), Some(true));
-        for (endpoint, place, is_tls, authority, host) in [
+        for (endpoint, location, is_tls, authority, host) in [
             ("127.0.0.1:2379", "127.0.0.1:2379", open, "127.0.0.1:2379", "127.0.0.1"),
             ("http://host:1/", "host:1", plain, "host:1", "host"),
             ("HTTPS://host:1", "host:1", secure, "host:1", "host"),
@@ -97,18 +97,18 @@ mod tests {
             ("unixs:///run/localhost:1", "/run/localhost:1", secure, "localhost:1", "localhost"),
         ] {
             let address = Address::of(endpoint).unwrap();
-            let found = match &address.place {
-                Place::Tcp(host) => host.clone(),
-                Place::Unix(path) => path.display().to_string(),
+            let found = match &address.location {
+                Location::Tcp(host) => host.clone(),
+                Location::Unix(path) => path.display().to_string(),
             };
-            assert_eq!(matches!(address.place, Place::Unix(_)), endpoint.starts_with("unix"), "{endpoint}");
-            assert_eq!((&*found, address.is_tls), (place, is_tls), "{endpoint}");
+            assert_eq!(matches!(address.location, Location::Unix(_)), endpoint.starts_with("unix"), "{endpoint}");
+            assert_eq!((&*found, address.is_tls), (location, is_tls), "{endpoint}");
             assert_eq!((&*address.authority(), &*address.host()), (authority, host), "{endpoint}");
         }
     }
 
     #[test]
-    fn refusals_say_why() {
+    fn errors_give_the_reason() {
         let refusal = |endpoint| Address::of(endpoint).unwrap_err().to_string();
         assert_eq!(refusal(""), "bad endpoint \"\": it is empty");
         assert_eq!(refusal("unixs://"), "bad endpoint \"unixs://\": it has no path");

@@ -1,18 +1,15 @@
-//! One attempt: a call given to one connection, up to the head of its answer.
+//! One attempt of a call on one connection, up to the response headers.
 //!
-//! When that does not come, all depends on whether a server may have heard the
-//! call. Surely none has in two cases, and they are known here:
+//! If an attempt fails, the caller must know whether a server may have processed it. This module detects the two cases
+//! in which none has:
 //!
-//! - no message of the call was taken for the connection. Until the first one
-//!   is, it can be taken back; after that never.
-//! - the server says so in HTTP/2's words: GOAWAY with a last stream below the
-//!   call's own, or REFUSED_STREAM (RFC 9113, sections 6.8 and 8.7). One that
-//!   stops in order leaves aside in this way what it has no time for.
+//! - The connection has not taken any message of the call. Until it takes the first one, the call can be withdrawn.
+//! - The server sent GOAWAY with a last stream id below the call's, or REFUSED_STREAM (RFC 9113, sections 6.8 and 8.7).
+//!   Servers do this during a graceful shutdown.
 //!
-//! Go's gRPC repeats in the same two cases. Whether to is decided in `call`.
+//! Go's gRPC retries in the same two cases. `call` decides whether to retry.
 //!
-//! A call may wait for a free stream of its connection. When its time is over
-//! meanwhile, its message is not sent any more.
+//! A call may wait for a free stream on its connection. If its deadline passes meanwhile, its message is not sent.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,19 +25,19 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Streaming};
 use tonic_prost::ProstCodec;
 
-use crate::error::{left_aside, reason_broken};
+use crate::error::{connection_error, reported_unprocessed};
 
-/// An attempt without an answer, or with a refusal for one.
+/// An attempt that got no response, or an error response.
 #[derive(Debug)]
 pub(crate) struct Failed {
     pub(crate) status: tonic::Status,
-    /// No server has done, or will do, anything about it.
-    pub(crate) is_unheard: bool,
+    /// No server has processed the call, and none will.
+    pub(crate) is_unprocessed: bool,
 }
 
-/// One message, one answer. What breaks behind its head was heard. The message is
+/// Sends one message and reads one response. After the response headers, the call counts as processed. The message is
 /// not sent after the deadline.
-pub(crate) async fn ask<M, R>(
+pub(crate) async fn send_unary<M, R>(
     grpc: Grpc<Channel>,
     path: &'static str,
     request: Request<M>,
@@ -50,16 +47,16 @@ where
     M: Message + 'static,
     R: Message + Default + 'static,
 {
-    let mut answer = open(grpc, path, request.map(once), deadline).await?.into_inner();
-    let heard = |status| Failed { status, is_unheard: false };
-    let message = answer.message().await.map_err(heard)?;
-    let message = message.ok_or_else(|| heard(tonic::Status::internal("Missing response message.")))?;
-    // With them comes whether it went well.
-    answer.trailers().await.map_err(heard)?;
+    let mut response = open(grpc, path, request.map(once), deadline).await?.into_inner();
+    let processed = |status| Failed { status, is_unprocessed: false };
+    let message = response.message().await.map_err(processed)?;
+    let message = message.ok_or_else(|| processed(tonic::Status::internal("Missing response message.")))?;
+    // The trailers carry the status.
+    response.trailers().await.map_err(processed)?;
     Ok(message)
 }
 
-/// Messages one way; the other way they come after this.
+/// Starts sending a stream of requests, and returns the stream of responses.
 pub(crate) async fn open<S, M, R>(
     mut grpc: Grpc<Channel>,
     path: &'static str,
@@ -72,46 +69,46 @@ where
     R: Message + Default + 'static,
 {
     let taken = Arc::new(AtomicBool::new(false));
-    let request = request.map(|messages| Given { messages, taken: taken.clone(), deadline, is_out: false });
+    let request = request.map(|messages| Withdrawable { messages, taken: taken.clone(), deadline, is_sent: false });
     let opened = match grpc.ready().await {
         Err(error) => Err(tonic::Status::from_error(error.into())),
         Ok(()) => grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::<M, R>::default()).await,
     };
     opened.map_err(|status| {
         let was_taken = taken.swap(true, Ordering::AcqRel);
-        // What the server says of the call comes first, even if it says so before the message.
-        // Past the deadline the server may have answered that there was no message.
-        let is_lost = reason_broken(&status).is_some() || is_past(deadline);
-        let is_unheard = left_aside(&status).unwrap_or(!was_taken && is_lost);
-        Failed { status, is_unheard }
+        // A GOAWAY or reset from the server takes precedence, even if it arrived before the message was sent. After the
+        // deadline, the status may be the server's error about the missing message.
+        let is_lost = connection_error(&status).is_some() || is_past(deadline);
+        let is_unprocessed = reported_unprocessed(&status).unwrap_or(!was_taken && is_lost);
+        Failed { status, is_unprocessed }
     })
 }
 
-/// Whether there was a deadline, and it is over.
+/// Whether there is a deadline and it has passed.
 pub(crate) fn is_past(deadline: Option<Instant>) -> bool {
     deadline.is_some_and(|at| Instant::now() >= at)
 }
 
-/// Messages that a connection takes when it has a stream for them, unless they
-/// were taken back before: whoever sets `taken` first has them.
-struct Given<S> {
+/// Request messages that can be withdrawn until the connection takes the first one. The side that sets `taken` first
+/// owns them.
+struct Withdrawable<S> {
     messages: S,
     taken: Arc<AtomicBool>,
-    /// After it the connection gets none.
+    /// The first message is not released after this time.
     deadline: Option<Instant>,
-    /// The connection has them.
-    is_out: bool,
+    /// The connection owns the messages.
+    is_sent: bool,
 }
 
-impl<S: Stream + Unpin> Stream for Given<S> {
+impl<S: Stream + Unpin> Stream for Withdrawable<S> {
     type Item = S::Item;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<S::Item>> {
         let message = ready!(Pin::new(&mut self.messages).poll_next(context));
-        if !self.is_out && (is_past(self.deadline) || self.taken.swap(true, Ordering::AcqRel)) {
+        if !self.is_sent && (is_past(self.deadline) || self.taken.swap(true, Ordering::AcqRel)) {
             return Poll::Ready(None);
         }
-        self.is_out = true;
+        self.is_sent = true;
         Poll::Ready(message)
     }
 }
@@ -123,22 +120,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_taken_or_taken_back() {
+    fn a_message_is_either_sent_or_withdrawn() {
         let mut context = Context::from_waker(Waker::noop());
-        let mut take = |given: &mut Given<_>| Pin::new(given).poll_next(&mut context);
-        let given = || Given { messages: once(1), taken: Arc::default(), deadline: None, is_out: false };
+        let mut take = |withdrawable: &mut Withdrawable<_>| Pin::new(withdrawable).poll_next(&mut context);
+        let withdrawable = || Withdrawable { messages: once(1), taken: Arc::default(), deadline: None, is_sent: false };
 
-        let mut first = given();
+        let mut first = withdrawable();
         assert_eq!(take(&mut first), Poll::Ready(Some(1)));
-        assert!(first.taken.swap(true, Ordering::AcqRel), "it cannot be taken back");
-        assert_eq!(take(&mut first), Poll::Ready(None), "there was one");
+        assert!(first.taken.swap(true, Ordering::AcqRel), "a sent message cannot be withdrawn");
+        assert_eq!(take(&mut first), Poll::Ready(None), "there is only one message");
 
-        let mut second = given();
-        assert!(!second.taken.swap(true, Ordering::AcqRel), "it was not taken yet");
-        assert_eq!(take(&mut second), Poll::Ready(None), "and is not any more");
+        let mut second = withdrawable();
+        assert!(!second.taken.swap(true, Ordering::AcqRel), "the message is not taken yet");
+        assert_eq!(take(&mut second), Poll::Ready(None), "a withdrawn message is not sent");
 
-        let mut late = Given { deadline: Some(Instant::now()), ..given() };
-        assert_eq!(take(&mut late), Poll::Ready(None), "its time is over");
-        assert!(!late.taken.load(Ordering::Acquire), "no server has heard it");
+        let mut late = Withdrawable { deadline: Some(Instant::now()), ..withdrawable() };
+        assert_eq!(take(&mut late), Poll::Ready(None), "the deadline has passed");
+        assert!(!late.taken.load(Ordering::Acquire), "the message was not sent");
     }
 }

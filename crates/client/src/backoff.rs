@@ -4,29 +4,27 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// The pause after the first round over all endpoints, and the longest one; also
-/// between dials of one endpoint. Go's gRPC dials again after 1 s and at last
-/// every 120 s; a member that comes back is found sooner here.
+/// The first and the longest pause between rounds over all endpoints, and between dials of one endpoint. Go's gRPC
+/// backs off from 1 s to 120 s; shorter pauses find a restarted member sooner.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 
-/// Waits after this many failures in a row, or rounds of them.
-pub(crate) async fn rest(failures: usize) {
+/// Sleeps after this many consecutive failures, or rounds of failures.
+pub(crate) async fn back_off(failures: usize) {
     if failures > 0 {
         sleep(pause(failures)).await;
     }
 }
 
-/// Waits after this many attempts whose connections were lost: not at all
-/// before each endpoint's turn has come once.
-pub(crate) async fn rest_lost(lost: usize, endpoints: usize) {
+/// Sleeps after this many attempts lost their connection. There is no pause during or after the first round over the
+/// endpoints.
+pub(crate) async fn back_off_after_loss(lost: usize, endpoints: usize) {
     if lost.is_multiple_of(endpoints) {
-        rest(lost / endpoints - 1).await;
+        back_off(lost / endpoints - 1).await;
     }
 }
 
-/// The pause after this many rounds, half of it by chance so that clients that
-/// failed together do not come back together.
+/// The pause after this many rounds, with ±50% jitter so that clients that failed together do not retry together.
 pub(crate) fn pause(rounds: usize) -> Duration {
     let doublings = rounds.saturating_sub(1).min(8) as u32;
     let full = (PAUSE_MIN * 2u32.pow(doublings)).min(PAUSE_MAX);
@@ -47,11 +45,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_endpoint_waits_for_its_first_turn() {
+    async fn the_first_round_has_no_backoff() {
         let is_at_once = async |lost, endpoints| {
             tokio::select! {
                 biased;
-                () = rest_lost(lost, endpoints) => true,
+                () = back_off_after_loss(lost, endpoints) => true,
                 () = std::future::ready(()) => false,
             }
         };

@@ -1,13 +1,14 @@
-//! One call: to whom, how long, and whether to say it again.
+//! Unary calls: endpoint selection, deadlines and retries.
 //!
-//! The rules are etcd's. A call waits for a connection as long as its time
-//! lasts, and is given only to a server that has spoken. One that surely no
-//! server has heard is said again whatever it is (see `attempt`), and one that a
-//! member has refused for its token or as a learner; any other only if it is
-//! `Repeat::Safe`, and the answer is `Unavailable`. After each round over the
-//! endpoints comes a pause, except after the first in which connections were
-//! lost: they are replaced at once. Nothing else in this crate repeats a unary
-//! call.
+//! The rules are etcd's. A call waits for a connection until its deadline, and is only sent to a server that has
+//! completed the HTTP/2 handshake. It is retried if:
+//!
+//! - no server can have processed it (see `attempt`),
+//! - a member refused it because the token is stale or the member is a learner, or
+//! - it is `Retry::Safe` and the response is `Unavailable`.
+//!
+//! A pause follows each round over the endpoints, except the first round of lost connections, which are replaced
+//! immediately. No other code in this crate retries a unary call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,27 +22,26 @@ use tonic::transport::Channel;
 use tonic::{Code, Request};
 
 use crate::API_VERSION;
-use crate::attempt::{Failed, ask, is_past};
-use crate::backoff::{rest, rest_lost};
+use crate::attempt::{Failed, is_past, send_unary};
+use crate::backoff::{back_off, back_off_after_loss};
 use crate::config::{Config, Credentials, Tls};
-use crate::endpoints::{Endpoints, Who};
-use crate::error::{Error, Result, Status, Trouble, reason_broken};
+use crate::endpoints::{ConnectionRef, Endpoints};
+use crate::error::{Error, Result, Status, Trouble, connection_error};
 
-/// Most repetitions of a call that was sent, and most dials of each endpoint
-/// for a call that has no deadline.
-pub(crate) const TRIES_MAX: usize = 100;
+/// The maximum number of attempts of a call that was sent, and of dials per endpoint for a call without a deadline.
+pub(crate) const ATTEMPTS_MAX: usize = 100;
 
 /// Whether a call may be sent again although a member may have seen it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
-    /// It only reads, or doing it twice is the same as once.
+pub(crate) enum Retry {
+    /// The call is read-only or idempotent.
     Safe,
-    /// It changes something, and twice may be more than once.
+    /// The call is not idempotent.
     Never,
 }
 
-/// The endpoint whose answer a call waits for just now.
-pub(crate) type Asked<'a> = Option<Who<'a>>;
+/// The connection on which a call is currently waiting for a response.
+pub(crate) type Pending<'a> = Option<ConnectionRef<'a>>;
 
 /// A handle on a cluster. Clones share connections and token.
 #[derive(Clone, Debug)]
@@ -55,16 +55,15 @@ pub struct Client {
 struct Shared {
     config: Config,
     endpoints: Endpoints,
-    /// The token in use. Held while a new one is fetched, so that one fetch
-    /// serves all who wait.
+    /// The current token. The lock is held during a fetch, so concurrent calls share one fetch.
     token: Mutex<Option<MetadataValue<Ascii>>>,
 }
 
 impl Client {
     /// A client that will connect with its first call.
     ///
-    /// Fails on endpoints it cannot understand, on files for TLS that it cannot use,
-    /// and outside a tokio runtime. Whether anybody listens is seen by the first call.
+    /// Fails on invalid endpoints, on unusable TLS files, and outside a tokio runtime. Unreachable endpoints are only
+    /// detected by the first call.
     pub fn new(config: Config) -> Result<Self> {
         Ok(Self {
             timeout: config.timeout,
@@ -73,13 +72,12 @@ impl Client {
         })
     }
 
-    /// The same habits, but this one endpoint, with a connection of its own.
-    /// For what only a certain member can answer.
+    /// A client with the same settings and its own connection to one endpoint, for requests to a specific member.
     pub fn at(&self, endpoint: &str) -> Result<Self> {
         self.to([endpoint])
     }
 
-    /// The same habits, but these endpoints, with connections of their own.
+    /// A client with the same settings and its own connections to these endpoints.
     pub fn to<I>(&self, endpoints: I) -> Result<Self>
     where
         I: IntoIterator,
@@ -93,7 +91,7 @@ impl Client {
         })
     }
 
-    /// The same habits, but another cluster, with its own way to speak TLS and its own users.
+    /// A client with the same settings for another cluster, with different TLS settings and credentials.
     pub fn elsewhere(&self, endpoints: Vec<String>, tls: Option<Tls>, user: Option<Credentials>) -> Result<Self> {
         Self::new(Config {
             endpoints,
@@ -105,34 +103,34 @@ impl Client {
         })
     }
 
-    /// The same connections, but this much time for each call.
+    /// Sets the timeout of each call. Connections stay shared.
     pub fn with_timeout(mut self, timeout: Option<Duration>) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// The same connections, but members that see no leader refuse.
+    /// Makes members refuse calls while they have no leader. Connections stay shared.
     pub fn with_require_leader(mut self) -> Self {
         self.require_leader = true;
         self
     }
 
-    /// Fetches the token that calls will carry, so that a wrong password is seen
-    /// before any of them. Does nothing without a name and a password.
+    /// Fetches the auth token, so that a wrong password is detected before the first call. Does nothing without a name
+    /// and a password.
     pub async fn log_in(&self) -> Result<()> {
-        let mut asked = None;
-        let asks = matches!(self.shared.config.credentials, Some(Credentials::User { .. }));
-        let deadline = self.deadline().filter(|_| asks);
-        let result = in_time(deadline, self.token(&mut asked)).await;
-        self.name_the_silent(result.map(drop), asked)
+        let mut pending = None;
+        let needs_login = matches!(self.shared.config.credentials, Some(Credentials::User { .. }));
+        let deadline = self.deadline().filter(|_| needs_login);
+        let result = with_deadline(deadline, self.token(&mut pending)).await;
+        self.explain_timeout(result.map(drop), pending)
     }
 
-    /// The endpoints whose last try did not end well, and why.
+    /// The endpoints whose last attempt failed, with the reasons.
     pub fn troubles(&self) -> Vec<Trouble> {
         self.shared.endpoints.troubles()
     }
 
-    /// Whether there is a connection on which a member has spoken.
+    /// Whether any endpoint has an established connection.
     pub fn is_connected(&self) -> bool {
         self.shared.endpoints.is_any_up()
     }
@@ -146,43 +144,42 @@ impl Client {
         &self.shared.config
     }
 
-    /// When a call that begins now must have ended.
+    /// The deadline of a call that starts now.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.timeout.map(|timeout| Instant::now() + timeout)
     }
 
-    /// The end of a call. One whose time was over says which endpoints are why;
-    /// `asked` is the one that still had to answer; if there was none, nobody
-    /// had spoken yet.
-    pub(crate) fn name_the_silent<T>(&self, result: Result<T>, asked: Asked<'_>) -> Result<T> {
+    /// Adds the failing endpoints to a deadline error. `pending` is the connection that did not respond, or `None` if
+    /// the call was waiting for a connection.
+    pub(crate) fn explain_timeout<T>(&self, result: Result<T>, pending: Pending<'_>) -> Result<T> {
         let Err(Error::Deadline { .. }) = result else { return result };
-        match asked {
-            Some(who) => who.silent(),
-            None => self.shared.endpoints.all_silent(),
+        match pending {
+            Some(connection) => connection.timed_out(),
+            None => self.shared.endpoints.all_timed_out(),
         }
         Err(Error::Deadline { troubles: self.troubles() })
     }
 
-    /// One request, one response.
-    pub(crate) async fn unary<M, R>(&self, path: &'static str, repeat: Repeat, message: M) -> Result<R>
+    /// Makes a unary call.
+    pub(crate) async fn unary<M, R>(&self, path: &'static str, retry: Retry, message: M) -> Result<R>
     where
         M: Message + Clone + 'static,
         R: Message + Default + 'static,
     {
         self.check_size(&message)?;
         let deadline = self.deadline();
-        let mut asked = None;
-        let result = in_time(deadline, self.tries(path, repeat, message, deadline, &mut asked)).await;
-        self.name_the_silent(result, asked)
+        let mut pending = None;
+        let result = with_deadline(deadline, self.tries(path, retry, message, deadline, &mut pending)).await;
+        self.explain_timeout(result, pending)
     }
 
     async fn tries<'a, M, R>(
         &'a self,
         path: &'static str,
-        repeat: Repeat,
+        retry: Retry,
         message: M,
         deadline: Option<Instant>,
-        asked: &mut Asked<'a>,
+        pending: &mut Pending<'a>,
     ) -> Result<R>
     where
         M: Message + Clone + 'static,
@@ -191,74 +188,75 @@ impl Client {
         let endpoints = &self.shared.endpoints;
         let mut tries = 0;
         let mut renewed = false;
-        let mut refused: Vec<Who<'_>> = Vec::new();
+        let mut refused: Vec<ConnectionRef<'_>> = Vec::new();
         let mut refusal = None;
         loop {
-            let token = self.token(asked).await?;
-            let (who, channel) = match endpoints.turn(self.dials_max(&refused), &refused).await {
-                Ok(turn) => turn,
+            let token = self.token(pending).await?;
+            let (connection, channel) = match endpoints.pick(self.dials_max(&refused), &refused).await {
+                Ok(pick) => pick,
                 Err(error) => return Err(refusal.unwrap_or(error)),
             };
             let mut request = self.request(message.clone(), token.as_ref());
             if let Some(at) = deadline {
                 request.set_timeout(at.saturating_duration_since(Instant::now()));
             }
-            *asked = Some(who);
-            let Failed { status, is_unheard } = match ask(self.grpc(channel), path, request, deadline).await {
+            *pending = Some(connection);
+            let Failed { status, is_unprocessed } = match send_unary(self.grpc(channel), path, request, deadline).await
+            {
                 Ok(response) => {
-                    who.answered();
+                    connection.answered();
                     return Ok(response);
                 }
                 Err(failed) => failed,
             };
 
-            *asked = None;
+            *pending = None;
             tries += 1;
-            let error = who.failed(&status, deadline);
-            let is_lost = reason_broken(&status).is_some();
-            if is_unheard {
+            let error = connection.failed(&status, deadline);
+            let is_lost = connection_error(&status).is_some();
+            if is_unprocessed {
                 if is_past(deadline) {
                     return Err(Error::deadline());
                 }
-                if deadline.is_none() && tries >= TRIES_MAX {
+                if deadline.is_none() && tries >= ATTEMPTS_MAX {
                     return Err(error);
                 }
             } else if !renewed && self.token_is_stale(&error) {
                 renewed = true;
-                self.forget_token(token).await;
+                self.clear_token(token).await;
                 continue;
             } else if refused_by_learner(&error) && refused.len() + 1 < endpoints.len() {
-                refused.push(who);
+                refused.push(connection);
                 refusal = Some(error);
                 continue;
             } else {
                 let unavailable = error.code() == Some(Code::Unavailable);
-                if repeat == Repeat::Never || !unavailable || tries >= TRIES_MAX {
+                if retry == Retry::Never || !unavailable || tries >= ATTEMPTS_MAX {
                     return Err(error);
                 }
                 if !is_lost {
-                    who.refused(status.message());
+                    connection.refused(status.message());
                 }
             }
             if is_lost {
-                rest_lost(tries, endpoints.len()).await;
+                back_off_after_loss(tries, endpoints.len()).await;
             } else if tries.is_multiple_of(endpoints.len()) {
-                rest(tries / endpoints.len()).await;
+                back_off(tries / endpoints.len()).await;
             }
         }
     }
 
-    /// How often each endpoint is dialled in vain before a call gives up: as
-    /// long as its time lasts; and once, if somebody has answered already.
-    pub(crate) fn dials_max(&self, refused: &[Who<'_>]) -> usize {
+    /// The number of failed dials per endpoint before a call gives up. It is unlimited if the call has a deadline, and
+    /// 1 if a member has already refused the call.
+    pub(crate) fn dials_max(&self, refused: &[ConnectionRef<'_>]) -> usize {
         match self.timeout {
             _ if !refused.is_empty() => 1,
             Some(_) => usize::MAX,
-            None => TRIES_MAX,
+            None => ATTEMPTS_MAX,
         }
     }
 
-    /// The message with what every call carries.
+    /// Wraps a message with the metadata that every call carries.
     pub(crate) fn request<M>(&self, message: M, token: Option<&MetadataValue<Ascii>>) -> Request<M> {
         let mut request = Request::new(message);
         let metadata = request.metadata_mut();
@@ -292,7 +290,7 @@ impl Client {
     }
 
     /// The token to send, fetched when there is none yet.
-    pub(crate) async fn token<'a>(&'a self, asked: &mut Asked<'a>) -> Result<Option<MetadataValue<Ascii>>> {
+    pub(crate) async fn token<'a>(&'a self, pending: &mut Pending<'a>) -> Result<Option<MetadataValue<Ascii>>> {
         let Some(credentials) = &self.shared.config.credentials else {
             return Ok(None);
         };
@@ -300,7 +298,7 @@ impl Client {
         if held.is_none() {
             let token = match credentials {
                 Credentials::Token(token) => Some(token.clone()),
-                Credentials::User { name, password } => self.authenticate(name, password, asked).await?,
+                Credentials::User { name, password } => self.authenticate(name, password, pending).await?,
             };
             let printable = |token: String| {
                 let bad = |_| Error::Config("the auth token is not printable ASCII".to_owned());
@@ -311,7 +309,7 @@ impl Client {
         Ok(held.clone())
     }
 
-    /// Whether this refusal is about the token, and a new one can be had.
+    /// Whether the error is caused by the token and a new token can be fetched.
     pub(crate) fn token_is_stale(&self, error: &Error) -> bool {
         let renewable = matches!(self.shared.config.credentials, Some(Credentials::User { .. }));
         renewable
@@ -320,8 +318,8 @@ impl Client {
                 || error.says("etcdserver: user name is empty"))
     }
 
-    /// Forgets the token, unless another call has renewed it meanwhile.
-    pub(crate) async fn forget_token(&self, used: Option<MetadataValue<Ascii>>) {
+    /// Clears the token, unless another call has already renewed it.
+    pub(crate) async fn clear_token(&self, used: Option<MetadataValue<Ascii>>) {
         let mut held = self.shared.token.lock().await;
         if *held == used {
             *held = None;
@@ -329,9 +327,9 @@ impl Client {
     }
 }
 
-/// The result of the work, unless the deadline comes first. Past the deadline the
-/// work does not begin: a timer alone would let it run until its next tick.
-pub(crate) async fn in_time<T>(deadline: Option<Instant>, work: impl Future<Output = Result<T>>) -> Result<T> {
+/// Runs `work` until the deadline. If the deadline has passed, `work` does not start: a timer alone would let it run
+/// until the next tick.
+pub(crate) async fn with_deadline<T>(deadline: Option<Instant>, work: impl Future<Output = Result<T>>) -> Result<T> {
     match deadline {
         None => work.await,
         Some(_) if is_past(deadline) => Err(Error::deadline()),
@@ -359,13 +357,13 @@ mod tests {
         assert!(error.to_string().ends_with("trying to send message larger than max (12 vs. 8)"));
     }
 
-    /// A port at which nobody listens: bound and closed again.
-    fn nobody() -> String {
+    /// A closed port, at an address where no other test listens.
+    fn closed_endpoint() -> String {
         let listener = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
         listener.local_addr().unwrap().to_string()
     }
 
-    fn hurried(endpoints: [String; 2]) -> Client {
+    fn with_short_timeout(endpoints: [String; 2]) -> Client {
         let mut config = Config::to(endpoints);
         config.timeout = Some(Duration::from_secs(1));
         Client::new(config).unwrap()
@@ -373,26 +371,26 @@ mod tests {
 
     #[tokio::test]
     async fn a_deadline_names_every_endpoint_that_did_not_answer() {
-        let (nobody, mute) = (nobody(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let mute = mute.local_addr().map(|address| (address.to_string(), mute)).unwrap();
-        let client = hurried([nobody.clone(), mute.0.clone()]);
+        let (closed_endpoint, silent) = (closed_endpoint(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let silent = silent.local_addr().map(|address| (address.to_string(), silent)).unwrap();
+        let client = with_short_timeout([closed_endpoint.clone(), silent.0.clone()]);
         let error = client.put(proto::etcdserverpb::PutRequest::default()).await.unwrap_err();
         assert_eq!(error.to_string(), "context deadline exceeded");
         let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
         let [first, second] = troubles.as_slice() else { panic!("not two: {troubles:?}") };
-        assert_eq!((&first.endpoint, &second.endpoint), (&nobody, &mute.0));
+        assert_eq!((&first.endpoint, &second.endpoint), (&closed_endpoint, &silent.0));
         assert!(first.reason.contains("refused"), "{first:?}");
         assert_eq!(second.reason, "no answer in time");
     }
 
     #[tokio::test]
-    async fn a_login_tries_as_long_as_it_may() {
-        let nobody = nobody();
-        let mut config = Config::to([nobody.clone()]);
+    async fn a_login_retries_until_its_deadline() {
+        let closed_endpoint = closed_endpoint();
+        let mut config = Config::to([closed_endpoint.clone()]);
         config.credentials = Some(Credentials::User { name: "root".into(), password: "x".into() });
         config.timeout = Some(Duration::from_secs(1));
         let error = Client::new(config).unwrap().log_in().await.unwrap_err();
         let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
-        assert_eq!(troubles[0].endpoint, nobody);
+        assert_eq!(troubles[0].endpoint, closed_endpoint);
     }
 }

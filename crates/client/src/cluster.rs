@@ -1,6 +1,6 @@
-//! Members.
+//! The Cluster service.
 //!
-//! As in etcd's client, a change of members is never repeated once a member may have received it.
+//! As in etcd's client, a membership change is never retried once a member may have received it.
 
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest,
@@ -8,14 +8,14 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 
-use crate::call::Repeat;
+use crate::call::Retry;
 use crate::error::Result;
 use crate::{Client, peer_urls};
 
 impl Client {
-    /// The members. A linearizable answer has asked the leader first.
+    /// Lists the members. A linearizable request is confirmed with the leader.
     pub async fn member_list(&self, request: MemberListRequest) -> Result<MemberListResponse> {
-        self.unary(path::MEMBER_LIST, Repeat::Safe, request).await
+        self.unary(path::MEMBER_LIST, Retry::Safe, request).await
     }
 
     /// Adds a voting member that will be reached at these URLs.
@@ -31,23 +31,23 @@ impl Client {
     async fn add(&self, peer_urls: Vec<String>, is_learner: bool) -> Result<MemberAddResponse> {
         peer_urls::check(&peer_urls)?;
         let request = MemberAddRequest { peer_urls, is_learner };
-        self.unary(path::MEMBER_ADD, Repeat::Never, request).await
+        self.unary(path::MEMBER_ADD, Retry::Never, request).await
     }
 
     /// Removes a member. It stops when it learns of this.
     pub async fn member_remove(&self, id: u64) -> Result<MemberRemoveResponse> {
-        self.unary(path::MEMBER_REMOVE, Repeat::Never, MemberRemoveRequest { id }).await
+        self.unary(path::MEMBER_REMOVE, Retry::Never, MemberRemoveRequest { id }).await
     }
 
     /// Replaces the URLs at which a member is reached.
     pub async fn member_update(&self, id: u64, peer_urls: Vec<String>) -> Result<MemberUpdateResponse> {
         peer_urls::check(&peer_urls)?;
         let request = MemberUpdateRequest { id, peer_urls };
-        self.unary(path::MEMBER_UPDATE, Repeat::Never, request).await
+        self.unary(path::MEMBER_UPDATE, Retry::Never, request).await
     }
 
-    /// Gives a learner its vote. Refused until it has almost all of the leader's log.
+    /// Promotes a learner to a voter. Refused until it has almost all of the leader's log.
     pub async fn member_promote(&self, id: u64) -> Result<MemberPromoteResponse> {
-        self.unary(path::MEMBER_PROMOTE, Repeat::Never, MemberPromoteRequest { id }).await
+        self.unary(path::MEMBER_PROMOTE, Retry::Never, MemberPromoteRequest { id }).await
     }
 }

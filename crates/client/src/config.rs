@@ -1,4 +1,4 @@
-//! What a [`Client`](crate::Client) is made from.
+//! The configuration of a [`Client`](crate::Client).
 
 use std::fmt;
 use std::path::PathBuf;
@@ -6,49 +6,45 @@ use std::time::Duration;
 
 use tls::Pair;
 
-/// Endpoints and habits of a client. The defaults are those of etcd's own tools.
+/// Endpoints and settings of a client. The defaults are those of etcd's own tools.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where the members listen for clients, at least one. `https://host:port` and
-    /// `unixs:path` expect TLS, `http://host:port` does not, `host:port` and
-    /// `unix:path` leave it open.
+    /// The client URLs of the members, at least one. `https://host:port` and `unixs:path` use TLS, `http://host:port`
+    /// does not, and `host:port` and `unix:path` leave it unspecified.
     pub endpoints: Vec<String>,
-    /// How to speak TLS. None: in the default way.
+    /// TLS settings, or `None` for the defaults.
     ///
-    /// Endpoints that leave it open are as the first one that is listed; if that one
-    /// leaves it open too, they are connected to with TLS if this is set.
+    /// Endpoints that leave TLS unspecified follow the first endpoint. If that one leaves it unspecified too, they use
+    /// TLS if this field is set.
     pub tls: Option<Tls>,
-    /// How long one attempt to connect may take, until the server has spoken. 2 s.
+    /// The timeout of one connection attempt, including the HTTP/2 handshake. Default: 2 s.
     pub connect_timeout: Duration,
-    /// Time without traffic after which a connection in use is probed. Values
-    /// below [`KEEP_ALIVE_TIME_MIN`] are raised to it. 10 s.
+    /// The idle time after which a connection in use is pinged, at least [`KEEP_ALIVE_TIME_MIN`]. Default: 10 s.
     pub keep_alive_time: Duration,
-    /// How long a probe may stay unanswered before the connection is given up. 6 s.
+    /// How long to wait for the response to a ping before closing the connection. Default: 6 s.
     pub keep_alive_timeout: Duration,
-    /// How long one call may take, with all its repetitions; streams are not
-    /// limited. None by default, which bounds the number of tries instead.
+    /// The timeout of one call, including retries. It does not apply to streams. Default: `None`, which limits the
+    /// number of attempts instead.
     pub timeout: Option<Duration>,
-    /// Ask members to refuse, and to end streams, while they see no leader.
+    /// Makes members refuse calls and end streams while they have no leader.
     pub require_leader: bool,
-    /// Largest request this client sends, in bytes. 2 MiB.
+    /// Largest request this client sends, in bytes. Default: 2 MiB.
     pub request_bytes_max: usize,
-    /// Largest response this client accepts, in bytes. 2³¹−1.
+    /// Largest response this client accepts, in bytes. Default: 2³¹−1.
     pub response_bytes_max: usize,
-    /// Who is calling, when the cluster has authentication on.
+    /// The credentials to use if authentication is enabled.
     pub credentials: Option<Credentials>,
 }
 
-/// How to speak TLS. By default servers need a certificate that the system trusts,
-/// and are shown none.
+/// TLS settings. By default, servers are verified against the system's trust store and no client certificate is sent.
 ///
-/// The files are read when the client is made, and again when they have changed
-/// before a connection is made, so a certificate can be replaced at any time.
+/// The files are read when the client is created, and reloaded before a new connection if they have changed. A
+/// certificate can therefore be replaced at any time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
-    /// PEM file of the authorities that sign the certificates of servers. None: those
-    /// that the system trusts.
+    /// PEM file with the CAs for server certificates, or `None` for the system's trust store.
     pub authorities: Option<PathBuf>,
-    /// What servers are shown that ask for a certificate.
+    /// The client certificate and its key.
     pub pair: Option<Pair>,
     /// The name that the certificates of servers must have, instead of the host of
     /// the endpoint, or the name of the socket's file.
@@ -58,17 +54,17 @@ pub struct Tls {
     pub skip_verification: bool,
 }
 
-/// Who is calling.
+/// The identity of the caller.
 #[derive(Clone)]
 pub enum Credentials {
-    /// A name and its password, traded for a token with the first call.
+    /// A name and a password, exchanged for a token at the first call.
     User {
         /// Name of the user.
         name: String,
         /// The user's password.
         password: String,
     },
-    /// A token made elsewhere, sent as it is.
+    /// An externally issued token, sent unchanged.
     Token(String),
 }
 
@@ -82,8 +78,7 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// Servers close connections that are probed more often than every 5 s, so no
-/// probe interval is shorter than what etcd's own client uses at least.
+/// The minimum ping interval, as in etcd's client. Servers close connections that ping more often than every 5 s.
 pub const KEEP_ALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 
 impl Config {

@@ -1,14 +1,10 @@
-//! From an endpoint to a connection on which a server has spoken.
+//! Establishing one connection to an endpoint.
 //!
-//! The kernel takes connections for every process that listens, also for one
-//! that is stopped, hangs or is not ready to serve, so a connection alone says
-//! nothing. HTTP/2 has each side begin with a SETTINGS frame, and servers send
-//! theirs unasked: only who has sent it is taken for a server here, as in Go's
-//! gRPC. A request is never given to anybody else, which is why one that meets
-//! nobody may go elsewhere.
+//! The kernel accepts connections for any listening process, even one that is stopped, hung or not ready. As in Go's
+//! gRPC, a connection therefore counts as established only when the server's initial HTTP/2 SETTINGS frame has arrived.
+//! No request is sent earlier, so after a failed dial a request can safely go to another endpoint.
 //!
-//! Makes one connection and is done. Who is dialled, and when again, is decided
-//! in `endpoints`.
+//! `endpoints` decides which endpoint to dial and when to redial.
 
 use std::future::{Ready, ready};
 use std::io;
@@ -28,23 +24,22 @@ use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::address::{Address, Place};
+use crate::address::{Address, Location};
 use crate::config::{Config, KEEP_ALIVE_TIME_MIN, Tls};
 use crate::error::{Error, Result, innermost};
 
-/// HTTP/2 window of one stream and of one connection, in bytes: enough that a
-/// large range is not sent in 64 KiB steps. HTTP/2's library ends a connection
-/// on which small frames lie unread whose overhead is more than half its
-/// window; a watch that is not read must meet the end of its stream's first.
+/// HTTP/2 flow-control windows, large enough that a big range is not sent in 64 KiB steps. The h2 crate closes a
+/// connection when the overhead of small unread frames exceeds half of the connection window. An unread watch must
+/// exhaust its stream window before that.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
 
-/// What is asked about whoever does not speak HTTP/2.
-const WITHOUT_TLS: &str = "; is it etcd, or does it expect TLS (https://)?";
-const BEHIND_TLS: &str = "; is it etcd, and does it accept this client's certificate?";
+/// Hints appended to errors of the HTTP/2 handshake.
+const PLAINTEXT_HINT: &str = "; is it etcd, or does it expect TLS (https://)?";
+const TLS_HINT: &str = "; is it etcd, and does it accept this client's certificate?";
 
-/// What is known of a server that does not begin.
-const SAYS_NOTHING: &str = "it takes connections and says nothing; is it stopped, or not ready yet?";
+/// The error for a handshake that times out.
+const HANDSHAKE_TIMED_OUT: &str = "it accepts connections but does not respond; is it stopped, or not ready yet?";
 
 /// Makes connections to one endpoint.
 #[derive(Debug)]
@@ -66,17 +61,19 @@ impl Dialer {
         let bad = |error: &dyn std::fmt::Display| Error::Config(format!("bad endpoint {endpoint:?}: {error}"));
         let scheme = if tls.is_some() { "https" } else { "http" };
         let origin = format!("{scheme}://{}", address.authority()).parse::<Uri>();
-        let (uri, origin) = match &address.place {
-            Place::Tcp(host) => (format!("http://{host}"), origin.map_err(|error| bad(&error))?),
-            // A file may have a name that no host can have. Nothing depends on it.
-            Place::Unix(_) => ("http://localhost".to_owned(), origin.unwrap_or(Uri::from_static("http://localhost"))),
+        let (uri, origin) = match &address.location {
+            Location::Tcp(host) => (format!("http://{host}"), origin.map_err(|error| bad(&error))?),
+            // A file name may be invalid as a host name. The origin does not matter then.
+            Location::Unix(_) => {
+                ("http://localhost".to_owned(), origin.unwrap_or(Uri::from_static("http://localhost")))
+            }
         };
         let transport = Endpoint::from_shared(uri)
             .map_err(|error| bad(&error))?
             .origin(origin)
             .http2_keep_alive_interval(config.keep_alive_time.max(KEEP_ALIVE_TIME_MIN))
             .keep_alive_timeout(config.keep_alive_timeout)
-            // A server answers probes on idle connections with GOAWAY.
+            // Servers respond to pings on idle connections with GOAWAY.
             .keep_alive_while_idle(false)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -85,59 +82,60 @@ impl Dialer {
         Ok(Self { address, tls, transport, timeout: config.connect_timeout })
     }
 
-    /// One connection, on which a server has spoken; or why there is none.
+    /// Connects and completes the HTTP/2 handshake.
     ///
-    /// The channel is this connection and no other: when that is lost, calls on
-    /// it fail with [`tonic::ConnectError`].
+    /// The channel does not reconnect. When its connection is lost, calls fail with [`tonic::ConnectError`].
     pub(crate) async fn dial(&self) -> std::result::Result<Channel, String> {
         let deadline = Instant::now() + self.timeout;
         let stream = self.connect(deadline).await?;
-        self.greet(stream, deadline).await
+        self.handshake(stream, deadline).await
     }
 
-    /// A connection, with TLS where it is spoken. Nothing has been said on it yet.
+    /// Connects and performs the TLS handshake, if any. Sends no application data.
     pub(crate) async fn connect(&self, deadline: Instant) -> std::result::Result<Stream, String> {
         let connected = timeout_at(deadline, self.socket()).await;
         let socket = connected.map_err(|_| "no connection within the dial timeout".to_owned())??;
         match &self.tls {
             None => Ok(Stream::Plain(socket)),
             Some(tls) => {
-                let patience = deadline.saturating_duration_since(Instant::now());
-                tls.connect(socket, &self.address.host(), patience).await.map_err(|error| no_handshake(&error))
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                tls.connect(socket, &self.address.host(), timeout).await.map_err(|error| handshake_error(&error))
             }
         }
     }
 
     async fn socket(&self) -> std::result::Result<Socket, String> {
-        match &self.address.place {
-            Place::Tcp(_) => {
+        match &self.address.location {
+            Location::Tcp(_) => {
                 let mut connector = HttpConnector::new();
                 connector.set_nodelay(true);
-                // Of the addresses that a name has, each gets its share.
+                // The connector divides the timeout among the addresses of a host name.
                 connector.set_connect_timeout(Some(self.timeout));
                 let connected = connector.call(self.transport.uri().clone()).await;
                 connected.map(|io| Socket::Tcp(io.into_inner())).map_err(|error| innermost(&error))
             }
-            Place::Unix(path) => UnixStream::connect(path).await.map(Socket::Unix).map_err(|error| error.to_string()),
+            Location::Unix(path) => {
+                UnixStream::connect(path).await.map(Socket::Unix).map_err(|error| error.to_string())
+            }
         }
     }
 
-    async fn greet(&self, io: Stream, deadline: Instant) -> std::result::Result<Channel, String> {
-        let question = if io.is_tls() { BEHIND_TLS } else { WITHOUT_TLS };
-        let (tell, told) = oneshot::channel();
-        let io = TokioIo::new(Greeted::new(io, Some(tell), question));
+    async fn handshake(&self, io: Stream, deadline: Instant) -> std::result::Result<Channel, String> {
+        let hint = if io.is_tls() { TLS_HINT } else { PLAINTEXT_HINT };
+        let (report, verdict) = oneshot::channel();
+        let io = TokioIo::new(PrefaceCheck::new(io, Some(report), hint));
         let channel = self.transport.connect_with_connector(Once(Some(io))).await;
         let channel = channel.map_err(|error| innermost(&error))?;
-        match timeout_at(deadline, told).await {
-            Err(_) => Err(SAYS_NOTHING.to_owned()),
-            Ok(Err(_)) => Err(format!("the connection was lost at once{question}")),
+        match timeout_at(deadline, verdict).await {
+            Err(_) => Err(HANDSHAKE_TIMED_OUT.to_owned()),
+            Ok(Err(_)) => Err(format!("the connection was lost during the handshake{hint}")),
             Ok(Ok(Err(reason))) => Err(reason),
             Ok(Ok(Ok(()))) => Ok(channel),
         }
     }
 }
 
-/// What does the handshakes of a client that speaks this protocol.
+/// Creates the TLS client for the given ALPN protocol.
 pub(crate) fn tls(settings: &Tls, speaks: &'static str) -> Result<Arc<tls::Client>> {
     let Tls { authorities, pair, server_name, skip_verification } = settings.clone();
     let trust = tls::Trust { authorities, ..tls::Trust::default() };
@@ -151,21 +149,21 @@ pub(crate) fn tls(settings: &Tls, speaks: &'static str) -> Result<Arc<tls::Clien
     tls::Client::new(settings).map(Arc::new).map_err(Error::Tls)
 }
 
-/// Why there is no TLS.
-fn no_handshake(error: &HandshakeError) -> String {
+/// Describes a failed TLS handshake.
+fn handshake_error(error: &HandshakeError) -> String {
     match error {
-        HandshakeError::Late(_) => SAYS_NOTHING.to_owned(),
+        HandshakeError::Late(_) => HANDSHAKE_TIMED_OUT.to_owned(),
         error => error.to_string(),
     }
 }
 
-/// Whether the connection was closed, in whatever way.
-fn is_end(error: &io::Error) -> bool {
+/// Whether the error means that the connection was closed.
+fn is_closed(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
 }
 
-/// Gives the one connection there is.
+/// A connector that returns an existing connection once.
 struct Once<I>(Option<I>);
 
 impl<I> Service<Uri> for Once<I> {
@@ -185,97 +183,100 @@ impl<I> Service<Uri> for Once<I> {
 
 /// Bytes of a frame's header: length (3), type (1), flags (1), stream (4).
 const HEADER_BYTES: usize = 9;
-/// Where the type is, and what it is for SETTINGS.
+/// The offset of the frame type, and the type of SETTINGS.
 const TYPE_AT: usize = 3;
 const TYPE_SETTINGS: u8 = 4;
 
-/// How a TLS server begins that finds no handshake: a record with an alert.
+/// The start of the alert record with which a TLS server responds to plaintext.
 const TLS_ALERT: [u8; 2] = [21, 3];
 
-/// A connection that tells once whether its other side begins as an HTTP/2
-/// server does. Changes nothing of what passes.
+/// A connection wrapper that reports once whether the server starts with an HTTP/2 SETTINGS frame. Data passes through
+/// unchanged.
 ///
-/// When it breaks, reading says so and not writing: what the server said last
-/// may lie unread, and a farewell decides what may be said again. Go's gRPC
-/// reads on for the same reason.
-struct Greeted<I> {
+/// Write errors are suppressed until all input is read, because an unread GOAWAY determines which calls can be retried.
+/// Go's gRPC keeps reading for the same reason.
+struct PrefaceCheck<I> {
     io: I,
-    /// What was to be written was lost: nothing goes out behind such a hole.
+    /// A write has failed. Later writes are discarded, so that no data follows the gap.
     is_broken: bool,
-    /// All was read that there is.
-    is_over: bool,
-    /// None when it has told.
-    tell: Option<oneshot::Sender<std::result::Result<(), String>>>,
-    /// Bytes of the first frame's header that have come.
-    heard: usize,
-    /// Added to what is wrong with it.
-    question: &'static str,
+    /// Reading has reached EOF or failed.
+    is_eof: bool,
+    /// Receives the result of the check. `None` once it is sent.
+    report: Option<oneshot::Sender<std::result::Result<(), String>>>,
+    /// Bytes received of the first frame's header.
+    received: usize,
+    /// Appended to error messages.
+    hint: &'static str,
 }
 
-impl<I> Greeted<I> {
-    fn new(io: I, tell: Option<oneshot::Sender<std::result::Result<(), String>>>, question: &'static str) -> Self {
-        Self { io, is_broken: false, is_over: false, tell, heard: 0, question }
+impl<I> PrefaceCheck<I> {
+    fn new(io: I, report: Option<oneshot::Sender<std::result::Result<(), String>>>, hint: &'static str) -> Self {
+        Self { io, is_broken: false, is_eof: false, report, received: 0, hint }
     }
 
-    fn tell(&mut self, news: std::result::Result<(), String>) {
-        if let Some(tell) = self.tell.take() {
-            // Nobody listens any more when the time is over.
-            drop(tell.send(news));
+    fn report(&mut self, result: std::result::Result<(), String>) {
+        if let Some(report) = self.report.take() {
+            // The receiver is gone if the dial has timed out.
+            drop(report.send(result));
         }
     }
 
-    fn hear(&mut self, bytes: &[u8]) {
+    fn inspect(&mut self, bytes: &[u8]) {
         if bytes.is_empty() {
-            return self.tell(Err(format!("it hung up without a word{}", self.question)));
+            return self.report(Err(format!("it closed the connection during the handshake{}", self.hint)));
         }
-        if self.heard == 0 && bytes.starts_with(&TLS_ALERT) {
-            return self.tell(Err("it expects TLS; write https:// or unixs: in front of the endpoint".to_owned()));
+        if self.received == 0 && bytes.starts_with(&TLS_ALERT) {
+            return self.report(Err("it expects TLS; write https:// or unixs: in front of the endpoint".to_owned()));
         }
-        let kind = TYPE_AT.checked_sub(self.heard).and_then(|at| bytes.get(at));
+        let kind = TYPE_AT.checked_sub(self.received).and_then(|at| bytes.get(at));
         if kind.is_some_and(|kind| *kind != TYPE_SETTINGS) {
-            return self.tell(Err(format!("it does not speak HTTP/2{}", self.question)));
+            return self.report(Err(format!("it does not speak HTTP/2{}", self.hint)));
         }
-        self.heard += bytes.len();
-        if self.heard >= HEADER_BYTES {
-            self.tell(Ok(()));
+        self.received += bytes.len();
+        if self.received >= HEADER_BYTES {
+            self.report(Ok(()));
         }
     }
 }
 
-impl<I: AsyncRead + Unpin> AsyncRead for Greeted<I> {
+impl<I: AsyncRead + Unpin> AsyncRead for PrefaceCheck<I> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let has_room = buf.remaining() > 0;
+        let has_capacity = buf.remaining() > 0;
         let read = match or_pending!(Pin::new(&mut self.io).poll_read(cx, buf)) {
-            // A TLS connection that was closed without a farewell. HTTP/2 knows by itself what is whole.
+            // TLS was closed without close_notify. HTTP/2 framing detects truncation itself.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
             read => read,
         };
-        self.is_over |= has_room && (read.is_err() || buf.filled().len() == before);
-        if self.tell.is_some() && has_room {
-            let question = self.question;
+        self.is_eof |= has_capacity && (read.is_err() || buf.filled().len() == before);
+        if self.report.is_some() && has_capacity {
+            let hint = self.hint;
             match &read {
-                Ok(()) => self.hear(&buf.filled()[before..]),
-                Err(error) if is_end(error) => self.tell(Err(format!("{error}{question}"))),
-                // A refusal in TLS's words.
-                Err(error) => self.tell(Err(error.to_string())),
+                Ok(()) => self.inspect(&buf.filled()[before..]),
+                Err(error) if is_closed(error) => self.report(Err(format!("{error}{hint}"))),
+                // A TLS alert.
+                Err(error) => self.report(Err(error.to_string())),
             }
         }
         Poll::Ready(read)
     }
 }
 
-impl<I> Greeted<I> {
-    /// What a broken connection has not taken is lost; who reads will see.
-    fn lose<T>(&mut self, lost: T, write: impl FnOnce(Pin<&mut I>) -> Poll<io::Result<T>>) -> Poll<io::Result<T>>
+impl<I> PrefaceCheck<I> {
+    /// Runs a write. If it fails before all input is read, returns `lost` instead of the error.
+    fn write_or_discard<T>(
+        &mut self,
+        lost: T,
+        write: impl FnOnce(Pin<&mut I>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>>
     where
         I: Unpin,
     {
-        if self.is_broken && !self.is_over {
+        if self.is_broken && !self.is_eof {
             return Poll::Ready(Ok(lost));
         }
         match write(Pin::new(&mut self.io)) {
-            Poll::Ready(Err(_)) if !self.is_over => {
+            Poll::Ready(Err(_)) if !self.is_eof => {
                 self.is_broken = true;
                 Poll::Ready(Ok(lost))
             }
@@ -284,13 +285,13 @@ impl<I> Greeted<I> {
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for Greeted<I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for PrefaceCheck<I> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.lose(bytes.len(), |io| io.poll_write(cx, bytes))
+        self.write_or_discard(bytes.len(), |io| io.poll_write(cx, bytes))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.lose((), |io| io.poll_flush(cx))
+        self.write_or_discard((), |io| io.poll_flush(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -302,7 +303,7 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for Greeted<I> {
         cx: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.lose(bytes.iter().map(|piece| piece.len()).sum(), |io| io.poll_write_vectored(cx, bytes))
+        self.write_or_discard(bytes.iter().map(|piece| piece.len()).sum(), |io| io.poll_write_vectored(cx, bytes))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -316,25 +317,25 @@ mod tests {
 
     use super::*;
 
-    /// What is told of these reads.
-    fn told(reads: &[&[u8]]) -> Option<std::result::Result<(), String>> {
-        let (tell, mut told) = oneshot::channel();
-        let mut greeted = Greeted::new((), Some(tell), WITHOUT_TLS);
-        reads.iter().for_each(|bytes| greeted.hear(bytes));
-        told.try_recv().ok()
+    /// The result of the check after these reads.
+    fn verdict(reads: &[&[u8]]) -> Option<std::result::Result<(), String>> {
+        let (report, mut verdict) = oneshot::channel();
+        let mut checked = PrefaceCheck::new((), Some(report), PLAINTEXT_HINT);
+        reads.iter().for_each(|bytes| checked.inspect(bytes));
+        verdict.try_recv().ok()
     }
 
     #[test]
     fn a_server_begins_with_settings() {
         const SETTINGS: &[u8] = &[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 250];
-        assert_eq!(told(&[SETTINGS]), Some(Ok(())));
-        assert_eq!(told(&[&SETTINGS[..9]]), Some(Ok(())));
-        assert_eq!(told(&[&SETTINGS[..3], &SETTINGS[3..8]]), None);
-        assert_eq!(told(&[&SETTINGS[..3], &SETTINGS[3..8], &SETTINGS[8..]]), Some(Ok(())));
-        let refusal = |reads: &[&[u8]]| told(reads).unwrap().unwrap_err();
+        assert_eq!(verdict(&[SETTINGS]), Some(Ok(())));
+        assert_eq!(verdict(&[&SETTINGS[..9]]), Some(Ok(())));
+        assert_eq!(verdict(&[&SETTINGS[..3], &SETTINGS[3..8]]), None);
+        assert_eq!(verdict(&[&SETTINGS[..3], &SETTINGS[3..8], &SETTINGS[8..]]), Some(Ok(())));
+        let refusal = |reads: &[&[u8]]| verdict(reads).unwrap().unwrap_err();
         for (reads, reason) in [
-            (&[&b"HTTP/1.1 400 Bad Request\r\n"[..]][..], format!("it does not speak HTTP/2{WITHOUT_TLS}")),
-            (&[&SETTINGS[..5], b""], format!("it hung up without a word{WITHOUT_TLS}")),
+            (&[&b"HTTP/1.1 400 Bad Request\r\n"[..]][..], format!("it does not speak HTTP/2{PLAINTEXT_HINT}")),
+            (&[&SETTINGS[..5], b""], format!("it closed the connection during the handshake{PLAINTEXT_HINT}")),
             (&[&[21, 3, 1, 0, 2, 2, 10]], "it expects TLS; write https:// or unixs: in front of the endpoint".into()),
         ] {
             assert_eq!(refusal(reads), reason);
@@ -342,20 +343,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_words_of_who_has_left_are_read() {
+    async fn buffered_input_is_read_after_a_write_error() {
         let (ours, mut theirs) = duplex(64);
         theirs.write_all(b"goodbye").await.unwrap();
         drop(theirs);
-        let mut greeted = Greeted::new(ours, None, WITHOUT_TLS);
-        greeted.write_all(b"and another thing").await.unwrap();
-        let mut said = String::new();
-        greeted.read_to_string(&mut said).await.unwrap();
-        assert_eq!(said, "goodbye");
-        assert_eq!(greeted.write_all(b"?").await.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
+        let mut checked = PrefaceCheck::new(ours, None, PLAINTEXT_HINT);
+        checked.write_all(b"and another thing").await.unwrap();
+        let mut input = String::new();
+        checked.read_to_string(&mut input).await.unwrap();
+        assert_eq!(input, "goodbye");
+        assert_eq!(checked.write_all(b"?").await.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
     }
 
     #[tokio::test]
-    async fn a_lost_connection_is_not_made_again() {
+    async fn a_lost_connection_is_not_redialled() {
         let mut once = Once(Some(1));
         assert_eq!(once.call(Uri::default()).await.unwrap(), 1);
         assert_eq!(once.call(Uri::default()).await.unwrap_err().to_string(), "the connection is lost");

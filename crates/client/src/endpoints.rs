@@ -1,18 +1,16 @@
-//! The endpoints of one client, and whose turn it is.
+//! The endpoints of a client, and round-robin selection among them.
 //!
-//! Who has no connection yet is dialled in the background, all at once, and a
-//! call goes to the first on whose connection a server has spoken: one that
-//! takes connections and stays silent holds nobody up. From then on calls go
-//! round over the connections there are. Nothing here sends, or decides about
-//! repetition.
+//! Endpoints without a connection are dialled concurrently in the background. A call uses the first one that completes
+//! the HTTP/2 handshake, so an endpoint that accepts connections but never responds delays no call. Later calls rotate
+//! over the established connections. This module neither sends nor retries calls.
 //!
 //! ```text
-//!           its turn, and its pause is over          the server speaks
+//!           selected, backoff has elapsed            SETTINGS received
 //!   down ───────────────────────────────▶ dialling ───────────────────▶ up
-//!    ▲ ▲     no connection, or no word       │                          │
+//!    ▲ ▲     dial failed, or timed out       │                          │
 //!    │ └─────────────────────────────────────┘                          │
 //!    └──────────────────────────────────────────────────────────────────┘
-//!                   lost, or a call had no answer in time
+//!                   connection lost, or a call timed out
 //! ```
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -27,12 +25,12 @@ use crate::address::Address;
 use crate::backoff::pause;
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
-use crate::error::{Error, Result, Status, Trouble, reason_broken, was_refused_alone};
+use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused};
 
-/// What gRPC is spoken on, as TLS calls it.
+/// The ALPN name of HTTP/2.
 const HTTP_2: &str = "h2";
 
-/// What is known of who was asked and has not answered.
+/// The reason reported for an endpoint that did not respond before the deadline.
 const NO_ANSWER: &str = "no answer in time";
 
 /// All endpoints of a client.
@@ -40,29 +38,29 @@ const NO_ANSWER: &str = "no answer in time";
 pub(crate) struct Endpoints {
     all: Vec<Arc<Target>>,
     next: AtomicUsize,
-    /// Told when a dial has ended, well or not.
-    news: Arc<Notify>,
+    /// Notified when a dial succeeds or fails.
+    dial_done: Arc<Notify>,
 }
 
 /// One endpoint with its connection.
 #[derive(Debug)]
 pub(crate) struct Target {
-    /// As given.
+    /// The endpoint as configured.
     endpoint: String,
     dialer: Dialer,
-    line: Mutex<Line>,
-    /// What became of the last try, if it did not end well.
+    link: Mutex<Link>,
+    /// The failure of the last attempt, if any.
     trouble: Mutex<Option<Trouble>>,
-    /// Whether there is one; a call that goes well need not lock for it.
-    is_troubled: AtomicBool,
+    /// Whether `trouble` is set. Lets a successful call skip the lock.
+    has_trouble: AtomicBool,
 }
 
 #[derive(Debug)]
-struct Line {
+struct Link {
     state: State,
-    /// Connections there have been: which one is meant.
-    life: u64,
-    /// Dials that have failed, and how many of them in a row.
+    /// The number of connections made so far. Identifies the current one.
+    generation: u64,
+    /// Failed dials: in total, and consecutive.
     failed: usize,
     failed_in_a_row: usize,
 }
@@ -74,18 +72,18 @@ enum State {
     Up(Channel),
 }
 
-/// Who is asked, on which of its connections.
+/// A reference to one connection of an endpoint.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Who<'a> {
+pub(crate) struct ConnectionRef<'a> {
     target: &'a Arc<Target>,
-    life: u64,
+    generation: u64,
 }
 
-/// The same, for what lives longer than a call.
+/// An owned [`ConnectionRef`], for streams that outlive a call.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct ConnectionHandle {
     target: Arc<Target>,
-    life: u64,
+    generation: u64,
 }
 
 impl Endpoints {
@@ -99,7 +97,8 @@ impl Endpoints {
         }
         let addresses = config.endpoints.iter().map(|endpoint| Address::of(endpoint));
         let addresses = addresses.collect::<Result<Vec<Address>>>()?;
-        // In etcd's client the first endpoint decides for all of them; here only for those that do not say.
+        // In etcd's client the first endpoint decides about TLS for all. Here it only decides for those whose scheme
+        // does not.
         let by_default = addresses[0].is_tls.unwrap_or(config.tls.is_some());
         let is_tls = |address: &Address| address.is_tls.unwrap_or(by_default);
         // Files that cannot be used are refused even if no endpoint needs them.
@@ -115,143 +114,149 @@ impl Endpoints {
             all.push(Arc::new(Target {
                 endpoint: endpoint.clone(),
                 dialer: Dialer::new(config, endpoint, address, tls)?,
-                line: Mutex::new(Line { state, life: 0, failed: 0, failed_in_a_row: 0 }),
+                link: Mutex::new(Link { state, generation: 0, failed: 0, failed_in_a_row: 0 }),
                 trouble: Mutex::new(None),
-                is_troubled: AtomicBool::new(false),
+                has_trouble: AtomicBool::new(false),
             }));
         }
-        Ok(Self { all, next: AtomicUsize::new(0), news: Arc::new(Notify::new()) })
+        Ok(Self { all, next: AtomicUsize::new(0), dial_done: Arc::new(Notify::new()) })
     }
 
     pub(crate) fn len(&self) -> usize {
         self.all.len()
     }
 
-    /// The connection whose turn it is, of those who are not `refused`. Waits
-    /// while there is none, and dials all of them meanwhile.
+    /// Picks the next connection, skipping the endpoints in `refused`. If there is none, dials the candidates and
+    /// waits.
     ///
-    /// Fails when each of them has been dialled in vain so many times since.
-    pub(crate) async fn turn(&self, dials_max: usize, refused: &[Who<'_>]) -> Result<(Who<'_>, Channel)> {
+    /// Fails once each candidate has failed `dials_max` dials during this call.
+    pub(crate) async fn pick(
+        &self,
+        dials_max: usize,
+        refused: &[ConnectionRef<'_>],
+    ) -> Result<(ConnectionRef<'_>, Channel)> {
         let count = self.all.len();
         let first = self.next.fetch_add(1, Ordering::Relaxed);
-        let is_refused = |target: &Target| refused.iter().any(|who| std::ptr::eq(who.target.as_ref(), target));
-        let wanted = || {
+        let is_refused =
+            |target: &Target| refused.iter().any(|connection| std::ptr::eq(connection.target.as_ref(), target));
+        let candidates = || {
             let in_turn = (0..count).map(|step| &self.all[first.wrapping_add(step) % count]);
             in_turn.filter(|target| !is_refused(target))
         };
         let mut failed_before: Option<Vec<usize>> = None;
         loop {
-            let news = self.news.notified();
+            let dial_done = self.dial_done.notified();
             let mut soonest: Option<Instant> = None;
             let mut failed = Vec::new();
-            for target in wanted() {
-                let mut line = target.line();
-                match &line.state {
-                    State::Up(channel) => return Ok((Who { target, life: line.life }, channel.clone())),
+            for target in candidates() {
+                let mut link = target.link();
+                match &link.state {
+                    State::Up(channel) => {
+                        return Ok((ConnectionRef { target, generation: link.generation }, channel.clone()));
+                    }
                     State::Dialling => {}
                     State::Down { until } if *until > Instant::now() => {
                         soonest = Some(soonest.map_or(*until, |other| other.min(*until)));
                     }
                     State::Down { .. } => {
-                        line.state = State::Dialling;
-                        tokio::spawn(dial(target.clone(), self.news.clone()));
+                        link.state = State::Dialling;
+                        tokio::spawn(dial(target.clone(), self.dial_done.clone()));
                     }
                 }
-                failed.push(line.failed);
+                failed.push(link.failed);
             }
             let before = failed_before.get_or_insert_with(|| failed.clone());
             if failed.iter().zip(before).all(|(now, before)| *now - *before >= dials_max) {
-                let last = wanted().find_map(|target| target.trouble().clone());
+                let last = candidates().find_map(|target| target.trouble().clone());
                 return Err(
                     last.map_or_else(Error::deadline, |trouble| unreachable(&trouble.endpoint, &trouble.reason))
                 );
             }
             match soonest {
-                None => news.await,
+                None => dial_done.await,
                 Some(at) => tokio::select! {
-                    () = news => {}
+                    () = dial_done => {}
                     () = sleep_until(at) => {}
                 },
             }
         }
     }
 
-    /// The endpoints whose last try did not end well.
+    /// The endpoints whose last attempt failed.
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
         self.all.iter().filter_map(|target| target.trouble().clone()).collect()
     }
 
     pub(crate) fn is_any_up(&self) -> bool {
-        self.all.iter().any(|target| matches!(target.line().state, State::Up(_)))
+        self.all.iter().any(|target| matches!(target.link().state, State::Up(_)))
     }
 
-    /// The time of a call is over that found nobody to ask.
-    pub(crate) fn all_silent(&self) {
-        let dialling = |target: &&Arc<Target>| matches!(target.line().state, State::Dialling);
-        self.all.iter().filter(dialling).for_each(|target| target.silent());
+    /// Records that a call timed out while waiting for a connection.
+    pub(crate) fn all_timed_out(&self) {
+        let dialling = |target: &&Arc<Target>| matches!(target.link().state, State::Dialling);
+        self.all.iter().filter(dialling).for_each(|target| target.timed_out());
     }
 }
 
-/// Makes a connection, or finds out why there is none.
-async fn dial(target: Arc<Target>, news: Arc<Notify>) {
+/// Dials an endpoint and records the result.
+async fn dial(target: Arc<Target>, dial_done: Arc<Notify>) {
     match target.dialer.dial().await {
-        Ok(channel) => target.came_up(channel),
-        Err(reason) => target.went_down(reason),
+        Ok(channel) => target.on_connected(channel),
+        Err(reason) => target.on_dial_failed(reason),
     }
-    news.notify_waiters();
+    dial_done.notify_waiters();
 }
 
-/// The error of a call that met nobody, or whose connection broke.
+/// The error of a call that could not connect or lost its connection.
 pub(crate) fn unreachable(endpoint: &str, reason: &str) -> Error {
     Error::Status(Status::new(Code::Unavailable, format!("connection error: {endpoint}: {reason}")))
 }
 
 impl Target {
-    fn came_up(&self, channel: Channel) {
+    fn on_connected(&self, channel: Channel) {
         {
-            let mut line = self.line();
-            line.state = State::Up(channel);
-            line.life += 1;
-            line.failed_in_a_row = 0;
+            let mut link = self.link();
+            link.state = State::Up(channel);
+            link.generation += 1;
+            link.failed_in_a_row = 0;
         }
-        // What a member said stays until it says something else.
+        // An error response stays recorded until the member responds differently.
         if self.trouble().as_ref().is_some_and(|trouble| !trouble.answered) {
-            self.untroubled();
+            self.clear_trouble();
         }
     }
 
-    fn went_down(&self, reason: String) {
-        // Before those who wait look.
-        *self.trouble() = Some(self.troubled(false, reason));
-        let mut line = self.line();
-        line.failed += 1;
-        line.failed_in_a_row += 1;
-        let until = Instant::now() + pause(line.failed_in_a_row);
-        line.state = State::Down { until };
+    fn on_dial_failed(&self, reason: String) {
+        // Record the reason first, because waiters read it as soon as they see the failure.
+        *self.trouble() = Some(self.new_trouble(false, reason));
+        let mut link = self.link();
+        link.failed += 1;
+        link.failed_in_a_row += 1;
+        let until = Instant::now() + pause(link.failed_in_a_row);
+        link.state = State::Down { until };
     }
 
-    /// Lets go of a connection, unless there is another one by now. Who still
-    /// waits on it may go on.
-    fn hang_up(&self, life: u64) {
-        let mut line = self.line();
-        if line.life == life && matches!(line.state, State::Up(_)) {
-            line.state = State::Down { until: Instant::now() };
+    /// Releases a connection, unless it was already replaced. Calls in flight on it continue.
+    fn disconnect(&self, generation: u64) {
+        let mut link = self.link();
+        if link.generation == generation && matches!(link.state, State::Up(_)) {
+            link.state = State::Down { until: Instant::now() };
         }
     }
 
-    /// What is known of an earlier try says more.
-    fn silent(&self) {
-        self.trouble().get_or_insert_with(|| self.troubled(false, NO_ANSWER.to_owned()));
+    /// Records a timeout. An earlier reason is more specific, so it is kept.
+    fn timed_out(&self) {
+        self.trouble().get_or_insert_with(|| self.new_trouble(false, NO_ANSWER.to_owned()));
     }
 
-    fn untroubled(&self) {
-        if self.is_troubled.swap(false, Ordering::Relaxed) {
+    fn clear_trouble(&self) {
+        if self.has_trouble.swap(false, Ordering::Relaxed) {
             *self.trouble() = None;
         }
     }
 
-    fn troubled(&self, answered: bool, reason: String) -> Trouble {
-        self.is_troubled.store(true, Ordering::Relaxed);
+    fn new_trouble(&self, answered: bool, reason: String) -> Trouble {
+        self.has_trouble.store(true, Ordering::Relaxed);
         Trouble { endpoint: self.endpoint.clone(), answered, reason }
     }
 
@@ -259,26 +264,25 @@ impl Target {
         self.trouble.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn line(&self) -> MutexGuard<'_, Line> {
-        self.line.lock().unwrap_or_else(PoisonError::into_inner)
+    fn link(&self) -> MutexGuard<'_, Link> {
+        self.link.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Who<'_> {
-    /// A try was answered.
+impl ConnectionRef<'_> {
+    /// Records that an attempt got a response.
     pub(crate) fn answered(self) {
-        self.target.untroubled();
+        self.target.clear_trouble();
     }
 
-    /// A try failed. Where the transport speaks of its connection, the error
-    /// names the endpoint and the reason, which its own message leaves out, and
-    /// unless it goes on the next call finds another one.
+    /// Records a failed attempt and returns its error. A connection error gets the endpoint and the reason, which the
+    /// transport's message omits. The connection is then released, unless only the stream was refused.
     pub(crate) fn failed(self, status: &tonic::Status, deadline: Option<Instant>) -> Error {
         let error = Error::from_transport(status, deadline);
-        let broken = reason_broken(status);
+        let broken = connection_error(status);
         let Error::Status(Status { code, .. }) = error else {
             match broken {
-                Some(_) => self.silent(),
+                Some(_) => self.timed_out(),
                 None => self.refused(status.message()),
             }
             return error;
@@ -287,44 +291,43 @@ impl Who<'_> {
             self.answered();
             return error;
         };
-        if !was_refused_alone(status) {
-            self.target.hang_up(self.life);
+        if !is_stream_refused(status) {
+            self.target.disconnect(self.generation);
         }
         let message = format!("connection error: {}: {reason}", self.target.endpoint);
-        *self.target.trouble() = Some(self.target.troubled(false, reason));
+        *self.target.trouble() = Some(self.target.new_trouble(false, reason));
         Error::Status(Status { code, message })
     }
 
-    /// A member answered, but cannot do it now. Kept until it can, for a caller
-    /// whose time is over by then.
+    /// Records a temporary error response. It is kept until the member recovers, so that deadline errors can report it.
     pub(crate) fn refused(self, message: &str) {
-        *self.target.trouble() = Some(self.target.troubled(true, message.to_owned()));
+        *self.target.trouble() = Some(self.target.new_trouble(true, message.to_owned()));
     }
 
-    /// A try took too long. The next one finds out anew whether anybody is there.
-    pub(crate) fn silent(self) {
-        self.target.silent();
-        self.target.hang_up(self.life);
+    /// Records a timeout and releases the connection. The next attempt dials again.
+    pub(crate) fn timed_out(self) {
+        self.target.timed_out();
+        self.target.disconnect(self.generation);
     }
 
-    pub(crate) fn held(self) -> Held {
-        Held { target: self.target.clone(), life: self.life }
+    pub(crate) fn to_handle(self) -> ConnectionHandle {
+        ConnectionHandle { target: self.target.clone(), generation: self.generation }
     }
 }
 
-impl Held {
-    /// As [`Who::silent`].
-    pub(crate) fn silent(&self) {
-        self.who().silent();
+impl ConnectionHandle {
+    /// As [`ConnectionRef::timed_out`].
+    pub(crate) fn timed_out(&self) {
+        self.connection().timed_out();
     }
 
-    /// As [`Who::failed`], for what has no deadline.
+    /// Like [`ConnectionRef::failed`], without a deadline.
     pub(crate) fn failed(&self, status: &tonic::Status) -> Error {
-        self.who().failed(status, None)
+        self.connection().failed(status, None)
     }
 
-    fn who(&self) -> Who<'_> {
-        Who { target: &self.target, life: self.life }
+    fn connection(&self) -> ConnectionRef<'_> {
+        ConnectionRef { target: &self.target, generation: self.generation }
     }
 }
 

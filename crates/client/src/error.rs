@@ -1,8 +1,7 @@
-//! How calls fail, in etcd's words.
+//! Errors, with the same messages as etcd's client.
 //!
-//! The text of an error is contract: scripts match on it. So [`Error`] prints
-//! what etcd's own client prints, which is the bare message when it is one of
-//! etcd's known ones, and `rpc error: code = … desc = …` otherwise.
+//! Scripts match on error messages, so [`Error`] prints what etcd's client prints: the bare message if etcd knows it,
+//! and `rpc error: code = … desc = …` otherwise.
 
 use std::fmt;
 
@@ -13,43 +12,43 @@ pub use tonic::Code;
 /// A result of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a call, or making a client, failed.
+/// An error from a call or from creating a client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The client cannot be made, or used, like this.
+    /// The configuration or an argument is invalid.
     #[error("{0}")]
     Config(String),
     /// The files for TLS cannot be used.
     #[error("{0}")]
     Tls(String),
-    /// The call's time was over.
+    /// The call timed out.
     #[error("context deadline exceeded")]
     Deadline {
-        /// The endpoints that were tried in vain.
+        /// The endpoints that failed.
         troubles: Vec<Trouble>,
     },
-    /// A member, or the transport in its place, said no.
+    /// An error from a member or from the transport.
     #[error("{0}")]
     Status(Status),
 }
 
-/// An endpoint that did not do what it is there for.
+/// The last failure of an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
     /// The endpoint as given.
     pub endpoint: String,
-    /// Whether a member answered: then the reason is what it said.
+    /// Whether a member responded. If so, `reason` is its error message.
     pub answered: bool,
-    /// What became of the last try.
+    /// Why the last attempt failed.
     pub reason: String,
 }
 
 /// A gRPC code with a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The code. Where etcd sends a wrong one for a known message, the right one.
+    /// The code, corrected where etcd sends a wrong one for a known message.
     pub code: Code,
-    /// The message as it came.
+    /// The message as received.
     pub message: String,
 }
 
@@ -85,46 +84,45 @@ impl Error {
         }
     }
 
-    /// Whether a member answered with this very message.
+    /// Whether the error is a status with exactly this message.
     pub fn says(&self, message: &str) -> bool {
         matches!(self, Error::Status(status) if status.message == message)
     }
 
-    /// The call's time was over, and nothing is known of why.
+    /// A timeout without details about endpoints.
     pub(crate) fn deadline() -> Self {
         Error::Deadline { troubles: Vec::new() }
     }
 
-    /// From the transport's status. A call that ended at its deadline is a
-    /// [`Error::Deadline`] whoever noticed first, the member or this side.
+    /// Converts a transport status. A timeout becomes [`Error::Deadline`], whether the member or the client detected
+    /// it.
     pub(crate) fn from_transport(status: &tonic::Status, deadline: Option<Instant>) -> Self {
-        let over = deadline.is_some_and(|at| Instant::now() >= at);
-        // A member that saw the end of a proposal's time says so with the code Unknown.
-        let told = status.message() == "context deadline exceeded";
-        if over && (told || matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled)) {
+        let is_expired = deadline.is_some_and(|at| Instant::now() >= at);
+        // A member reports a proposal timeout with the code Unknown.
+        let is_reported = status.message() == "context deadline exceeded";
+        if is_expired && (is_reported || matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled)) {
             return Error::deadline();
         }
         if let Some((size, max)) = too_large_to_read(status) {
             let message = format!("grpc: received message larger than max ({size} vs. {max})");
             return Error::Status(Status::new(Code::ResourceExhausted, message));
         }
-        Error::Status(Status { code: right_code(status), message: status.message().to_owned() })
+        Error::Status(Status { code: corrected_code(status), message: status.message().to_owned() })
     }
 }
 
-/// Whether the server says in HTTP/2's words that it has not looked at the call
-/// and never will: with a farewell that does not count its stream, or by refusing
-/// that alone. None when it says nothing about the stream.
+/// Whether the server guarantees that it has not processed the call and never will: by a GOAWAY that excludes the
+/// stream, or by REFUSED_STREAM. `None` if the server sent no HTTP/2 error for the stream.
 ///
-/// HTTP/2's library gives this error of a farewell to no other streams.
-pub(crate) fn left_aside(status: &tonic::Status) -> Option<bool> {
-    let told = http2_error(status).filter(|error| error.is_remote())?;
-    Some(told.is_go_away() || told.reason() == Some(h2::Reason::REFUSED_STREAM))
+/// The h2 crate reports a GOAWAY error only to the excluded streams.
+pub(crate) fn reported_unprocessed(status: &tonic::Status) -> Option<bool> {
+    let error = http2_error(status).filter(|error| error.is_remote())?;
+    Some(error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
 }
 
-/// Whether only the call's stream was refused, and its connection goes on.
-pub(crate) fn was_refused_alone(status: &tonic::Status) -> bool {
-    left_aside(status) == Some(true) && http2_error(status).is_some_and(h2::Error::is_reset)
+/// Whether only the call's stream was refused, and the connection is still usable.
+pub(crate) fn is_stream_refused(status: &tonic::Status) -> bool {
+    reported_unprocessed(status) == Some(true) && http2_error(status).is_some_and(h2::Error::is_reset)
 }
 
 fn http2_error(status: &tonic::Status) -> Option<&h2::Error> {
@@ -138,12 +136,12 @@ fn http2_error(status: &tonic::Status) -> Option<&h2::Error> {
     None
 }
 
-/// What is wrong with the connection, when the status was made on this side.
-pub(crate) fn reason_broken(status: &tonic::Status) -> Option<String> {
+/// The connection error, if the status was created by the local transport.
+pub(crate) fn connection_error(status: &tonic::Status) -> Option<String> {
     let source = std::error::Error::source(status)?;
-    let leaves = http2_error(status)
+    let is_shutdown = http2_error(status)
         .is_some_and(|error| error.is_remote() && error.is_go_away() && error.reason() == Some(h2::Reason::NO_ERROR));
-    Some(if leaves { "it is shutting down".to_owned() } else { innermost(source) })
+    Some(if is_shutdown { "it is shutting down".to_owned() } else { innermost(source) })
 }
 
 /// The innermost error is the one that names the reason.
@@ -152,22 +150,22 @@ pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
     while let Some(next) = inner.source() {
         inner = next;
     }
-    let words = inner.to_string();
-    match words.as_str() {
-        // The time limit of connecting calls itself so.
+    let message = inner.to_string();
+    match message.as_str() {
+        // This is tokio's message for the connect timeout.
         "deadline has elapsed" => "no connection within the dial timeout".to_owned(),
-        _ => words,
+        _ => message,
     }
 }
 
-/// How large an answer was and might have been, in the transport's words for one that is too large; Go's are others.
+/// Extracts size and limit from tonic's error for an oversized response, which differs from Go's.
 fn too_large_to_read(status: &tonic::Status) -> Option<(&str, &str)> {
     let sizes = status.message().strip_prefix("Error, decoded message length too large: found ")?;
     sizes.strip_suffix(" bytes")?.split_once(" bytes, the limit is: ")
 }
 
 /// The code a caller should see.
-fn right_code(status: &tonic::Status) -> Code {
+fn corrected_code(status: &tonic::Status) -> Code {
     // The server sends these two without a code of their own.
     match status.message() {
         "etcdserver: too many requests" => return Code::ResourceExhausted,
@@ -176,8 +174,7 @@ fn right_code(status: &tonic::Status) -> Code {
         }
         _ => {}
     }
-    // A status with a source was made on this side, about the connection.
-    // Whatever the transport calls it, the member is not available.
+    // A status with a source is a local connection error. The member is unavailable, whatever the code.
     let local = std::error::Error::source(status).is_some();
     match status.code() {
         Code::Unknown | Code::Cancelled | Code::Internal if local => Code::Unavailable,
@@ -190,15 +187,15 @@ fn code_name(code: Code) -> &'static str {
     CODE_NAMES[code as usize]
 }
 
-/// Sent for a lease that is not there.
+/// Sent for an unknown lease.
 pub(crate) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 /// Sent for a start or read revision that history no longer holds.
 pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
-/// Sent for a revision that is yet to come.
+/// Sent for a future revision.
 pub(crate) const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a future revision";
 
-/// Sent to who requires a leader while there is none.
+/// Sent to clients that require a leader while there is none.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
 
 /// Messages that etcd's client turns into typed errors, and prints bare.
@@ -275,20 +272,20 @@ mod tests {
     }
 
     #[test]
-    fn codeless_answers_get_the_code_they_should_have_had() {
+    fn known_messages_get_the_correct_code() {
         let error = Error::from_transport(&tonic::Status::unknown("etcdserver: too many requests"), None);
         assert_eq!(error.code(), Some(Code::ResourceExhausted));
     }
 
     #[test]
-    fn the_deadline_has_one_face() {
-        let over = Some(Instant::now());
+    fn all_timeouts_become_deadline_errors() {
+        let is_expired = Some(Instant::now());
         for status in [
             tonic::Status::deadline_exceeded("context deadline exceeded"),
             tonic::Status::unknown("context deadline exceeded"),
             tonic::Status::cancelled("Timeout expired"),
         ] {
-            let error = Error::from_transport(&status, over);
+            let error = Error::from_transport(&status, is_expired);
             assert_eq!(error, Error::deadline());
         }
         let early = Error::from_transport(&tonic::Status::cancelled("context canceled"), None);

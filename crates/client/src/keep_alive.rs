@@ -8,18 +8,18 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::Code;
 
 use crate::Client;
-use crate::backoff::rest;
-use crate::call::Asked;
+use crate::backoff::back_off;
+use crate::call::Pending;
 use crate::error::{Error, LEASE_NOT_FOUND, Result, Status};
 use crate::streams::Bidi;
-use crate::watch::is_passing;
+use crate::watch::is_transient;
 
-/// The first answer may take this much longer than connecting.
-const FIRST_ANSWER_GRACE: Duration = Duration::from_secs(1);
-/// An answer may take this part of the time that the lease has left, and at
-/// least so long: then there is time to ask somebody else.
-const TRIES_IN_TIME: u32 = 3;
-const TRY_MIN: Duration = Duration::from_millis(500);
+/// The first response may take the connect timeout plus this.
+const FIRST_RESPONSE_GRACE: Duration = Duration::from_secs(1);
+/// An attempt times out after the remaining TTL divided by `ATTEMPTS_PER_TTL`, but not before `ATTEMPT_TIMEOUT_MIN`.
+/// This leaves time to try another member.
+const ATTEMPTS_PER_TTL: u32 = 3;
+const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 impl Client {
     /// Renews a lease once. An unknown lease is an error.
@@ -30,9 +30,9 @@ impl Client {
                 Ok(response) if response.ttl <= 0 => {
                     return Err(Error::Status(Status::new(Code::NotFound, LEASE_NOT_FOUND)));
                 }
-                Err(error) if is_passing(&error) && failures < crate::call::TRIES_MAX => {
+                Err(error) if is_transient(&error) && failures < crate::call::ATTEMPTS_MAX => {
                     failures += 1;
-                    rest(failures - 1).await;
+                    back_off(failures - 1).await;
                 }
                 result => return result,
             }
@@ -53,7 +53,7 @@ impl Client {
 
 type Renewals = Bidi<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
-/// Renewals of one lease, a third of its time apart.
+/// Renews one lease at intervals of a third of its TTL.
 #[derive(Debug)]
 pub struct KeepAlive {
     client: Client,
@@ -61,41 +61,42 @@ pub struct KeepAlive {
     stream: Option<Renewals>,
     /// When the next renewal is due.
     send_at: Instant,
-    /// When the lease is lost unless an answer comes; none before the first renewal.
+    /// When the lease counts as lost unless a response arrives. `None` before the first renewal.
     expires_at: Option<Instant>,
-    /// Streams broken in a row.
+    /// Consecutive stream failures.
     failures: usize,
 }
 
 impl KeepAlive {
-    /// Waits until the next renewal is due, and renews. None when the lease is
-    /// gone: expired, revoked, or out of reach for longer than it lasts.
+    /// Waits until the next renewal is due, and renews. Returns `None` if the lease has expired, was revoked, or could
+    /// not be renewed within its TTL.
     ///
-    /// Fails for reasons that repeating will not cure.
+    /// Fails on errors that cannot be retried.
     pub async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
         sleep_until(self.send_at).await;
-        let first_answer = self.client.config().connect_timeout + FIRST_ANSWER_GRACE;
-        let expires_at = *self.expires_at.get_or_insert_with(|| Instant::now() + first_answer);
+        let first_timeout = self.client.config().connect_timeout + FIRST_RESPONSE_GRACE;
+        let expires_at = *self.expires_at.get_or_insert_with(|| Instant::now() + first_timeout);
         loop {
             let now = Instant::now();
             let left = expires_at.saturating_duration_since(now);
             if left.is_zero() {
                 return Ok(None);
             }
-            let deadline = expires_at.min(now + (left / TRIES_IN_TIME).max(TRY_MIN));
-            let mut asked = None;
-            let answer = match timeout_at(deadline, renew(&self.client, &mut self.stream, self.id, &mut asked)).await {
+            let deadline = expires_at.min(now + (left / ATTEMPTS_PER_TTL).max(ATTEMPT_TIMEOUT_MIN));
+            let mut pending = None;
+            let result = match timeout_at(deadline, renew(&self.client, &mut self.stream, self.id, &mut pending)).await
+            {
                 Err(_) => {
-                    match (self.stream.take(), asked) {
-                        (Some(stream), _) => stream.silent(),
-                        (None, Some(who)) => who.silent(),
+                    match (self.stream.take(), pending) {
+                        (Some(stream), _) => stream.timed_out(),
+                        (None, Some(connection)) => connection.timed_out(),
                         (None, None) => {}
                     }
                     continue;
                 }
-                Ok(answer) => answer,
+                Ok(result) => result,
             };
-            match answer {
+            match result {
                 Ok(response) if response.ttl <= 0 => return Ok(None),
                 Ok(response) => {
                     self.failures = 0;
@@ -104,10 +105,10 @@ impl KeepAlive {
                     self.expires_at = Some(Instant::now() + left);
                     return Ok(Some(response));
                 }
-                Err(error) if is_passing(&error) => {
+                Err(error) if is_transient(&error) => {
                     self.stream = None;
                     self.failures += 1;
-                    rest(self.failures - 1).await;
+                    back_off(self.failures - 1).await;
                 }
                 Err(error) => return Err(error),
             }
@@ -115,12 +116,12 @@ impl KeepAlive {
     }
 }
 
-/// Asks once, on the stream there is or on a new one.
+/// Sends one renewal, opening a stream if there is none.
 async fn renew<'a>(
     client: &'a Client,
     open: &mut Option<Renewals>,
     id: i64,
-    asked: &mut Asked<'a>,
+    pending: &mut Pending<'a>,
 ) -> Result<LeaseKeepAliveResponse> {
     let request = LeaseKeepAliveRequest { id };
     let stream = match open {
@@ -128,12 +129,12 @@ async fn renew<'a>(
             stream.send(request).await;
             stream
         }
-        none => none.insert(client.bidi(path::LEASE_KEEP_ALIVE, request, asked).await?),
+        none => none.insert(client.bidi(path::LEASE_KEEP_ALIVE, request, pending).await?),
     };
     stream.receive().await?.ok_or_else(ended_early)
 }
 
-/// The server has ended a stream that was not finished.
+/// The error for a stream that the server closed without a response.
 fn ended_early() -> Error {
     Error::Status(Status::new(Code::Unavailable, "the lease stream ended early"))
 }

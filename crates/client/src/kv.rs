@@ -8,57 +8,58 @@ use proto::methods::path;
 use tonic::Streaming;
 
 use crate::Client;
-use crate::call::{Asked, Repeat, in_time};
+use crate::call::{Pending, Retry, with_deadline};
 use crate::error::{Error, Result};
 
 impl Client {
     /// Reads a key or a range of keys at one revision.
     pub async fn range(&self, request: RangeRequest) -> Result<RangeResponse> {
-        self.unary(path::RANGE, Repeat::Safe, request).await
+        self.unary(path::RANGE, Retry::Safe, request).await
     }
 
-    /// Reads a range in pieces and puts them together, all in the time of one
-    /// call. Servers before 3.7 answer `Unimplemented`.
+    /// Reads a range as a stream and merges the chunks. The call timeout covers the whole stream. Servers before 3.7
+    /// return `Unimplemented`.
     pub async fn range_stream(&self, request: RangeRequest) -> Result<RangeResponse> {
-        let mut asked = None;
-        let result = in_time(self.deadline(), self.pieces(request, &mut asked)).await;
-        self.name_the_silent(result, asked)
+        let mut pending = None;
+        let result = with_deadline(self.deadline(), self.chunks(request, &mut pending)).await;
+        self.explain_timeout(result, pending)
     }
 
-    /// The last piece is the one with header, `more` and `count`.
-    async fn pieces<'a>(&'a self, request: RangeRequest, asked: &mut Asked<'a>) -> Result<RangeResponse> {
-        let mut pieces: Streaming<RangeStreamResponse> = self.server_stream(path::RANGE_STREAM, request, asked).await?;
-        let mut whole = RangeResponse::default();
+    /// The last chunk carries the header, `more` and `count`.
+    async fn chunks<'a>(&'a self, request: RangeRequest, pending: &mut Pending<'a>) -> Result<RangeResponse> {
+        let mut chunks: Streaming<RangeStreamResponse> =
+            self.server_stream(path::RANGE_STREAM, request, pending).await?;
+        let mut merged = RangeResponse::default();
         let broken = |status| Error::from_transport(&status, None);
-        while let Some(piece) = pieces.message().await.map_err(broken)? {
-            let piece = piece.range_response.unwrap_or_default();
-            whole.kvs.extend(piece.kvs);
-            whole.header = piece.header.or(whole.header);
-            whole.more |= piece.more;
-            whole.count = whole.count.max(piece.count);
+        while let Some(chunk) = chunks.message().await.map_err(broken)? {
+            let chunk = chunk.range_response.unwrap_or_default();
+            merged.kvs.extend(chunk.kvs);
+            merged.header = chunk.header.or(merged.header);
+            merged.more |= chunk.more;
+            merged.count = merged.count.max(chunk.count);
         }
-        Ok(whole)
+        Ok(merged)
     }
 
     /// Writes one key.
     pub async fn put(&self, request: PutRequest) -> Result<PutResponse> {
-        self.unary(path::PUT, Repeat::Never, request).await
+        self.unary(path::PUT, Retry::Never, request).await
     }
 
     /// Deletes a key or a range of keys.
     pub async fn delete(&self, request: DeleteRangeRequest) -> Result<DeleteRangeResponse> {
-        self.unary(path::DELETE_RANGE, Repeat::Never, request).await
+        self.unary(path::DELETE_RANGE, Retry::Never, request).await
     }
 
-    /// Guarded operations in one revision. One that only reads may be repeated.
+    /// Runs a transaction. A read-only transaction may be retried.
     pub async fn txn(&self, request: TxnRequest) -> Result<TxnResponse> {
-        let repeat = if only_reads(&request) { Repeat::Safe } else { Repeat::Never };
-        self.unary(path::TXN, repeat, request).await
+        let retry = if only_reads(&request) { Retry::Safe } else { Retry::Never };
+        self.unary(path::TXN, retry, request).await
     }
 
-    /// Forgets history before a revision.
+    /// Discards the history before a revision.
     pub async fn compact(&self, request: CompactionRequest) -> Result<CompactionResponse> {
-        self.unary(path::COMPACT, Repeat::Never, request).await
+        self.unary(path::COMPACT, Retry::Never, request).await
     }
 }
 
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_txns_of_ranges_are_repeated() {
+    fn only_read_only_txns_are_retried() {
         let get = RequestOp { request: Some(request_op::Request::RequestRange(RangeRequest::default())) };
         let put = RequestOp { request: Some(request_op::Request::RequestPut(PutRequest::default())) };
         let txn = |success: &[&RequestOp], failure: &[&RequestOp]| TxnRequest {

@@ -1,21 +1,15 @@
 //! A client for etcd's gRPC API, version 3.7.
 //!
-//! [`Client`] is one value that knows several endpoints and behaves as if they
-//! were one server: it connects when first needed, spreads calls over the
-//! endpoints where a server speaks, and goes past those where none does. There
-//! is one method per RPC, it takes the wire's own request and gives the wire's
-//! own response; nothing is renamed, cached or guessed in between.
+//! [`Client`] presents several endpoints as one server. It connects lazily, balances calls over the endpoints that
+//! respond, and skips the others. Each RPC has one method, which takes and returns the protobuf messages unchanged.
+//! Nothing is cached.
 //!
-//! What may be sent twice is decided in one place (`call`): a call
-//! that only reads, or whose repetition is harmless, is repeated while the
-//! answer is `Unavailable`; a call that changes keys or members is repeated only when
-//! surely no server has heard it: it never left this process, or a server that
-//! leaves has said that it did not look at it. A caller therefore never sees its
-//! write happen twice.
+//! Module `call` decides about retries. A read-only or idempotent call is retried while the response is `Unavailable`.
+//! A call that changes keys or members is retried only if no server can have processed it: it was never sent, or the
+//! server reported it as unprocessed. A write is therefore never applied twice.
 //!
-//! Two things live longer than a call and have a value of their own:
-//! [`Watcher`], which outlives broken connections without losing or repeating an
-//! event, and [`KeepAlive`], which keeps one lease from expiring.
+//! Two types outlive a call. [`Watcher`] survives broken connections without losing or repeating an event, and
+//! [`KeepAlive`] keeps a lease from expiring.
 //!
 //! This crate must never print, log, read the environment or end the process.
 //! It needs a tokio runtime and starts no thread of its own.
@@ -73,6 +67,5 @@ pub use snapshot::Snapshot;
 pub use tls::Pair;
 pub use watch::{WatchStream, Watcher};
 
-/// The API version this client speaks, sent with every call for the server's
-/// count of requests by version.
+/// The API version of this client. Every call carries it, for the server's count of requests by version.
 pub const API_VERSION: &str = "3.7";

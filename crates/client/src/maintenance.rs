@@ -1,7 +1,6 @@
-//! Questions to one member, and a few switches.
+//! The Maintenance service.
 //!
-//! Most of these are about the very member that answers: use
-//! [`Client::at`] to choose it.
+//! Most of these calls concern the member that serves them. Use [`Client::at`] to choose it.
 
 use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeRequest, DowngradeResponse,
@@ -11,19 +10,19 @@ use proto::etcdserverpb::{
 use proto::methods::path;
 
 use crate::Client;
-use crate::call::Repeat;
+use crate::call::Retry;
 use crate::error::Result;
 
 impl Client {
     /// The state of the member that answers.
     pub async fn status(&self) -> Result<StatusResponse> {
-        self.unary(path::STATUS, Repeat::Safe, StatusRequest {}).await
+        self.unary(path::STATUS, Retry::Safe, StatusRequest {}).await
     }
 
     /// A checksum of the member's history up to a revision; 0 is the current one.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKvResponse> {
         let request = HashKvRequest { revision };
-        self.unary(path::HASH_KV, Repeat::Safe, request).await
+        self.unary(path::HASH_KV, Retry::Safe, request).await
     }
 
     /// The raised alarms of all members.
@@ -31,20 +30,20 @@ impl Client {
         self.alarm(AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() }).await
     }
 
-    /// Lists, raises or clears alarms. Twice is the same as once.
+    /// Lists, raises or clears alarms. Idempotent.
     pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse> {
-        self.unary(path::ALARM, Repeat::Safe, request).await
+        self.unary(path::ALARM, Retry::Safe, request).await
     }
 
-    /// Asks the member, which must be the leader, to hand over to another.
+    /// Transfers leadership. Must be sent to the leader.
     pub async fn move_leader(&self, target: u64) -> Result<MoveLeaderResponse> {
         let request = MoveLeaderRequest { target_id: target };
-        self.unary(path::MOVE_LEADER, Repeat::Never, request).await
+        self.unary(path::MOVE_LEADER, Retry::Never, request).await
     }
 
-    /// Makes the member that answers give back the space that its database no longer needs. It may serve nothing meanwhile.
+    /// Releases unused space in the member's database. The member may not serve requests meanwhile.
     pub async fn defragment(&self) -> Result<DefragmentResponse> {
-        self.unary(path::DEFRAGMENT, Repeat::Never, DefragmentRequest {}).await
+        self.unary(path::DEFRAGMENT, Retry::Never, DefragmentRequest {}).await
     }
 
     /// Asks whether the cluster could be downgraded to a version like `3.6`.
@@ -64,6 +63,6 @@ impl Client {
 
     async fn downgrade(&self, action: DowngradeAction, version: &str) -> Result<DowngradeResponse> {
         let request = DowngradeRequest { action: action.into(), version: version.to_owned() };
-        self.unary(path::DOWNGRADE, Repeat::Never, request).await
+        self.unary(path::DOWNGRADE, Retry::Never, request).await
     }
 }

@@ -1,4 +1,4 @@
-//! The metrics of a member: the one thing that is not asked by gRPC, but by HTTP/1 at the same endpoint.
+//! The metrics of a member. This is the only request that uses HTTP/1 instead of gRPC.
 
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
@@ -9,17 +9,17 @@ use tokio::time::Instant;
 
 use crate::Client;
 use crate::address::Address;
-use crate::call::in_time;
+use crate::call::with_deadline;
 use crate::dial::{self, Dialer};
 use crate::endpoints::unreachable;
 use crate::error::Result;
 
-/// Most bytes that are read. A member has some 100 kB of metrics.
+/// The size limit of the response. A member has about 100 kB of metrics.
 const METRICS_BYTES_MAX: usize = 16 << 20;
 
 impl Client {
-    /// What the member at the first endpoint says at `/metrics`, in Prometheus' text format. Asked once, on a connection of
-    /// its own.
+    /// Fetches `/metrics` from the first endpoint, in Prometheus' text format. Uses a separate connection and does not
+    /// retry.
     pub async fn metrics(&self) -> Result<String> {
         let config = self.config();
         let endpoint = config.endpoints.first().map_or("", String::as_str);
@@ -30,23 +30,24 @@ impl Client {
             (settings, _) => Some(dial::tls(&settings.clone().unwrap_or_default(), "http/1.1")?),
         };
         let dialer = Dialer::new(config, endpoint, address, tls)?;
-        let patience = Instant::now() + config.connect_timeout;
-        let asked = async { get(&dialer, &host, patience).await.map_err(|reason| unreachable(endpoint, &reason)) };
-        in_time(self.deadline(), asked).await
+        let connect_deadline = Instant::now() + config.connect_timeout;
+        let fetch =
+            async { get(&dialer, &host, connect_deadline).await.map_err(|reason| unreachable(endpoint, &reason)) };
+        with_deadline(self.deadline(), fetch).await
     }
 }
 
-/// The body of the answer, or why there is none.
-async fn get(dialer: &Dialer, host: &str, patience: Instant) -> std::result::Result<String, String> {
-    let stream = dialer.connect(patience).await?;
+/// Returns the response body.
+async fn get(dialer: &Dialer, host: &str, connect_deadline: Instant) -> std::result::Result<String, String> {
+    let stream = dialer.connect(connect_deadline).await?;
     let broken = |error: hyper::Error| error.to_string();
     let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-    // Ends with the last request. What is wrong with it is seen there.
+    // The task exits after the last request. Connection errors are reported by the request.
     tokio::spawn(connection);
     let request = Request::get("/metrics").header(HOST, host).body(Empty::<&[u8]>::new());
     let response = requests.send_request(request.map_err(|error| error.to_string())?).await.map_err(broken)?;
     if response.status() != StatusCode::OK {
-        return Err(format!("it answers /metrics with {}", response.status()));
+        return Err(format!("/metrics returned {}", response.status()));
     }
     let body =
         Limited::new(response.into_body(), METRICS_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;

@@ -1,11 +1,11 @@
-//! Peer URLs that a caller wants a member to have.
+//! Validation of peer URLs.
 //!
-//! etcd's client refuses what cannot be one before it sends anything. The errors have the words of its `types.NewURLs`
-//! and of Go's `net/url`.
+//! etcd's client rejects invalid URLs before sending a request. The messages are those of its `types.NewURLs` and of
+//! Go's `net/url`.
 
 use crate::error::{Error, Result};
 
-/// Refuses URLs that no member can have.
+/// Rejects invalid peer URLs.
 pub(crate) fn check(urls: &[String]) -> Result<()> {
     if urls.is_empty() {
         return Err(Error::Config("no valid URLs given".to_owned()));
@@ -14,11 +14,13 @@ pub(crate) fn check(urls: &[String]) -> Result<()> {
 }
 
 fn check_one(url: &str) -> std::result::Result<(), String> {
-    let unparsed = |why: &str| Err(format!("parse {url:?}: {why}"));
+    let parse_error = |why: &str| Err(format!("parse {url:?}: {why}"));
     let (scheme, rest) = match url.split_once(':') {
-        Some(("", _)) => return unparsed("missing protocol scheme"),
+        Some(("", _)) => return parse_error("missing protocol scheme"),
         Some((scheme, rest)) if is_scheme(scheme) => (scheme.to_ascii_lowercase(), rest),
-        Some((first, _)) if !first.contains('/') => return unparsed("first path segment in URL cannot contain colon"),
+        Some((first, _)) if !first.contains('/') => {
+            return parse_error("first path segment in URL cannot contain colon");
+        }
         _ => (String::new(), url),
     };
     match scheme.as_str() {
@@ -26,24 +28,24 @@ fn check_one(url: &str) -> std::result::Result<(), String> {
         "http" | "https" => {}
         _ => return Err(format!("URL scheme must be http, https, unix, or unixs: {url}")),
     }
-    let formless = || Err(format!("URL address does not have the form \"host:port\": {url}"));
-    let Some(rest) = rest.strip_prefix("//") else { return formless() };
+    let bad_address = || Err(format!("URL address does not have the form \"host:port\": {url}"));
+    let Some(rest) = rest.strip_prefix("//") else { return bad_address() };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
     let host = authority.rsplit('@').next().unwrap_or_default();
     let (name, port) = match host.strip_prefix('[') {
         None => host.rsplit_once(':').unwrap_or((host, "none")),
         Some(inside) => match inside.split_once(']') {
-            None => return unparsed("missing ']' in host"),
+            None => return parse_error("missing ']' in host"),
             Some((name, "")) => (name, "none"),
             Some((name, port)) => (name, port.strip_prefix(':').unwrap_or(port)),
         },
     };
     if port == "none" || (name.contains(':') && !host.starts_with('[')) {
-        return formless();
+        return bad_address();
     }
     if !port.bytes().all(|byte| byte.is_ascii_digit()) {
-        return unparsed(&format!("invalid port {:?} after host", format!(":{port}")));
+        return parse_error(&format!("invalid port {:?} after host", format!(":{port}")));
     }
     match path.starts_with('/') {
         true => Err(format!("URL must not contain a path: {url}")),
@@ -75,9 +77,9 @@ mod tests {
         }
     }
 
-    /// As etcdctl 3.7.4 says it; `crates/etcdctl/tests/real_etcd/changes.rs` compares them.
+    /// The messages of etcdctl 3.7.4; `crates/etcdctl/tests/real_etcd/changes.rs` compares them.
     #[test]
-    fn refusals_have_the_words_of_etcds_client() {
+    fn errors_match_etcds_client() {
         let refusal = |url: &str| check(&[url.to_owned()]).unwrap_err().to_string();
         assert_eq!(check(&[]).unwrap_err().to_string(), "no valid URLs given");
         for (url, text) in [

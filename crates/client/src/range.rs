@@ -1,16 +1,14 @@
-//! Range ends: how etcd says "a prefix" and "from here on".
+//! Range ends for prefixes and open-ended ranges.
 
 use bytes::Bytes;
 
-/// The range end that means every key from the start on; as a start key, the
-/// least key there is.
+/// As a range end: no upper bound. As a start key: the smallest possible key.
 pub const FROM_KEY: Bytes = Bytes::from_static(&[0]);
 
 /// The end of the range of all keys that begin with `prefix`.
 ///
-/// It is the least key greater than all of them: the prefix with its last byte
-/// that is not 0xff raised by one, and cut there. A prefix of 0xff alone, or
-/// none, has no such key, so the range is open.
+/// This is the prefix, truncated after its last byte below 0xff, with that byte incremented. If there is no such byte,
+/// the range has no upper bound.
 pub fn prefix_end(prefix: &[u8]) -> Bytes {
     match prefix.iter().rposition(|byte| *byte < u8::MAX) {
         None => FROM_KEY,
@@ -22,9 +20,8 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
     }
 }
 
-/// Makes a key the beginning of a range: everything that begins with it
-/// (`prefix`), or everything from it on (`from_key`). An empty key then stands
-/// for the first there can be.
+/// Turns a key into the range of all keys with that prefix (`prefix`), or of all keys from it on (`from_key`). An empty
+/// key then means the smallest key.
 pub fn widen(key: &mut Bytes, range_end: &mut Bytes, prefix: bool, from_key: bool) {
     if prefix {
         *range_end = prefix_end(key);

@@ -5,27 +5,27 @@ use proto::methods::path;
 use tonic::{Code, Streaming};
 
 use crate::Client;
-use crate::backoff::rest;
-use crate::call::TRIES_MAX;
-use crate::endpoints::Held;
+use crate::backoff::back_off;
+use crate::call::ATTEMPTS_MAX;
+use crate::endpoints::ConnectionHandle;
 use crate::error::Result;
 
-/// A snapshot on its way, piece by piece.
+/// A snapshot download.
 ///
 /// The server sends only as much as the connection's window allows, so a slow reader needs no memory for the rest.
 #[derive(Debug)]
 pub struct Snapshot {
     first: Option<SnapshotResponse>,
     rest: Streaming<SnapshotResponse>,
-    from: Held,
+    from: ConnectionHandle,
 }
 
 impl Snapshot {
-    /// The next piece; None behind the last one.
+    /// The next chunk, or `None` after the last one.
     ///
-    /// The pieces joined are the database file and, in its last 32 bytes, the SHA-256 of all before them.
-    /// `remaining_bytes` does not count the checksum. `version` is empty if the server is older than 3.6. A snapshot that
-    /// breaks off cannot be continued: another one may differ.
+    /// The chunks form the database file, followed by its SHA-256 (32 bytes). `remaining_bytes` excludes the checksum.
+    /// `version` is empty for servers before 3.6. An interrupted download cannot be resumed, because a new snapshot may
+    /// differ.
     pub async fn next(&mut self) -> Result<Option<SnapshotResponse>> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));
@@ -35,24 +35,23 @@ impl Snapshot {
 }
 
 impl Client {
-    /// Asks the member that answers for all its data: use [`Client::at`] to choose it. The time limit of the client does
-    /// not count here.
+    /// Downloads a member's snapshot. Use [`Client::at`] to choose the member. The client's timeout does not apply.
     ///
-    /// Until the first piece has come, the request is repeated while the member answers `Unavailable`.
+    /// Until the first chunk arrives, the request is retried on `Unavailable`.
     pub async fn snapshot(&self) -> Result<Snapshot> {
         let mut tries = 0;
         let mut is_renewed = false;
         loop {
             let token = self.token(&mut None).await?;
-            let mut asked = None;
+            let mut pending = None;
             let opened: Result<Streaming<SnapshotResponse>> =
-                self.server_stream(path::SNAPSHOT, SnapshotRequest {}, &mut asked).await;
+                self.server_stream(path::SNAPSHOT, SnapshotRequest {}, &mut pending).await;
             let error = match opened {
-                // It has been dialled for long enough.
+                // Dialling has already been retried.
                 Err(error) if !self.is_connected() => return Err(error),
                 Err(error) => error,
                 Ok(mut rest) => {
-                    let from = asked.expect("an open stream has a server").held();
+                    let from = pending.expect("an open stream has a server").to_handle();
                     match rest.message().await {
                         Ok(first) => return Ok(Snapshot { first, rest, from }),
                         Err(status) => from.failed(&status),
@@ -62,11 +61,11 @@ impl Client {
             tries += 1;
             if !is_renewed && self.token_is_stale(&error) {
                 is_renewed = true;
-                self.forget_token(token).await;
-            } else if error.code() != Some(Code::Unavailable) || tries >= TRIES_MAX {
+                self.clear_token(token).await;
+            } else if error.code() != Some(Code::Unavailable) || tries >= ATTEMPTS_MAX {
                 return Err(error);
             } else {
-                rest(tries).await;
+                back_off(tries).await;
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Opening streams.
 //!
-//! A stream goes to the first endpoint that takes it. What to do when it breaks
-//! is for its owner to decide, who knows how far it has come.
+//! A stream uses the first endpoint that accepts it. Its owner handles later failures, because only the owner knows
+//! where to resume.
 
 use prost::Message;
 use tokio::sync::mpsc;
@@ -11,31 +11,31 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
 use crate::Client;
 use crate::attempt::{Failed, open};
-use crate::backoff::rest_lost;
-use crate::call::{Asked, TRIES_MAX};
-use crate::endpoints::{Held, Who};
+use crate::backoff::back_off_after_loss;
+use crate::call::{ATTEMPTS_MAX, Pending};
+use crate::endpoints::{ConnectionHandle, ConnectionRef};
 use crate::error::{Error, Result};
 
-/// Requests that may wait on a stream for the transport to take them.
-const REQUESTS_WAITING_MAX: usize = 16;
+/// The capacity of a stream's request queue.
+const QUEUED_REQUESTS_MAX: usize = 16;
 
 /// Both directions of a stream.
 #[derive(Debug)]
 pub(crate) struct Bidi<M, R> {
-    who: Held,
+    connection: ConnectionHandle,
     requests: mpsc::Sender<M>,
     responses: Streaming<R>,
 }
 
 impl<M, R> Bidi<M, R> {
-    /// Sends one request. A broken stream is seen by the next receive.
+    /// Sends one request. The next receive reports a broken stream.
     pub(crate) async fn send(&self, message: M) {
         drop(self.requests.send(message).await);
     }
 
-    /// An answer took too long: another stream will not be opened on this connection.
-    pub(crate) fn silent(&self) {
-        self.who.silent();
+    /// Records a response timeout. No further stream is opened on this connection.
+    pub(crate) fn timed_out(&self) {
+        self.connection.timed_out();
     }
 
     /// The next response; None when the server has ended the stream.
@@ -46,14 +46,13 @@ impl<M, R> Bidi<M, R> {
 }
 
 impl Client {
-    /// Opens a stream with its first request already on the way: the servers'
-    /// headers come with their first response, not before. `asked` names who
-    /// has to send them.
+    /// Opens a stream with its first request already queued, because servers send their headers only with the first
+    /// response. `pending` holds the connection until the headers arrive.
     pub(crate) async fn bidi<'a, M, R>(
         &'a self,
         path: &'static str,
         first: M,
-        asked: &mut Asked<'a>,
+        pending: &mut Pending<'a>,
     ) -> Result<Bidi<M, R>>
     where
         M: Message + Clone + 'static,
@@ -61,32 +60,31 @@ impl Client {
     {
         let mut lost = 0;
         loop {
-            let token = self.token(asked).await?;
-            let (who, channel) = self.shared_endpoints().turn(TRIES_MAX, &[]).await?;
-            let (requests, waiting) = mpsc::channel(REQUESTS_WAITING_MAX);
+            let token = self.token(pending).await?;
+            let (connection, channel) = self.shared_endpoints().pick(ATTEMPTS_MAX, &[]).await?;
+            let (requests, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
             let queued = requests.try_send(first.clone());
-            assert!(queued.is_ok(), "a new queue has room");
-            let request = self.request(ReceiverStream::new(waiting), token.as_ref());
-            *asked = Some(who);
+            assert!(queued.is_ok(), "a new queue is not full");
+            let request = self.request(ReceiverStream::new(receiver), token.as_ref());
+            *pending = Some(connection);
             let opened = open(self.grpc(channel), path, request, None).await;
-            *asked = None;
+            *pending = None;
             match opened {
-                Err(failed) => self.again(who, &failed, &mut lost).await?,
+                Err(failed) => self.prepare_retry(connection, &failed, &mut lost).await?,
                 Ok(response) => {
-                    who.answered();
-                    return Ok(Bidi { who: who.held(), requests, responses: response.into_inner() });
+                    connection.answered();
+                    return Ok(Bidi { connection: connection.to_handle(), requests, responses: response.into_inner() });
                 }
             }
         }
     }
 
-    /// One request, many responses. While they come, `asked` goes on naming who
-    /// has to send them.
+    /// Opens a server stream. `pending` keeps the connection afterwards, while the responses arrive.
     pub(crate) async fn server_stream<'a, M, R>(
         &'a self,
         path: &'static str,
         message: M,
-        asked: &mut Asked<'a>,
+        pending: &mut Pending<'a>,
     ) -> Result<Streaming<R>>
     where
         M: Message + Clone + 'static,
@@ -94,32 +92,31 @@ impl Client {
     {
         let mut lost = 0;
         loop {
-            let token = self.token(asked).await?;
-            let (who, channel) = self.shared_endpoints().turn(self.dials_max(&[]), &[]).await?;
+            let token = self.token(pending).await?;
+            let (connection, channel) = self.shared_endpoints().pick(self.dials_max(&[]), &[]).await?;
             let request = self.request(once(message.clone()), token.as_ref());
-            *asked = Some(who);
+            *pending = Some(connection);
             match open(self.grpc(channel), path, request, None).await {
                 Err(failed) => {
-                    *asked = None;
-                    self.again(who, &failed, &mut lost).await?;
+                    *pending = None;
+                    self.prepare_retry(connection, &failed, &mut lost).await?;
                 }
                 Ok(response) => {
-                    who.answered();
+                    connection.answered();
                     return Ok(response.into_inner());
                 }
             }
         }
     }
 
-    /// Whether to open a stream again: when nobody has heard of it. Whatever
-    /// somebody says is the result.
-    async fn again(&self, who: Who<'_>, failed: &Failed, lost: &mut usize) -> Result<()> {
-        let error = who.failed(&failed.status, None);
-        if !failed.is_unheard || *lost >= TRIES_MAX {
+    /// Backs off for a retry if no server has processed the stream. Returns the error otherwise.
+    async fn prepare_retry(&self, connection: ConnectionRef<'_>, failed: &Failed, lost: &mut usize) -> Result<()> {
+        let error = connection.failed(&failed.status, None);
+        if !failed.is_unprocessed || *lost >= ATTEMPTS_MAX {
             return Err(error);
         }
         *lost += 1;
-        rest_lost(*lost, self.shared_endpoints().len()).await;
+        back_off_after_loss(*lost, self.shared_endpoints().len()).await;
         Ok(())
     }
 }

@@ -1,9 +1,7 @@
 //! Watching keys.
 //!
-//! [`WatchStream`] is the wire: any number of watchers on one stream, and what
-//! the server says. [`Watcher`] is one watch that lasts: it knows the next
-//! revision it owes its caller, and when the stream breaks it opens another and
-//! goes on from there, so no event is lost and none comes twice.
+//! [`WatchStream`] is the raw gRPC stream, with any number of watchers. [`Watcher`] is a single watch that reconnects.
+//! It tracks the next revision to deliver and resumes from there, so no event is lost or duplicated.
 //!
 //! ```text
 //!              next()             created               events, progress
@@ -24,24 +22,23 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use crate::Client;
-use crate::backoff::rest;
+use crate::backoff::back_off;
 use crate::error::{COMPACTED, Error, FUTURE_REVISION, NO_LEADER, Result, Status};
 use crate::streams::Bidi;
 
-/// A stream that has lasted so long was no failure when it breaks. Longer than any pause.
-const STEADY: Duration = Duration::from_secs(2);
+/// The backoff is reset after this time without a failure. Longer than any backoff pause.
+const BACKOFF_RESET: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Opens a stream with one watcher on it. For programs that manage many
-    /// watchers themselves; see [`Client::watch`] for one that lasts.
+    /// Opens a stream with one watcher, for programs that manage watchers themselves. See [`Client::watch`] for a watch
+    /// that reconnects.
     pub async fn watch_stream(&self, first: WatchCreateRequest) -> Result<WatchStream> {
         let first = request(RequestUnion::CreateRequest(first));
         let bidi = self.bidi(path::WATCH, first, &mut None).await?;
         Ok(WatchStream { bidi })
     }
 
-    /// A watch that goes on over broken connections. Nothing is sent before
-    /// [`Watcher::next`] is called.
+    /// Creates a watch that reconnects. Nothing is sent before [`Watcher::next`] is called.
     pub fn watch(&self, create: WatchCreateRequest) -> Watcher {
         Watcher {
             client: self.clone(),
@@ -57,32 +54,31 @@ impl Client {
     }
 }
 
-/// A watch stream as it is on the wire. Dropping it ends the stream.
+/// A raw watch stream. Dropping it closes the stream.
 #[derive(Debug)]
 pub struct WatchStream {
     bidi: Bidi<WatchRequest, WatchResponse>,
 }
 
 impl WatchStream {
-    /// Asks for another watcher. The answer is a response with `created`.
+    /// Creates another watcher. The server responds with `created`.
     pub async fn create(&self, create: WatchCreateRequest) {
         self.bidi.send(request(RequestUnion::CreateRequest(create))).await;
     }
 
-    /// Ends a watcher. The answer is a response with `canceled`.
+    /// Cancels a watcher. The server responds with `canceled`.
     pub async fn cancel(&self, watch_id: i64) {
         let cancel = WatchCancelRequest { watch_id };
         self.bidi.send(request(RequestUnion::CancelRequest(cancel))).await;
     }
 
-    /// Asks how far the stream has come. The answer is an empty response.
+    /// Requests a progress notification, which is a response without events.
     pub async fn request_progress(&self) {
         let progress = WatchProgressRequest {};
         self.bidi.send(request(RequestUnion::ProgressRequest(progress))).await;
     }
 
-    /// What the server says next; None when it has ended the stream. May be
-    /// dropped before it is done without losing anything.
+    /// The next response, or `None` if the server has closed the stream. Cancel safe.
     pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
         self.bidi.receive().await
     }
@@ -92,37 +88,35 @@ impl WatchStream {
 #[derive(Debug)]
 pub struct Watcher {
     client: Client,
-    /// As asked, except that `start_revision` is the next one owed.
+    /// The original request, with `start_revision` advanced to the next revision to deliver.
     create: WatchCreateRequest,
     stream: Option<WatchStream>,
-    /// Fragments of a response whose last one has not come yet.
+    /// The fragments of an incomplete response.
     partial: Option<WatchResponse>,
-    /// Progress was asked for while there was no stream to ask on.
+    /// Progress was requested while no stream was open.
     progress_wanted: bool,
-    /// Streams broken in a row, having told nothing but that they began.
+    /// Consecutive streams that broke without delivering more than `created`.
     failures: usize,
-    /// When the last of them did.
+    /// When the last stream broke.
     broken_at: Option<Instant>,
     ends_without_leader: bool,
     ended: bool,
 }
 
 impl Watcher {
-    /// The same watch, but it fails with `etcdserver: no leader` as soon as a member
-    /// says so, as with Go's client. Otherwise it goes on until there is a leader.
+    /// Makes the watch fail when a member reports `etcdserver: no leader`, as in Go's client. By default it retries
+    /// until there is a leader.
     ///
-    /// Members say it only to a client that requires a leader
-    /// ([`Client::with_require_leader`]).
+    /// Members report this only to clients that require a leader ([`Client::with_require_leader`]).
     pub fn ending_without_leader(mut self) -> Self {
         self.ends_without_leader = true;
         self
     }
 
-    /// The next response: events, a progress notice (no events), or `canceled`,
-    /// after which there is None. Fragments are put together; `created` is kept
-    /// back. May be dropped before it is done without losing anything.
+    /// The next response: events, a progress notification (no events), or `canceled`, which is followed by `None`.
+    /// Fragments are merged, and `created` responses are skipped. Cancel safe.
     ///
-    /// Fails when the stream does, for a reason that repeating will not cure.
+    /// Fails on errors that cannot be retried.
     pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
         loop {
             if self.ended {
@@ -135,8 +129,8 @@ impl Watcher {
                         return Ok(Some(response));
                     }
                 }
-                Ok(None) => self.broken().await,
-                Err(error) if is_passing(&error) && !self.is_final(&error) => self.broken().await,
+                Ok(None) => self.reset_stream().await,
+                Err(error) if is_transient(&error) && !self.is_final(&error) => self.reset_stream().await,
                 Err(error) => {
                     self.ended = true;
                     return Err(error);
@@ -145,8 +139,7 @@ impl Watcher {
         }
     }
 
-    /// Asks the server to say how far it is; between two streams, as soon as
-    /// there is one again.
+    /// Requests a progress notification. Without an open stream, the request is sent on the next one.
     pub async fn request_progress(&mut self) {
         match &self.stream {
             Some(stream) => stream.request_progress().await,
@@ -169,27 +162,25 @@ impl Watcher {
         self.ends_without_leader && error.says(NO_LEADER)
     }
 
-    /// Forgets the stream. The next one is opened at once, and if that breaks
-    /// too, those after it later and later.
-    async fn broken(&mut self) {
+    /// Drops the stream. The first reconnect is immediate; further ones back off.
+    async fn reset_stream(&mut self) {
         self.stream = None;
         self.partial = None;
-        if self.broken_at.is_some_and(|at| at.elapsed() > STEADY) {
+        if self.broken_at.is_some_and(|at| at.elapsed() > BACKOFF_RESET) {
             self.failures = 0;
         }
         self.broken_at = Some(Instant::now());
         self.failures += 1;
-        rest(self.failures - 1).await;
+        back_off(self.failures - 1).await;
     }
 
-    /// Moves the revision owed past the response, and says what of it the
-    /// caller is to see.
+    /// Advances the resume revision past the response. Returns the response to deliver, if any.
     fn take(&mut self, response: WatchResponse) -> Option<WatchResponse> {
         let response = match self.partial.take() {
-            Some(mut whole) => {
-                whole.events.extend(response.events);
-                whole.fragment = response.fragment;
-                whole
+            Some(mut merged) => {
+                merged.events.extend(response.events);
+                merged.fragment = response.fragment;
+                merged
             }
             None => response,
         };
@@ -202,29 +193,29 @@ impl Watcher {
             return None;
         }
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
-        let owed = &mut self.create.start_revision;
+        let resume_revision = &mut self.create.start_revision;
         if response.created {
-            // From now on is from the revision after this one, also when the
-            // stream breaks before the first event.
-            if *owed == 0 {
-                *owed = revision + 1;
+            // Pin a watch without a start revision to the next revision, in case the stream breaks before the first
+            // event.
+            if *resume_revision == 0 {
+                *resume_revision = revision + 1;
             }
             return None;
         }
         match response.events.last() {
             Some(event) => {
                 let last = event.kv.as_ref().map_or(revision, |kv| kv.mod_revision);
-                *owed = last + 1;
+                *resume_revision = last + 1;
             }
-            // A progress notice: everything up to here was delivered.
-            None => *owed = (*owed).max(revision + 1),
+            // A progress notification: everything up to here was delivered.
+            None => *resume_revision = (*resume_revision).max(revision + 1),
         }
         Some(response)
     }
 }
 
 impl Watcher {
-    /// Why a response says the watch is over; None when it does not.
+    /// The reason for which the response cancels the watch, if it does.
     pub fn cancellation(response: &WatchResponse) -> Option<Error> {
         let (code, reason) = match response.cancel_reason.as_str() {
             _ if response.compact_revision != 0 => (Code::OutOfRange, COMPACTED),
@@ -240,8 +231,8 @@ fn request(union: RequestUnion) -> WatchRequest {
     WatchRequest { request_union: Some(union) }
 }
 
-/// Whether another stream may do better.
-pub(crate) fn is_passing(error: &Error) -> bool {
+/// Whether a new stream may succeed.
+pub(crate) fn is_transient(error: &Error) -> bool {
     matches!(error.code(), Some(Code::Unavailable | Code::Internal))
 }
 
@@ -270,7 +261,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_revision_owed_follows_what_was_delivered() {
+    async fn the_resume_revision_follows_delivered_responses() {
         let mut watcher = watcher();
         let created = WatchResponse { created: true, ..response(7, &[]) };
         assert_eq!(watcher.take(created), None);
@@ -282,15 +273,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn fragments_come_as_one() {
+    async fn fragments_are_merged() {
         let mut watcher = watcher();
         let first = WatchResponse { fragment: true, ..response(9, &[8, 9]) };
         assert_eq!(watcher.take(first), None);
-        // Nothing is owed less until the whole batch is there.
+        // The resume revision advances only with the last fragment.
         assert_eq!(watcher.create.start_revision, 0);
-        let whole = watcher.take(response(9, &[9])).unwrap();
-        assert_eq!(whole.events.len(), 3);
-        assert!(!whole.fragment);
+        let merged = watcher.take(response(9, &[9])).unwrap();
+        assert_eq!(merged.events.len(), 3);
+        assert!(!merged.fragment);
         assert_eq!(watcher.create.start_revision, 10);
     }
 

@@ -1,4 +1,4 @@
-//! Who takes connections and does not speak holds nobody up.
+//! Endpoints that accept connections but do not respond must not block calls.
 
 mod support;
 
@@ -6,55 +6,55 @@ use std::time::Duration;
 
 use client::{Client, Config, Error};
 use proto::etcdserverpb::{AuthenticateResponse, LeaseKeepAliveResponse, PutRequest, PutResponse, RangeRequest};
-use support::{Answer, HURRY, Server, body, client, frame, mute, trouble, user};
+use support::{Answer, SHORT_TIMEOUT, Server, body, client, frame, trouble, unresponsive, user};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
-/// So long that a test would not end that waited for it.
-const FOR_EVER: Duration = Duration::from_secs(100_000);
+/// Longer than any test runs.
+const FOREVER: Duration = Duration::from_secs(100_000);
 
-/// A client that waits for each of its endpoints as long as it takes.
-fn patient(endpoints: [&str; 2]) -> Client {
+/// A client whose connection attempts never time out.
+fn without_dial_timeout(endpoints: [&str; 2]) -> Client {
     let mut config = Config::to(endpoints);
-    config.connect_timeout = FOR_EVER;
+    config.connect_timeout = FOREVER;
     Client::new(config).unwrap()
 }
 
 #[tokio::test]
-async fn calls_go_past_who_takes_connections_and_says_nothing() {
+async fn calls_skip_a_silent_endpoint() {
     let server = Server::new(|_, path, _| match path {
         "/etcdserverpb.Lease/LeaseKeepAlive" => body(&LeaseKeepAliveResponse { ttl: 7, ..Default::default() }),
         _ => body(&PutResponse::default()),
     })
     .await;
-    let (_mute, mute) = mute().await;
-    for endpoints in [[&*mute, &server.endpoint], [&server.endpoint, &mute]] {
-        let client = patient(endpoints);
+    let (_listener, unresponsive) = unresponsive().await;
+    for endpoints in [[&*unresponsive, &server.endpoint], [&server.endpoint, &unresponsive]] {
+        let client = without_dial_timeout(endpoints);
         for _ in 0..4 {
             client.put(PutRequest::default()).await.unwrap();
         }
-        let client = patient(endpoints);
-        assert_eq!(client.lease_keep_alive_once(1).await.unwrap().ttl, 7, "a stream does too");
+        let client = without_dial_timeout(endpoints);
+        assert_eq!(client.lease_keep_alive_once(1).await.unwrap().ttl, 7, "streams skip it too");
     }
-    assert_eq!(server.asked(), 2 * 5);
+    assert_eq!(server.requests(), 2 * 5);
 }
 
 #[tokio::test]
-async fn a_login_goes_past_it_too() {
+async fn a_login_skips_a_silent_endpoint() {
     let server = Server::new(|_, _, _| body(&AuthenticateResponse::default())).await;
-    let (_mute, mute) = mute().await;
-    for endpoints in [[&*mute, &server.endpoint], [&server.endpoint, &mute]] {
+    let (_listener, unresponsive) = unresponsive().await;
+    for endpoints in [[&*unresponsive, &server.endpoint], [&server.endpoint, &unresponsive]] {
         user(&endpoints).with_timeout(None).log_in().await.unwrap();
     }
-    assert_eq!(server.asked(), 2);
+    assert_eq!(server.requests(), 2);
 }
 
-/// As a process that is stopped while calls go to it.
+/// Simulates a process that is suspended while it serves calls.
 #[tokio::test]
-async fn who_stops_answering_is_asked_once() {
-    let stopped = Server::speaking_on(1, |_, _, _| Answer::Silence).await;
+async fn an_endpoint_that_stops_responding_gets_only_one_call() {
+    let stopped = Server::serving_first(1, |_, _, _| Answer::Silence).await;
     let server = Server::new(|_, _, _| body(&PutResponse::default())).await;
-    let client = patient([&stopped.endpoint, &server.endpoint]).with_timeout(Some(Duration::from_secs(2)));
+    let client = without_dial_timeout([&stopped.endpoint, &server.endpoint]).with_timeout(Some(Duration::from_secs(2)));
     let error = loop {
         if let Err(error) = client.put(PutRequest::default()).await {
             break error;
@@ -64,24 +64,24 @@ async fn who_stops_answering_is_asked_once() {
     for _ in 0..4 {
         client.put(PutRequest::default()).await.unwrap();
     }
-    assert_eq!(stopped.asked(), 1);
+    assert_eq!(stopped.requests(), 1);
 }
 
 #[tokio::test]
-async fn the_dial_timeout_is_for_the_first_word() {
-    let (_mute, mute) = mute().await;
-    for endpoint in [format!("http://{mute}"), format!("https://{mute}")] {
+async fn the_dial_timeout_covers_the_handshake() {
+    let (_listener, unresponsive) = unresponsive().await;
+    for endpoint in [format!("http://{unresponsive}"), format!("https://{unresponsive}")] {
         let mut config = Config::to([&*endpoint]);
-        config.connect_timeout = HURRY / 10;
-        let client = Client::new(config).unwrap().with_timeout(Some(HURRY));
+        config.connect_timeout = SHORT_TIMEOUT / 10;
+        let client = Client::new(config).unwrap().with_timeout(Some(SHORT_TIMEOUT));
         let error = client.put(PutRequest::default()).await.unwrap_err();
-        let reason = "it takes connections and says nothing; is it stopped, or not ready yet?";
+        let reason = "it accepts connections but does not respond; is it stopped, or not ready yet?";
         assert_eq!(error, Error::Deadline { troubles: vec![trouble(&endpoint, false, reason)] });
     }
 }
 
 #[tokio::test]
-async fn who_speaks_otherwise_is_no_server() {
+async fn an_endpoint_without_http2_is_skipped() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let other = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -97,37 +97,37 @@ async fn who_speaks_otherwise_is_no_server() {
     for _ in 0..4 {
         both.put(PutRequest::default()).await.unwrap();
     }
-    let alone = client(&[&other]).with_timeout(Some(HURRY));
+    let alone = client(&[&other]).with_timeout(Some(SHORT_TIMEOUT));
     let error = alone.put(PutRequest::default()).await.unwrap_err();
     let reason = "it does not speak HTTP/2; is it etcd, or does it expect TLS (https://)?";
     assert_eq!(error, Error::Deadline { troubles: vec![trouble(&other, false, reason)] });
 }
 
-/// An answer in pieces whose first one has come: the time of the call is for all of them.
+/// The timeout covers a whole streamed response, not only its first chunk.
 #[tokio::test]
-async fn who_grows_silent_within_an_answer_is_named() {
+async fn a_timeout_within_a_response_names_the_endpoint() {
     let server =
-        Server::new(|_, _, _| Answer::Piece(frame(&proto::etcdserverpb::RangeStreamResponse::default()))).await;
-    let client = client(&[&server.endpoint]).with_timeout(Some(HURRY));
+        Server::new(|_, _, _| Answer::Partial(frame(&proto::etcdserverpb::RangeStreamResponse::default()))).await;
+    let client = client(&[&server.endpoint]).with_timeout(Some(SHORT_TIMEOUT));
     let error = client.range_stream(RangeRequest::default()).await.unwrap_err();
-    let blamed = vec![trouble(&server.endpoint, false, "no answer in time")];
-    assert_eq!((error, server.asked()), (Error::Deadline { troubles: blamed }, 1));
+    let expected = vec![trouble(&server.endpoint, false, "no answer in time")];
+    assert_eq!((error, server.requests()), (Error::Deadline { troubles: expected }, 1));
 }
 
 /// A lease outlives the member that renews it.
 #[tokio::test]
-async fn a_lease_is_kept_past_who_stops_answering() {
+async fn lease_renewal_skips_an_endpoint_that_stops_responding() {
     const TTL: i64 = 6;
-    let stopped = Server::speaking_on(1, |_, _, _| Answer::Silence).await;
+    let stopped = Server::serving_first(1, |_, _, _| Answer::Silence).await;
     let server = Server::new(|_, _, _| body(&LeaseKeepAliveResponse { ttl: TTL, ..Default::default() })).await;
     let client = client(&[&stopped.endpoint, &server.endpoint]);
-    // Until the one that does not answer has been asked.
-    while stopped.asked() == 0 {
+    // Repeat until the unresponsive server has received a request.
+    while stopped.requests() == 0 {
         let kept = client.lease_keep_alive(1).next().await.unwrap();
-        assert_eq!(kept.expect("it is kept").ttl, TTL);
+        assert_eq!(kept.expect("the lease is renewed").ttl, TTL);
     }
     for _ in 0..4 {
         assert!(client.lease_keep_alive(1).next().await.unwrap().is_some());
     }
-    assert_eq!(stopped.asked(), 1, "and is not asked again");
+    assert_eq!(stopped.requests(), 1, "the unresponsive server gets no further request");
 }

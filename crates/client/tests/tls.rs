@@ -1,4 +1,4 @@
-//! Connections with TLS: who is let in, which files count, and what users read when there is no connection.
+//! TLS connections: verification, reloading of files, and error messages.
 
 mod support;
 
@@ -8,16 +8,16 @@ use std::path::Path;
 use client::{Client, Config, Error, Pair, Tls};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use support::certificates::Certificates;
-use support::{Script, Server, body, mute};
+use support::{Script, Server, body, unresponsive};
 use tls::{Protocol, ServerSettings, Trust, Version};
 
-const ANSWERS: Script = |_, _, _| body(&RangeResponse::default());
+const SUCCESS: Script = |_, _, _| body(&RangeResponse::default());
 
 fn settings(pair: Pair) -> ServerSettings {
     ServerSettings { pair, clients: None, protocol: Protocol::default(), speaks: vec!["h2"] }
 }
 
-/// Lets in whom this authority has signed.
+/// Requires client certificates signed by this CA.
 fn requiring(pair: Pair, clients: &Path) -> ServerSettings {
     let trust = Trust { authorities: Some(clients.to_owned()), ..Trust::default() };
     ServerSettings { clients: Some(trust), ..settings(pair) }
@@ -29,15 +29,15 @@ fn client(endpoint: &str, tls: Option<Tls>) -> Client {
     Client::new(config).unwrap()
 }
 
-async fn answers(client: &Client) -> bool {
+async fn succeeds(client: &Client) -> bool {
     client.range(RangeRequest::default()).await.is_ok()
 }
 
 #[tokio::test]
-async fn an_endpoint_says_whether_it_expects_tls() {
+async fn the_scheme_selects_tls() {
     let known = Certificates::new();
-    let secure = Server::with_tls(settings(known.server()), ANSWERS).await;
-    let plain = Server::new(ANSWERS).await;
+    let secure = Server::with_tls(settings(known.server()), SUCCESS).await;
+    let plain = Server::new(SUCCESS).await;
     let trusted = || Some(known.trusted());
     for (server, scheme, tls) in [
         (&secure, "https://", trusted()),
@@ -46,63 +46,63 @@ async fn an_endpoint_says_whether_it_expects_tls() {
         (&plain, "http://", trusted()),
         (&plain, "", None),
     ] {
-        assert!(answers(&client(&format!("{scheme}{}", server.endpoint), tls)).await, "{scheme}");
-        let spoken = if std::ptr::eq(server, &secure) { "https" } else { "http" };
-        assert_eq!(server.addressed(), format!("{spoken}://{}/etcdserverpb.KV/Range", server.endpoint));
+        assert!(succeeds(&client(&format!("{scheme}{}", server.endpoint), tls)).await, "{scheme}");
+        let used_scheme = if std::ptr::eq(server, &secure) { "https" } else { "http" };
+        assert_eq!(server.last_uri(), format!("{used_scheme}://{}/etcdserverpb.KV/Range", server.endpoint));
     }
-    // One that says nothing follows the first.
+    // An endpoint without a scheme follows the first endpoint.
     let config =
         Config { tls: trusted(), ..Config::to([format!("http://{}", plain.endpoint), plain.endpoint.clone()]) };
     let both = Client::new(config).unwrap();
     for _ in 0..4 {
-        assert!(answers(&both).await);
+        assert!(succeeds(&both).await);
     }
     assert!(both.troubles().is_empty(), "{:?}", both.troubles());
 }
 
 #[tokio::test]
-async fn a_socket_in_the_file_system_speaks_tls_too() {
+async fn unix_sockets_support_tls() {
     let known = Certificates::new();
     let path = known.directory.path().join("member:1");
     let pair = known.pair("member");
-    let server = Server::with_tls_at(&path, settings(pair), ANSWERS);
+    let server = Server::with_tls_at(&path, settings(pair), SUCCESS);
     for scheme in ["unixs:", "unixs://", "unix:", "unix://"] {
         let client = client(&format!("{scheme}{}", path.display()), Some(known.trusted()));
-        assert!(answers(&client).await, "{scheme}");
-        assert_eq!(server.addressed(), "https://member:1/etcdserverpb.KV/Range");
+        assert!(succeeds(&client).await, "{scheme}");
+        assert_eq!(server.last_uri(), "https://member:1/etcdserverpb.KV/Range");
     }
 }
 
-/// All files are replaced while a client lives, by those of another authority.
+/// All files are replaced by those of another CA while the client exists.
 #[tokio::test]
-async fn replaced_files_count_from_the_next_connection_on() {
+async fn replaced_files_apply_to_the_next_connection() {
     let (before, after) = (Certificates::new(), Certificates::new());
-    let (shown, sent) = (before.server(), before.pair("client"));
-    let server = Server::with_tls(requiring(shown.clone(), &before.authority()), ANSWERS).await;
-    let tls = Tls { pair: Some(sent.clone()), ..before.trusted() };
+    let (server_pair, client_pair) = (before.server(), before.pair("client"));
+    let server = Server::with_tls(requiring(server_pair.clone(), &before.authority()), SUCCESS).await;
+    let tls = Tls { pair: Some(client_pair.clone()), ..before.trusted() };
     let client = client(&format!("https://{}", server.endpoint), Some(tls));
-    assert!(answers(&client).await);
+    assert!(succeeds(&client).await);
 
-    let (new_shown, new_sent) = (after.server(), after.pair("client"));
+    let (new_server_pair, new_client_pair) = (after.server(), after.pair("client"));
     for (from, to) in [
-        (&new_shown.certificate, &shown.certificate),
-        (&new_shown.key, &shown.key),
-        (&new_sent.certificate, &sent.certificate),
-        (&new_sent.key, &sent.key),
+        (&new_server_pair.certificate, &server_pair.certificate),
+        (&new_server_pair.key, &server_pair.key),
+        (&new_client_pair.certificate, &client_pair.certificate),
+        (&new_client_pair.key, &client_pair.key),
         (&after.authority(), &before.authority()),
     ] {
         fs::copy(from, to).unwrap();
     }
-    assert!(answers(&client).await, "a connection stays");
+    assert!(succeeds(&client).await, "the existing connection still works");
     assert_eq!(server.connections(), 1);
-    server.hang_up();
-    assert!(answers(&client).await);
+    server.disconnect_all();
+    assert!(succeeds(&client).await);
     assert_eq!(server.connections(), 2);
 }
 
-/// What is said of an endpoint that cannot be reached.
+/// The reason that the client reports for an unreachable endpoint.
 async fn reason(client: &Client) -> String {
-    let told = async {
+    let reported = async {
         loop {
             match client.troubles().pop() {
                 Some(trouble) => return trouble.reason,
@@ -111,8 +111,8 @@ async fn reason(client: &Client) -> String {
         }
     };
     tokio::select! {
-        answer = client.range(RangeRequest::default()) => panic!("there is an answer: {answer:?}"),
-        reason = told => reason,
+        answer = client.range(RangeRequest::default()) => panic!("unexpected result: {answer:?}"),
+        reason = reported => reason,
     }
 }
 
@@ -124,8 +124,8 @@ async fn refusals_name_the_cause() {
     let strict = || requiring(known.server(), &known.authority());
     let older = || ServerSettings { protocol: Protocol::new(Version::Tls12, Version::Tls12), ..strict() };
     let trusting = || known.trusted();
-    let showing = |pair: &Pair| Tls { pair: Some(pair.clone()), ..known.trusted() };
-    for (server, tls, words) in [
+    let with_pair = |pair: &Pair| Tls { pair: Some(pair.clone()), ..known.trusted() };
+    for (server, tls, expected) in [
         (good(), other.trusted(), "is signed by an unknown authority"),
         (good(), Tls::default(), "is signed by an unknown authority"),
         (
@@ -143,36 +143,36 @@ async fn refusals_name_the_cause() {
         (older(), trusting(), "it requires a certificate, and none was sent"),
         (
             strict(),
-            showing(&other.pair("client")),
+            with_pair(&other.pair("client")),
             "does not trust the authority that signed the certificate of this side",
         ),
         (
             older(),
-            showing(&other.pair("client")),
+            with_pair(&other.pair("client")),
             "does not trust the authority that signed the certificate of this side",
         ),
         (
             requiring(known.server(), &expired.certificate),
-            showing(&expired),
+            with_pair(&expired),
             "the certificate of this side has expired",
         ),
     ] {
-        let server = Server::with_tls(server, ANSWERS).await;
+        let server = Server::with_tls(server, SUCCESS).await;
         let reason = reason(&client(&format!("https://{}", server.endpoint), Some(tls))).await;
-        assert!(reason.contains(words), "{reason}\ndoes not say: {words}");
+        assert!(reason.contains(expected), "{reason}\ndoes not contain: {expected}");
     }
 }
 
 #[tokio::test]
-async fn one_side_speaks_tls() {
+async fn only_one_side_uses_tls() {
     let known = Certificates::new();
-    let secure = Server::with_tls(settings(known.server()), ANSWERS).await;
-    let unaware = reason(&client(&secure.endpoint, None)).await;
-    assert_eq!(unaware, "it expects TLS; write https:// or unixs: in front of the endpoint");
-    let plain = Server::new(ANSWERS).await;
-    let alone = reason(&client(&format!("https://{}", plain.endpoint), Some(known.trusted()))).await;
-    assert_eq!(alone, "the other side does not speak TLS");
-    let (listener, endpoint) = mute().await;
+    let secure = Server::with_tls(settings(known.server()), SUCCESS).await;
+    let plain_client = reason(&client(&secure.endpoint, None)).await;
+    assert_eq!(plain_client, "it expects TLS; write https:// or unixs: in front of the endpoint");
+    let plain = Server::new(SUCCESS).await;
+    let plain_server = reason(&client(&format!("https://{}", plain.endpoint), Some(known.trusted()))).await;
+    assert_eq!(plain_server, "the other side does not speak TLS");
+    let (listener, endpoint) = unresponsive().await;
     tokio::spawn(async move {
         loop {
             drop(listener.accept().await);
@@ -185,7 +185,7 @@ async fn one_side_speaks_tls() {
 #[tokio::test]
 async fn files_that_cannot_be_used_are_refused_at_once() {
     let known = Certificates::new();
-    let (pair, stranger) = (known.pair("client"), known.pair("stranger"));
+    let (pair, unrelated) = (known.pair("client"), known.pair("unrelated"));
     let file = |name: &str, text: &str| {
         let path = known.directory.path().join(name);
         fs::write(&path, text).unwrap();
@@ -196,19 +196,19 @@ async fn files_that_cannot_be_used_are_refused_at_once() {
     let missing = known.directory.path().join("missing");
     let with_key = |key: &Path| Tls { pair: Some(Pair { key: key.to_owned(), ..pair.clone() }), ..Tls::default() };
     let with_authorities = |path: &Path| Tls { authorities: Some(path.to_owned()), ..Tls::default() };
-    for (tls, named, words) in [
+    for (tls, named, expected) in [
         (with_authorities(&missing), &missing, "cannot read "),
         (with_authorities(&empty), &empty, "certificate"),
         (with_key(&missing), &missing, "cannot read "),
         (with_key(&empty), &empty, "it holds no private key"),
         (with_key(&locked), &locked, "the private key is encrypted; store it without a passphrase"),
-        (with_key(&stranger.key), &stranger.key, "the key does not belong to the certificate"),
+        (with_key(&unrelated.key), &unrelated.key, "the key does not belong to the certificate"),
     ] {
         // Also when no endpoint needs them.
         for endpoint in ["https://127.0.0.1:1", "http://127.0.0.1:1"] {
             let config = Config { tls: Some(tls.clone()), ..Config::to([endpoint]) };
             let Err(Error::Tls(text)) = Client::new(config) else { panic!("not refused: {tls:?}") };
-            assert!(text.contains(words) && text.contains(&named.display().to_string()), "{text}");
+            assert!(text.contains(expected) && text.contains(&named.display().to_string()), "{text}");
         }
     }
 }

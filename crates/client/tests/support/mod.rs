@@ -1,10 +1,9 @@
-//! A server of a few lines over HTTP/2 that gives prepared answers and counts
-//! questions; and endpoints where there is none.
+//! A minimal HTTP/2 server that sends scripted responses and counts requests, and endpoints that never respond.
 
 #![allow(dead_code, reason = "not every test program needs all of it")]
 
-pub mod by_hand;
 pub mod certificates;
+pub mod raw;
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -26,57 +25,57 @@ use tls::{Listener, ServerSettings, Socket, Stream};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::task::JoinHandle;
 
-/// The time of a call that will not go well.
-pub const HURRY: Duration = Duration::from_secs(1);
+/// The timeout of calls that are expected to time out.
+pub const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Longer than any handshake takes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a question is answered with.
+/// A scripted response.
 pub enum Answer {
-    /// One message, and that it went well.
+    /// One message and status OK.
     Body(Bytes),
-    /// One message, and then nothing, for ever.
-    Piece(Bytes),
+    /// One message, after which the stream stalls.
+    Partial(Bytes),
     /// A code and its message.
-    No(Code, &'static str),
-    /// Nothing, for ever.
+    Error(Code, &'static str),
+    /// No response.
     Silence,
 }
 
-pub const NO_LEADER: Answer = Answer::No(Code::Unavailable, "etcdserver: no leader");
+pub const NO_LEADER: Answer = Answer::Error(Code::Unavailable, "etcdserver: no leader");
 
-/// What the n-th question, of this path and token, is answered with.
+/// Chooses the response from the request's number, path and token.
 pub type Script = fn(usize, &str, Option<&str>) -> Answer;
 
 pub struct Server {
     pub endpoint: String,
-    asked: Arc<AtomicUsize>,
-    /// Where the last question was sent to, in its own words.
-    addressed: Arc<Mutex<String>>,
-    /// The connections on which it speaks.
+    requests: Arc<AtomicUsize>,
+    /// The URI of the last request.
+    last_uri: Arc<Mutex<String>>,
+    /// The tasks that serve connections.
     served: Arc<Mutex<Vec<JoinHandle<()>>>>,
 }
 
 impl Server {
-    /// One that speaks on each of its connections.
+    /// A server that serves every connection.
     pub async fn new(script: Script) -> Self {
-        Self::speaking_on(usize::MAX, script).await
+        Self::serving_first(usize::MAX, script).await
     }
 
-    /// One that speaks on its first connections, and takes the others without a word.
-    pub async fn speaking_on(connections: usize, script: Script) -> Self {
-        let (listener, endpoint) = mute().await;
+    /// A server that serves only its first connections. It accepts later ones but sends nothing.
+    pub async fn serving_first(connections: usize, script: Script) -> Self {
+        let (listener, endpoint) = unresponsive().await;
         Self::serving(Listener::Tcp(listener), endpoint, connections, None, script)
     }
 
-    /// One that speaks TLS.
+    /// A TLS server.
     pub async fn with_tls(settings: ServerSettings, script: Script) -> Self {
-        let (listener, endpoint) = mute().await;
+        let (listener, endpoint) = unresponsive().await;
         Self::serving(Listener::Tcp(listener), endpoint, usize::MAX, Some(settings), script)
     }
 
-    /// The same, at this path.
+    /// A TLS server on a Unix socket.
     pub fn with_tls_at(path: &Path, settings: ServerSettings, script: Script) -> Self {
         let listener = Listener::Unix(UnixListener::bind(path).unwrap());
         Self::serving(listener, path.display().to_string(), usize::MAX, Some(settings), script)
@@ -90,20 +89,20 @@ impl Server {
         script: Script,
     ) -> Self {
         let tls = tls.map(|settings| Arc::new(tls::Server::new(settings).unwrap()));
-        let server = Self { endpoint, asked: Arc::default(), addressed: Arc::default(), served: Arc::default() };
-        let (asked, addressed, served) = (server.asked.clone(), server.addressed.clone(), server.served.clone());
+        let server = Self { endpoint, requests: Arc::default(), last_uri: Arc::default(), served: Arc::default() };
+        let (requests, last_uri, served) = (server.requests.clone(), server.last_uri.clone(), server.served.clone());
         tokio::spawn(async move {
-            let mut mute = Vec::new();
+            let mut unresponsive = Vec::new();
             for number in 0.. {
                 let socket = listener.accept().await.unwrap();
                 if number >= connections {
-                    mute.push(socket);
+                    unresponsive.push(socket);
                     continue;
                 }
-                let (asked, addressed) = (asked.clone(), addressed.clone());
+                let (requests, last_uri) = (requests.clone(), last_uri.clone());
                 let answer = move |request: Request<Incoming>| {
-                    *addressed.lock().unwrap() = request.uri().to_string();
-                    answer(request, script, asked.clone())
+                    *last_uri.lock().unwrap() = request.uri().to_string();
+                    answer(request, script, requests.clone())
                 };
                 served.lock().unwrap().push(tokio::spawn(serve(socket, tls.clone(), answer)));
             }
@@ -111,60 +110,60 @@ impl Server {
         server
     }
 
-    /// Questions that have come.
-    pub fn asked(&self) -> usize {
-        self.asked.load(Ordering::SeqCst)
+    /// The number of requests received.
+    pub fn requests(&self) -> usize {
+        self.requests.load(Ordering::SeqCst)
     }
 
-    /// The last question's scheme, host and path.
-    pub fn addressed(&self) -> String {
-        self.addressed.lock().unwrap().clone()
+    /// The URI of the last request.
+    pub fn last_uri(&self) -> String {
+        self.last_uri.lock().unwrap().clone()
     }
 
-    /// Connections on which it has spoken, or tried to.
+    /// The number of connections served, including failed handshakes.
     pub fn connections(&self) -> usize {
         self.served.lock().unwrap().len()
     }
 
-    /// Ends all connections, without a word.
-    pub fn hang_up(&self) {
+    /// Closes all connections without a GOAWAY.
+    pub fn disconnect_all(&self) {
         self.served.lock().unwrap().iter().for_each(JoinHandle::abort);
     }
 }
 
 async fn serve<A>(socket: Socket, tls: Option<Arc<tls::Server>>, answer: impl Fn(Request<Incoming>) -> A)
 where
-    A: Future<Output = Result<Response<Told>, Infallible>> + Send + 'static,
+    A: Future<Output = Result<Response<ScriptedBody>, Infallible>> + Send + 'static,
 {
     let stream = match tls {
         None => Stream::Plain(socket),
-        Some(tls) => match tls.accept(socket, PATIENCE).await {
+        Some(tls) => match tls.accept(socket, HANDSHAKE_TIMEOUT).await {
             Ok(stream) => stream,
-            // What the client makes of it is looked at.
+            // The tests check the client's error.
             Err(_) => return,
         },
     };
     let served = hyper::server::conn::http2::Builder::new(TokioExecutor::new())
         .serve_connection(TokioIo::new(stream), service_fn(answer))
         .await;
-    // Clients leave as they like.
+    // Clients may disconnect at any time.
     drop(served);
 }
 
-/// A body that may stay without an end.
-struct Told {
+/// A response body that can stall.
+struct ScriptedBody {
     message: Option<Bytes>,
-    is_whole: bool,
+    is_complete: bool,
 }
 
-impl Body for Told {
+impl Body for ScriptedBody {
     type Data = Bytes;
     type Error = Infallible;
 
     fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match self.message.take() {
             Some(message) => Poll::Ready(Some(Ok(Frame::data(message)))),
-            None if self.is_whole => Poll::Ready(None),
+            None if self.is_complete => Poll::Ready(None),
             None => Poll::Pending,
         }
     }
@@ -173,33 +172,33 @@ impl Body for Told {
 async fn answer(
     request: Request<Incoming>,
     script: Script,
-    asked: Arc<AtomicUsize>,
-) -> Result<Response<Told>, Infallible> {
+    requests: Arc<AtomicUsize>,
+) -> Result<Response<ScriptedBody>, Infallible> {
     let (head, body) = request.into_parts();
-    // A stream of requests has no end before its answer: one is enough.
+    // A request stream stays open until the response, so read only one frame.
     let mut body = body;
     drop(body.frame().await);
     let header = |name| head.headers.get(name).map(|value| value.to_str().unwrap());
     assert_eq!(header("client-api-version"), Some("3.7"));
-    let count = asked.fetch_add(1, Ordering::SeqCst);
+    let count = requests.fetch_add(1, Ordering::SeqCst);
     let answer = script(count, head.uri.path(), header("token"));
     let response = Response::builder().header("content-type", "application/grpc");
-    // Without trailers the transport takes the call for broken, so the status of what is whole comes with the headers.
+    // No trailers are sent, so a complete response carries its status in the headers.
     let response = match answer {
         Answer::Silence => std::future::pending().await,
-        Answer::No(code, message) => response
+        Answer::Error(code, message) => response
             .header("grpc-status", i32::from(code))
             .header("grpc-message", message.replace(' ', "%20"))
-            .body(Told { message: None, is_whole: true }),
+            .body(ScriptedBody { message: None, is_complete: true }),
         Answer::Body(message) => {
-            response.header("grpc-status", "0").body(Told { message: Some(message), is_whole: true })
+            response.header("grpc-status", "0").body(ScriptedBody { message: Some(message), is_complete: true })
         }
-        Answer::Piece(message) => response.body(Told { message: Some(message), is_whole: false }),
+        Answer::Partial(message) => response.body(ScriptedBody { message: Some(message), is_complete: false }),
     };
     Ok(response.unwrap())
 }
 
-/// A message in gRPC's frame.
+/// Encodes a message with its gRPC length prefix.
 pub fn frame(message: &impl Message) -> Bytes {
     let message = message.encode_to_vec();
     let mut frame = vec![0];
@@ -216,11 +215,11 @@ pub fn client(endpoints: &[&str]) -> Client {
     Client::new(Config::to(endpoints.iter().copied())).unwrap()
 }
 
-/// A client in a hurry, with a name and a password.
+/// A client with credentials and a short timeout.
 pub fn user(endpoints: &[&str]) -> Client {
     let mut config = Config::to(endpoints.iter().copied());
     config.credentials = Some(Credentials::User { name: "root".into(), password: "secret".into() });
-    config.timeout = Some(HURRY);
+    config.timeout = Some(SHORT_TIMEOUT);
     Client::new(config).unwrap()
 }
 
@@ -228,14 +227,14 @@ pub fn trouble(endpoint: &str, answered: bool, reason: &str) -> Trouble {
     Trouble { endpoint: endpoint.to_owned(), answered, reason: reason.to_owned() }
 }
 
-/// Takes connections and says nothing.
-pub async fn mute() -> (TcpListener, String) {
+/// A listener that accepts connections and sends nothing.
+pub async fn unresponsive() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = listener.local_addr().unwrap().to_string();
     (listener, endpoint)
 }
 
-/// Where nobody listens.
+/// An endpoint that refuses connections.
 pub async fn dead() -> String {
     // No test listens at this address, so none can reuse the port.
     TcpListener::bind("127.0.0.2:0").await.unwrap().local_addr().unwrap().to_string()

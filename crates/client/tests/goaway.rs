@@ -1,5 +1,4 @@
-//! Servers that leave, and what becomes of the calls they had not answered:
-//! those that were left aside are said again, all others never.
+//! Calls in flight when a server closes the connection. A write is retried only if the server has not processed it.
 
 mod support;
 
@@ -10,8 +9,8 @@ use proto::etcdserverpb::{
     AuthenticateResponse, LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
     ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use support::by_hand::{ALL, CANCEL, Connection, ENHANCE_YOUR_CALM, INTERNAL_ERROR, NO_ERROR, Place, REFUSED_STREAM};
-use support::{HURRY, client};
+use support::raw::{ALL, CANCEL, Connection, ENHANCE_YOUR_CALM, INTERNAL_ERROR, NO_ERROR, REFUSED_STREAM, RawServer};
+use support::{SHORT_TIMEOUT, client};
 use tokio::task::JoinHandle;
 
 fn put(client: &Client, key: &'static str) -> JoinHandle<client::Result<PutResponse>> {
@@ -25,42 +24,42 @@ fn at(revision: i64) -> PutResponse {
     PutResponse { header, ..PutResponse::default() }
 }
 
-/// The next call is this put; its stream.
-async fn heard(connection: &mut Connection, key: &str) -> u32 {
-    let asked = connection.asked().await;
-    assert_eq!(asked.message::<PutRequest>().key, key);
-    asked.stream
+/// Asserts that the next request is a put of this key. Returns its stream id.
+async fn expect_put(connection: &mut Connection, key: &str) -> u32 {
+    let request = connection.request().await;
+    assert_eq!(request.message::<PutRequest>().key, key);
+    request.stream
 }
 
 #[tokio::test]
-async fn a_put_left_aside_is_said_again_elsewhere() {
+async fn a_put_excluded_by_goaway_is_retried_on_a_new_connection() {
     for reason in [NO_ERROR, ENHANCE_YOUR_CALM] {
-        let server = Place::new().await;
+        let server = RawServer::new().await;
         let put = put(&client(&[&server.endpoint]), "a");
         let mut first = server.connection().await;
-        assert_eq!(heard(&mut first, "a").await, 1);
+        assert_eq!(expect_put(&mut first, "a").await, 1);
         first.go_away(0, reason).await;
         let mut second = server.connection().await;
-        let stream = heard(&mut second, "a").await;
+        let stream = expect_put(&mut second, "a").await;
         second.answer(stream, &at(7)).await;
         assert_eq!(put.await.unwrap().unwrap(), at(7));
     }
 }
 
-/// A farewell in two steps, as of gRPC's servers: a first one that leaves nothing aside, and then which streams it does.
+/// gRPC servers send two GOAWAY frames. The first excludes no stream; the second has the real last stream id.
 #[tokio::test]
-async fn only_what_was_left_aside_is_said_again() {
-    let server = Place::new().await;
+async fn only_streams_excluded_by_goaway_are_retried() {
+    let server = RawServer::new().await;
     let client = client(&[&server.endpoint]);
     let early = put(&client, "early");
     let mut first = server.connection().await;
-    let early_stream = heard(&mut first, "early").await;
+    let early_stream = expect_put(&mut first, "early").await;
     let late = put(&client, "late");
-    heard(&mut first, "late").await;
+    expect_put(&mut first, "late").await;
     first.go_away(ALL, NO_ERROR).await;
     first.go_away(early_stream, NO_ERROR).await;
     let mut second = server.connection().await;
-    let stream = heard(&mut second, "late").await;
+    let stream = expect_put(&mut second, "late").await;
     second.answer(stream, &at(8)).await;
     assert_eq!(late.await.unwrap().unwrap(), at(8));
     first.answer(early_stream, &at(7)).await;
@@ -68,38 +67,38 @@ async fn only_what_was_left_aside_is_said_again() {
 }
 
 #[tokio::test]
-async fn who_says_goodbye_is_asked_nothing_more() {
-    let server = Place::new().await;
+async fn no_new_calls_use_a_connection_after_goaway() {
+    let server = RawServer::new().await;
     let client = client(&[&server.endpoint]);
     let early = put(&client, "early");
     let mut first = server.connection().await;
-    let early_stream = heard(&mut first, "early").await;
+    let early_stream = expect_put(&mut first, "early").await;
     first.go_away(ALL, NO_ERROR).await;
     let late = put(&client, "late");
-    // It may have been sent before the farewell was read.
+    // The put may have been sent before the client read the GOAWAY.
     let mut second = tokio::select! {
         second = server.connection() => second,
-        asked = first.asked() => {
-            first.go_away(asked.stream - 2, NO_ERROR).await;
+        request = first.request() => {
+            first.go_away(request.stream - 2, NO_ERROR).await;
             server.connection().await
         }
     };
-    let stream = heard(&mut second, "late").await;
+    let stream = expect_put(&mut second, "late").await;
     second.answer(stream, &at(8)).await;
     assert_eq!(late.await.unwrap().unwrap(), at(8));
     first.answer(early_stream, &at(7)).await;
     assert_eq!(early.await.unwrap().unwrap(), at(7));
 }
 
-/// The farewell may not have been read when the next put is sent: it does not count that either.
+/// The next put may be sent before the client reads the GOAWAY, which then excludes it.
 #[tokio::test]
-async fn who_has_left_while_nothing_was_asked_fails_no_put() {
-    let server = Place::new().await;
+async fn goaway_on_an_idle_connection_fails_no_put() {
+    let server = RawServer::new().await;
     let client = client(&[&server.endpoint]);
     for round in 1..=20 {
         let put = put(&client, "a");
         let mut connection = server.connection().await;
-        let stream = heard(&mut connection, "a").await;
+        let stream = expect_put(&mut connection, "a").await;
         connection.answer(stream, &at(round)).await;
         assert_eq!(put.await.unwrap().unwrap(), at(round));
         connection.go_away(stream, NO_ERROR).await;
@@ -107,105 +106,105 @@ async fn who_has_left_while_nothing_was_asked_fails_no_put() {
 }
 
 #[tokio::test]
-async fn a_put_that_was_refused_is_said_again_on_the_same_connection() {
-    let server = Place::new().await;
+async fn a_refused_stream_is_retried_on_the_same_connection() {
+    let server = RawServer::new().await;
     let put = put(&client(&[&server.endpoint]), "a");
     let mut connection = server.connection().await;
-    let stream = heard(&mut connection, "a").await;
+    let stream = expect_put(&mut connection, "a").await;
     connection.reset(stream, REFUSED_STREAM).await;
-    let stream = heard(&mut connection, "a").await;
+    let stream = expect_put(&mut connection, "a").await;
     connection.answer(stream, &at(7)).await;
     assert_eq!(put.await.unwrap().unwrap(), at(7));
 }
 
 #[tokio::test]
-async fn who_refuses_for_ever_is_asked_until_the_time_is_over() {
-    let server = Place::new().await;
-    let client = client(&[&server.endpoint]).with_timeout(Some(HURRY));
+async fn refused_streams_are_retried_until_the_deadline() {
+    let server = RawServer::new().await;
+    let client = client(&[&server.endpoint]).with_timeout(Some(SHORT_TIMEOUT));
     let put = put(&client, "a");
     let mut connection = server.connection().await;
     let mut refused = 0;
     let refuse = async {
         loop {
-            let asked = connection.asked().await;
-            connection.reset(asked.stream, REFUSED_STREAM).await;
+            let request = connection.request().await;
+            connection.reset(request.stream, REFUSED_STREAM).await;
             refused += 1;
         }
     };
     let put = tokio::select! {
         biased;
         put = put => put,
-        () = refuse => unreachable!("it is refused for ever"),
+        () = refuse => unreachable!("the loop does not end"),
     };
-    let Err(Error::Deadline { troubles }) = put.unwrap() else { panic!("it was refused") };
+    let Err(Error::Deadline { troubles }) = put.unwrap() else { panic!("expected a deadline error") };
     assert_eq!(troubles[0].endpoint, server.endpoint);
     assert!(troubles[0].reason.contains("refused stream"), "{troubles:?}");
-    // 25, 50, 100 ms, each a half more or less.
-    assert!((2..12).contains(&refused), "asked {refused} times: there are pauses");
+    // The pauses double from 25 ms to 400 ms, with ±50% jitter.
+    assert!((2..12).contains(&refused), "{refused} attempts do not match the backoff");
 }
 
-/// How a server may leave a put without an answer that it may have done.
+/// Ways in which a server can abort a put that it may have applied.
 #[derive(Clone, Copy, Debug)]
-enum Leaves {
-    Silently,
-    Saying(u32, u32),
-    Resetting(u32),
-    /// After the head of its answer.
-    Answering(u32),
+enum Abort {
+    Close,
+    GoAway(u32, u32),
+    Reset(u32),
+    /// A reset after the response headers.
+    ResetAfterHeaders(u32),
 }
 
 #[tokio::test]
-async fn a_put_that_may_have_been_done_is_never_said_again() {
-    use Leaves::*;
-    for leaves in [
-        Silently,
-        Saying(1, NO_ERROR),
-        Saying(1, ENHANCE_YOUR_CALM),
-        Saying(ALL, NO_ERROR),
-        Resetting(NO_ERROR),
-        Resetting(INTERNAL_ERROR),
-        Resetting(CANCEL),
-        Resetting(ENHANCE_YOUR_CALM),
-        Answering(REFUSED_STREAM),
+async fn a_put_that_may_have_been_applied_is_never_retried() {
+    use Abort::*;
+    for abort in [
+        Close,
+        GoAway(1, NO_ERROR),
+        GoAway(1, ENHANCE_YOUR_CALM),
+        GoAway(ALL, NO_ERROR),
+        Reset(NO_ERROR),
+        Reset(INTERNAL_ERROR),
+        Reset(CANCEL),
+        Reset(ENHANCE_YOUR_CALM),
+        ResetAfterHeaders(REFUSED_STREAM),
     ] {
-        let server = Place::new().await;
+        let server = RawServer::new().await;
         let client = client(&[&server.endpoint]).with_timeout(Some(Duration::from_secs(20)));
-        let unsure = put(&client, "unsure");
+        let ambiguous = put(&client, "unsure");
         let mut connection = server.connection().await;
-        let stream = heard(&mut connection, "unsure").await;
-        match leaves {
-            Silently => {}
-            Saying(last, reason) => connection.go_away(last, reason).await,
-            Resetting(reason) => connection.reset(stream, reason).await,
-            Answering(reason) => {
+        let stream = expect_put(&mut connection, "unsure").await;
+        match abort {
+            Close => {}
+            GoAway(last, reason) => connection.go_away(last, reason).await,
+            Reset(reason) => connection.reset(stream, reason).await,
+            ResetAfterHeaders(reason) => {
                 connection.begin(stream, &at(7)).await;
                 connection.reset(stream, reason).await;
             }
         }
         drop(connection);
-        let error = unsure.await.unwrap().expect_err(&format!("{leaves:?}"));
-        assert!(matches!(error, Error::Status(_)), "{leaves:?}: {error:?}");
-        // What it is asked next is something else.
+        let error = ambiguous.await.unwrap().expect_err(&format!("{abort:?}"));
+        assert!(matches!(error, Error::Status(_)), "{abort:?}: {error:?}");
+        // The next request is not a retry.
         let next = put(&client, "next");
         let mut connection = server.connection().await;
-        let stream = heard(&mut connection, "next").await;
+        let stream = expect_put(&mut connection, "next").await;
         connection.answer(stream, &at(8)).await;
-        assert_eq!(next.await.unwrap().unwrap(), at(8), "{leaves:?}");
+        assert_eq!(next.await.unwrap().unwrap(), at(8), "{abort:?}");
     }
 }
 
 #[tokio::test]
-async fn reads_grants_streams_and_logins_left_aside_are_said_again() {
-    let server = Place::new().await;
+async fn unprocessed_reads_grants_streams_and_logins_are_retried() {
+    let server = RawServer::new().await;
     let plain = client(&[&server.endpoint]);
     let mut connection = {
         let plain = plain.clone();
         let range = tokio::spawn(async move { plain.range(RangeRequest::default()).await });
         let mut first = server.connection().await;
-        first.asked().await;
+        first.request().await;
         first.go_away(0, NO_ERROR).await;
         let mut second = server.connection().await;
-        let stream = second.asked().await.stream;
+        let stream = second.request().await.stream;
         let found = RangeResponse { count: 3, ..RangeResponse::default() };
         second.answer(stream, &found).await;
         assert_eq!(range.await.unwrap().unwrap(), found);
@@ -213,45 +212,44 @@ async fn reads_grants_streams_and_logins_left_aside_are_said_again() {
     };
     let granting = plain.clone();
     let grant = tokio::spawn(async move { granting.lease_grant(LeaseGrantRequest { ttl: 5, id: 0 }).await });
-    let stream = connection.asked().await.stream;
+    let stream = connection.request().await.stream;
     connection.go_away(stream - 2, NO_ERROR).await;
     let mut connection = server.connection().await;
-    let stream = connection.asked().await.stream;
+    let stream = connection.request().await.stream;
     let granted = LeaseGrantResponse { id: 9, ..LeaseGrantResponse::default() };
     connection.answer(stream, &granted).await;
     assert_eq!(grant.await.unwrap().unwrap(), granted);
 
     let create = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
     let watch = tokio::spawn(async move { plain.watch_stream(create).await.unwrap().next().await });
-    let first = connection.asked().await;
+    let first = connection.request().await;
     connection.go_away(first.stream - 2, NO_ERROR).await;
     let mut connection = server.connection().await;
-    let second = connection.asked().await;
+    let second = connection.request().await;
     assert_eq!(second.message::<WatchRequest>(), first.message());
     let created = WatchResponse { created: true, ..WatchResponse::default() };
     connection.begin(second.stream, &created).await;
     assert_eq!(watch.await.unwrap().unwrap(), Some(created));
 
-    let server = Place::new().await;
+    let server = RawServer::new().await;
     let user = support::user(&[&server.endpoint]).with_timeout(None);
     let login = tokio::spawn(async move { user.log_in().await });
     let mut first = server.connection().await;
-    first.asked().await;
+    first.request().await;
     first.go_away(0, NO_ERROR).await;
     let mut second = server.connection().await;
-    let stream = second.asked().await.stream;
+    let stream = second.request().await.stream;
     second.answer(stream, &AuthenticateResponse { token: "t".into(), ..Default::default() }).await;
     assert_eq!(login.await.unwrap(), Ok(()));
 }
 
-/// The shortest pause there is. One round without it is proof enough: a busy
-/// machine makes pauses of its own.
+/// The shortest backoff. One faster round is sufficient proof, because a busy machine adds delays to others.
 const PAUSE: Duration = Duration::from_micros(12_500);
 const ROUNDS_MAX: usize = 300;
 
 #[tokio::test]
 async fn a_lost_connection_is_replaced_at_once() {
-    let server = Place::new().await;
+    let server = RawServer::new().await;
     let client = Client::new(Config::to([server.endpoint.clone()])).unwrap();
     for _ in 0..ROUNDS_MAX {
         let range = {
@@ -259,13 +257,13 @@ async fn a_lost_connection_is_replaced_at_once() {
             tokio::spawn(async move { client.range(RangeRequest::default()).await })
         };
         let mut connection = server.connection().await;
-        connection.asked().await;
-        // A read may be said again whatever has become of it.
+        connection.request().await;
+        // A read can be retried even if it was processed.
         drop(connection);
         let lost = Instant::now();
         let mut connection = server.connection().await;
         let took = lost.elapsed();
-        let stream = connection.asked().await.stream;
+        let stream = connection.request().await.stream;
         connection.answer(stream, &RangeResponse::default()).await;
         assert_eq!(range.await.unwrap(), Ok(RangeResponse::default()));
         if took < PAUSE {
@@ -276,11 +274,11 @@ async fn a_lost_connection_is_replaced_at_once() {
 }
 
 #[tokio::test]
-async fn a_watch_that_has_told_something_goes_on_at_once() {
-    let server = Place::new().await;
+async fn a_watch_that_made_progress_reconnects_immediately() {
+    let server = RawServer::new().await;
     let create = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
     let mut watcher = client(&[&server.endpoint]).watch(create);
-    let told = |revision| {
+    let progress = |revision| {
         let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
         WatchResponse { header, ..WatchResponse::default() }
     };
@@ -289,13 +287,13 @@ async fn a_watch_that_has_told_something_goes_on_at_once() {
         let serve = async {
             let mut connection = server.connection().await;
             let took = lost.map(|at| at.elapsed());
-            let stream = connection.asked().await.stream;
-            connection.begin(stream, &WatchResponse { created: true, ..told(revision) }).await;
-            connection.go_on(stream, &told(revision)).await;
+            let stream = connection.request().await.stream;
+            connection.begin(stream, &WatchResponse { created: true, ..progress(revision) }).await;
+            connection.send_message(stream, &progress(revision)).await;
             (connection, took)
         };
         let ((connection, took), next) = tokio::join!(serve, watcher.next());
-        assert_eq!(next, Ok(Some(told(revision))));
+        assert_eq!(next, Ok(Some(progress(revision))));
         if took.is_some_and(|took| took < PAUSE) {
             return;
         }
@@ -306,11 +304,11 @@ async fn a_watch_that_has_told_something_goes_on_at_once() {
 }
 
 #[tokio::test]
-async fn an_unsure_put_says_what_has_become_of_its_connection() {
-    let server = Place::new().await;
+async fn a_put_with_an_unknown_outcome_reports_the_connection_error() {
+    let server = RawServer::new().await;
     let put = put(&client(&[&server.endpoint]), "a");
     let mut connection = server.connection().await;
-    heard(&mut connection, "a").await;
+    expect_put(&mut connection, "a").await;
     connection.go_away(1, NO_ERROR).await;
     drop(connection);
     let error = put.await.unwrap().unwrap_err();

@@ -1,6 +1,5 @@
-//! An HTTP/2 server made by hand: it hears what it is asked, and says what a
-//! test tells it to, frame by frame. Libraries choose themselves which streams
-//! a GOAWAY counts.
+//! A raw HTTP/2 server that a test drives frame by frame. HTTP/2 libraries do not let the caller choose the last stream
+//! id of a GOAWAY.
 
 use std::time::Duration;
 
@@ -24,35 +23,35 @@ const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
-/// The highest number a stream can have: a farewell that leaves nothing aside yet.
+/// The highest stream id. A GOAWAY with it excludes no stream.
 pub const ALL: u32 = u32::MAX >> 1;
 
-/// HTTP/2's reasons.
+/// HTTP/2 error codes.
 pub const NO_ERROR: u32 = 0;
 pub const INTERNAL_ERROR: u32 = 2;
 pub const REFUSED_STREAM: u32 = 7;
 pub const CANCEL: u32 = 8;
 pub const ENHANCE_YOUR_CALM: u32 = 11;
 
-/// How long a client may take to say something.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long to wait for a connection or a request.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where it listens.
-pub struct Place {
+/// The listening socket.
+pub struct RawServer {
     listener: TcpListener,
     pub endpoint: String,
 }
 
-impl Place {
-    pub async fn new() -> Place {
+impl RawServer {
+    pub async fn new() -> RawServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = listener.local_addr().unwrap().to_string();
-        Place { listener, endpoint }
+        RawServer { listener, endpoint }
     }
 
-    /// The next connection; nothing of it was read.
+    /// Accepts a connection and exchanges the prefaces.
     pub async fn connection(&self) -> Connection {
-        let accepted = timeout(PATIENCE, self.listener.accept()).await;
+        let accepted = timeout(TIMEOUT, self.listener.accept()).await;
         let (mut stream, _) = accepted.expect("no client connects").unwrap();
         stream.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
         let mut preface = [0; PREFACE.len()];
@@ -62,32 +61,32 @@ impl Place {
     }
 }
 
-/// A call whose message has come.
+/// A received request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct Request {
     pub stream: u32,
-    /// In gRPC's frame.
+    /// The message, with its gRPC length prefix.
     pub message: Bytes,
 }
 
-impl Asked {
+impl Request {
     pub fn message<M: Message + Default>(&self) -> M {
         M::decode(&self.message[5..]).unwrap()
     }
 }
 
-/// Dropped, it is closed without a word.
+/// Dropping it closes the socket without a GOAWAY.
 pub struct Connection {
     stream: TcpStream,
 }
 
 impl Connection {
     /// The next call.
-    pub async fn asked(&mut self) -> Asked {
-        timeout(PATIENCE, self.hear()).await.expect("nothing is asked")
+    pub async fn request(&mut self) -> Request {
+        timeout(TIMEOUT, self.read_request()).await.expect("no request arrived")
     }
 
-    async fn hear(&mut self) -> Asked {
+    async fn read_request(&mut self) -> Request {
         loop {
             let mut head = [0; 9];
             self.stream.read_exact(&mut head).await.unwrap();
@@ -96,43 +95,43 @@ impl Connection {
             self.stream.read_exact(&mut payload).await.unwrap();
             match (head[3], head[4]) {
                 (DATA, _) if !payload.is_empty() => {
-                    return Asked { stream: number(&head[5..]), message: payload.into() };
+                    return Request { stream: number(&head[5..]), message: payload.into() };
                 }
-                (SETTINGS, 0) => self.say(&frame(SETTINGS, ACK, 0, &[])).await,
-                (PING, 0) => self.say(&frame(PING, ACK, 0, &payload)).await,
+                (SETTINGS, 0) => self.write(&frame(SETTINGS, ACK, 0, &[])).await,
+                (PING, 0) => self.write(&frame(PING, ACK, 0, &payload)).await,
                 _ => {}
             }
         }
     }
 
-    /// The head of an answer, and its message.
+    /// Sends the response headers and the first message.
     pub async fn begin(&mut self, stream: u32, message: &impl Message) {
         let head = [&[0x88][..], &literal("content-type", "application/grpc")].concat();
-        self.say(&frame(HEADERS, END_HEADERS, stream, &head)).await;
-        self.go_on(stream, message).await;
+        self.write(&frame(HEADERS, END_HEADERS, stream, &head)).await;
+        self.send_message(stream, message).await;
     }
 
-    /// Another message of an answer.
-    pub async fn go_on(&mut self, stream: u32, message: &impl Message) {
-        self.say(&frame(DATA, 0, stream, &super::frame(message))).await;
+    /// Sends a further response message.
+    pub async fn send_message(&mut self, stream: u32, message: &impl Message) {
+        self.write(&frame(DATA, 0, stream, &super::frame(message))).await;
     }
 
     pub async fn answer(&mut self, stream: u32, message: &impl Message) {
         self.begin(stream, message).await;
         let end = literal("grpc-status", &i32::from(Code::Ok).to_string());
-        self.say(&frame(HEADERS, END_HEADERS | END_STREAM, stream, &end)).await;
+        self.write(&frame(HEADERS, END_HEADERS | END_STREAM, stream, &end)).await;
     }
 
-    /// The farewell: streams above `last` were not looked at.
+    /// Sends GOAWAY: streams above `last` were not processed.
     pub async fn go_away(&mut self, last: u32, reason: u32) {
-        self.say(&frame(GOAWAY, 0, 0, &[last.to_be_bytes(), reason.to_be_bytes()].concat())).await;
+        self.write(&frame(GOAWAY, 0, 0, &[last.to_be_bytes(), reason.to_be_bytes()].concat())).await;
     }
 
     pub async fn reset(&mut self, stream: u32, reason: u32) {
-        self.say(&frame(RST_STREAM, 0, stream, &reason.to_be_bytes())).await;
+        self.write(&frame(RST_STREAM, 0, stream, &reason.to_be_bytes())).await;
     }
 
-    async fn say(&mut self, bytes: &[u8]) {
+    async fn write(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).await.unwrap();
     }
 }
@@ -142,7 +141,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// A header field in HPACK, as it is.
+/// Encodes a header field as an HPACK literal.
 fn literal(name: &str, value: &str) -> Vec<u8> {
     let length = |text: &str| u8::try_from(text.len()).unwrap();
     [&[0, length(name)], name.as_bytes(), &[length(value)], value.as_bytes()].concat()
