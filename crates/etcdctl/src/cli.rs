@@ -1,8 +1,7 @@
-//! The tree of commands, and finding in it what the command line means.
+//! Parsing of command lines against a tree of commands.
 //!
-//! Parsing follows etcdctl's: flags may stand anywhere, a command may be
-//! shortened as long as it stays the only one, and refusals have the words that
-//! scripts know. `clap` does the parsing; its own words are never shown.
+//! As in etcd's etcdctl, flags may appear anywhere and a command may be abbreviated to a unique prefix. `clap` does the
+//! parsing, and its errors are translated to etcdctl's messages.
 
 use std::ffi::{OsStr, OsString};
 
@@ -21,12 +20,12 @@ pub struct Group {
     pub verbs: &'static [Verb],
 }
 
-/// A program that this parser serves.
+/// The description of a program: etcdctl or etcdutl.
 #[derive(Debug)]
 pub struct Program {
     /// The name.
     pub name: &'static str,
-    /// What help says of it; nothing where only the usage is shown.
+    /// The description in the help. Empty if the help shows only the usage.
     pub about: &'static str,
     /// All commands.
     pub groups: &'static [Group],
@@ -34,7 +33,7 @@ pub struct Program {
     pub global: &'static [Flag],
     /// The command that lists those flags; without one, each help lists them.
     pub lists_global: Option<&'static str>,
-    /// Whether what is wrong with a command line is said again behind the usage.
+    /// Whether a usage error is printed again after the usage.
     pub repeats_errors: bool,
 }
 
@@ -50,23 +49,23 @@ Simply type etcdctl help [path to command] for full details.
 /// The flag every command has.
 pub const HELP_FLAG: Flag = Flag::switch("help", "").short('h');
 
-/// What the command line means.
+/// A parsed command line.
 #[derive(Debug)]
 pub enum Parsed {
     /// Run this command.
     Run(Vec<&'static Verb>, ArgMatches),
     /// Show help for this command; the root when empty.
     Help(Vec<&'static Verb>),
-    /// `help` was asked for something that does not exist.
+    /// `help` was given an unknown topic.
     UnknownTopic(Vec<Vec<u8>>),
     /// No such command.
     UnknownCommand(String),
-    /// The command line of this command is wrong, in these words.
-    Misused(Vec<&'static Verb>, String),
+    /// A usage error of this command, with its message.
+    UsageError(Vec<&'static Verb>, String),
 }
 
 impl Program {
-    /// The whole tree, for scripts that complete command lines.
+    /// The whole command tree, for shell completion.
     pub fn tree(&self) -> Command {
         parser(self, &[]).subcommands(self.all().map(Verb::tree))
     }
@@ -75,7 +74,7 @@ impl Program {
         self.groups.iter().flat_map(|group| group.verbs)
     }
 
-    /// The commands right below a path.
+    /// The direct subcommands of a path.
     pub fn below(&self, path: &[&'static Verb]) -> Box<dyn Iterator<Item = &'static Verb>> {
         match path.last() {
             None => Box::new(self.all()),
@@ -84,7 +83,7 @@ impl Program {
     }
 }
 
-/// Parses what is left of a line without the names of the command: all flags that it has, its arguments.
+/// The parser for a command's flags and arguments, after the command names are removed.
 fn parser(program: &Program, path: &[&'static Verb]) -> Command {
     let (command, above) = match path.split_last() {
         Some((last, above)) => (last.command(), above),
@@ -95,7 +94,7 @@ fn parser(program: &Program, path: &[&'static Verb]) -> Command {
     command.no_binary_name(true).args(flags.map(|flag| flag.arg().global(true)))
 }
 
-/// What these arguments mean; the program's own name is not among them.
+/// Parses the arguments, excluding the program name.
 pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
     let (path, rest) = find(program, line);
     if let (true, Some(at)) = (path.is_empty(), first_below(program, &path, &rest)) {
@@ -104,8 +103,8 @@ pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
     let matches = match parser(program, &path).try_get_matches_from(&rest) {
         Ok(matches) => matches,
         Err(error) => {
-            let text = refusal(program.global, &path, &rest, &error);
-            return Parsed::Misused(path, text);
+            let text = error_message(program.global, &path, &rest, &error);
+            return Parsed::UsageError(path, text);
         }
     };
     match path.as_slice() {
@@ -116,10 +115,10 @@ pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
     }
 }
 
-/// The command that a line names, and the line without its names.
+/// Finds the command. Returns its path and the remaining arguments.
 ///
-/// As in cobra, flags may stand anywhere, also in front of the command they belong to. Only the flags of the commands
-/// found so far are known then: of any other one without a `=`, the next word is taken for its value.
+/// As in cobra, a flag may precede its command. Only the flags of the commands found so far are known at that point. An
+/// unknown flag without `=` consumes the next word as its value.
 fn find(program: &Program, line: &[OsString]) -> (Vec<&'static Verb>, Vec<OsString>) {
     let (mut path, mut rest) = (Vec::new(), line.to_vec());
     while let Some(at) = first_below(program, &path, &rest) {
@@ -130,7 +129,7 @@ fn find(program: &Program, line: &[OsString]) -> (Vec<&'static Verb>, Vec<OsStri
     (path, rest)
 }
 
-/// Where the first word stands that is neither a flag nor, as far as is known, the value of one.
+/// The index of the first word that is neither a flag nor a flag's value.
 pub fn first_word<'a>(words: impl Iterator<Item = &'a [u8]>, is_switch: impl Fn(&[u8]) -> bool) -> Option<usize> {
     let mut words = words.enumerate();
     while let Some((at, word)) = words.next() {
@@ -143,19 +142,19 @@ pub fn first_word<'a>(words: impl Iterator<Item = &'a [u8]>, is_switch: impl Fn(
         }
         let is_bare = word.starts_with(b"--") || (is_flag && word.len() == 2);
         if is_bare && !word.contains(&b'=') && !is_switch(word) {
-            // Its value.
+            // Skip the flag's value.
             words.next();
         }
     }
     None
 }
 
-/// The first word of a line behind this much of a command.
+/// Like [`first_word`], with the flags known at `path`.
 fn first_below(program: &Program, path: &[&'static Verb], words: &[OsString]) -> Option<usize> {
     first_word(words.iter().map(|word| word.as_encoded_bytes()), |word| is_switch(program, path, word))
 }
 
-/// Whether this is a flag without a value, of those that are known behind this much of a command.
+/// Whether the word is a boolean flag known at `path`.
 fn is_switch(program: &Program, path: &[&'static Verb], word: &[u8]) -> bool {
     let own = path.last().into_iter().flat_map(|verb| verb.flags);
     let shared = path.iter().flat_map(|verb| verb.shared);
@@ -169,17 +168,17 @@ fn is_switch(program: &Program, path: &[&'static Verb], word: &[u8]) -> bool {
     }
 }
 
-/// The one command below `path` that this word names or begins.
+/// The subcommand of `path` with this name or unique prefix.
 fn named(program: &Program, path: &[&'static Verb], word: &OsStr) -> Option<&'static Verb> {
     let word = word.to_str()?;
     if let Some(verb) = program.below(path).find(|verb| verb.name() == word) {
         return Some(verb);
     }
-    let mut begun = program.below(path).filter(|verb| verb.name().starts_with(word));
-    begun.next().filter(|_| begun.next().is_none())
+    let mut candidates = program.below(path).filter(|verb| verb.name().starts_with(word));
+    candidates.next().filter(|_| candidates.next().is_none())
 }
 
-/// What `help words…` is about.
+/// Resolves the topic of `help`.
 fn topic(program: &Program, words: &[Vec<u8>]) -> Parsed {
     let mut path = Vec::new();
     for word in words {
@@ -195,8 +194,8 @@ fn topic(program: &Program, words: &[Vec<u8>]) -> Parsed {
     }
 }
 
-/// pflag's words for what clap refused.
-fn refusal(global: &[Flag], path: &[&Verb], line: &[OsString], error: &clap::Error) -> String {
+/// Translates a clap error to pflag's message.
+fn error_message(global: &[Flag], path: &[&Verb], line: &[OsString], error: &clap::Error) -> String {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.clone(),
         _ => String::new(),
@@ -242,7 +241,7 @@ fn nameless(line: &[OsString]) -> String {
     values.next().unwrap_or_default().to_owned()
 }
 
-/// A flag stood last, without the value it needs.
+/// The message for a final flag without its value.
 fn needs_argument(line: &[OsString], argument: &str) -> String {
     let last = line.last().map_or(String::new(), |word| word.to_string_lossy().into_owned());
     match last.strip_prefix('-') {
@@ -268,13 +267,13 @@ fn full_name(global: &[Flag], path: &[&Verb], argument: &str) -> String {
     }
 }
 
-/// Parses the words of one verb alone, as in a line of `txn`. Or why they are wrong.
+/// Parses the arguments of one command without global flags, as in a line of `txn`.
 pub fn parse_alone(verb: &Verb, words: &[Vec<u8>]) -> Result<ArgMatches, String> {
     use std::os::unix::ffi::OsStringExt;
     let words: Vec<OsString> = words.iter().cloned().map(OsString::from_vec).collect();
     let command = verb.command().no_binary_name(true);
-    assert!(verb.rest != Rest::Anything, "such a verb is never part of a line");
-    command.try_get_matches_from(&words).map_err(|error| refusal(&[], &[verb], &words, &error))
+    assert!(verb.rest != Rest::Anything, "unimplemented commands are never parsed alone");
+    command.try_get_matches_from(&words).map_err(|error| error_message(&[], &[verb], &words, &error))
 }
 
 #[cfg(test)]
@@ -293,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tree_is_sound() {
+    fn the_command_tree_is_valid() {
         for program in [&ETCDCTL, &crate::utl::ETCDUTL] {
             program.tree().debug_assert();
             for verb in program.all() {
@@ -303,9 +302,9 @@ mod tests {
         }
     }
 
-    /// As cobra finds them; seen with etcdctl 3.7.4.
+    /// Matches cobra, as observed with etcdctl 3.7.4.
     #[test]
-    fn flags_may_stand_in_front_of_their_command() {
+    fn flags_may_precede_their_command() {
         for (line, expected) in [
             ("--rev=2 get a", "get a"),
             ("--rev 2 get a", "get a"),
@@ -321,9 +320,9 @@ mod tests {
                 arguments(&matches).into_iter().map(|word| format!(" {}", String::from_utf8(word).unwrap()));
             assert_eq!(names(&path) + &arguments.collect::<String>(), expected, "{line}");
         }
-        let Parsed::Run(_, matches) = parsed("--rev=2 --prefix=true get a") else { panic!("not understood") };
+        let Parsed::Run(_, matches) = parsed("--rev=2 --prefix=true get a") else { panic!("parsing failed") };
         assert_eq!((cmd::get::REV.number(&matches), cmd::get::PREFIX.is_on(&matches)), (2, true));
-        // The next word is taken for the value of a flag that is not known yet.
+        // A flag that is not known yet consumes the next word.
         for (line, word) in [("--prefix get a", "a"), ("-z get a", "a"), ("--keys lease timetolive 12", "timetolive")] {
             assert!(matches!(parsed(line), Parsed::UnknownCommand(first) if first == word), "{line}");
         }
@@ -333,8 +332,8 @@ mod tests {
             ("lease --keys timetolive 12", "lease", "unknown flag: --keys"),
             ("--zzz", "", "unknown flag: --zzz"),
         ] {
-            let Parsed::Misused(at, refusal) = parsed(line) else { panic!("{line}: {:?}", parsed(line)) };
-            assert_eq!((names(&at).as_str(), refusal.as_str()), (path, text), "{line}");
+            let Parsed::UsageError(at, error_message) = parsed(line) else { panic!("{line}: {:?}", parsed(line)) };
+            assert_eq!((names(&at).as_str(), error_message.as_str()), (path, text), "{line}");
         }
     }
 
@@ -385,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_known_words() {
+    fn usage_errors_match_pflag() {
         for (line, path, text) in [
             ("get --zzz", "get", "unknown flag: --zzz"),
             ("get --=x a", "get", "bad flag syntax: --=x"),
@@ -420,8 +419,8 @@ mod tests {
             ),
         ] {
             match parsed(line) {
-                Parsed::Misused(at, refusal) => {
-                    assert_eq!(refusal, text, "{line}");
+                Parsed::UsageError(at, error_message) => {
+                    assert_eq!(error_message, text, "{line}");
                     assert_eq!(names(&at), path, "{line}");
                 }
                 other => panic!("{line}: {other:?}"),
@@ -430,9 +429,9 @@ mod tests {
     }
 
     #[test]
-    fn flags_stand_anywhere_and_the_last_one_counts() {
+    fn flags_may_appear_anywhere_and_the_last_one_wins() {
         let Parsed::Run(_, matches) = parsed("get --limit 3 a --rev -1 b --limit=0x10 --prefix") else {
-            panic!("not understood");
+            panic!("parsing failed");
         };
         assert_eq!(arguments(&matches), [b"a", b"b"]);
         assert_eq!(cmd::get::LIMIT.number(&matches), 16);
@@ -443,11 +442,11 @@ mod tests {
     #[test]
     fn after_two_dashes_all_are_arguments() {
         let Parsed::Run(_, matches) = parsed("put -- -a --b") else {
-            panic!("not understood");
+            panic!("parsing failed");
         };
         assert_eq!(arguments(&matches), [b"-a".to_vec(), b"--b".to_vec()]);
         let Parsed::Run(_, matches) = parsed("watch a -- echo -n x") else {
-            panic!("not understood");
+            panic!("parsing failed");
         };
         assert_eq!(arguments(&matches), [b"a"]);
         assert_eq!(crate::verb::program(&matches).len(), 3);

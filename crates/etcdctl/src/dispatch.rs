@@ -16,29 +16,29 @@ pub fn is_called_as(program: &str) -> bool {
     std::path::Path::new(&name).file_name().is_some_and(|name| name == program)
 }
 
-/// Says why a command has failed, if it has.
-pub fn end(result: Result<()>) -> ExitCode {
+/// Prints the error of a failed command, and returns the exit code.
+pub fn report(result: Result<()>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             log::troubles(&failure.troubles);
             if let Some(text) = &failure.text {
-                out::complain(format_args!("Error: {text}"));
+                out::error_line(format_args!("Error: {text}"));
             }
             ExitCode::from(failure.exit.code())
         }
     }
 }
 
-/// Finds out what the command line of this process means, and gives help or runs the command.
-pub fn serve(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatches) -> Result<()>) -> Result<()> {
+/// Parses the command line of this process, then prints help or runs the command.
+pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatches) -> Result<()>) -> Result<()> {
     let line: Vec<OsString> = std::env::args_os().skip(1).collect();
     match cli::parse(program, &line) {
         Parsed::Help(path) => out::write(help::help(program, &path).as_bytes()),
         Parsed::UnknownTopic(words) => {
             let quote = |word: &Vec<u8>| format!("`{}`", String::from_utf8_lossy(word));
             let words: Vec<String> = words.iter().map(quote).collect();
-            out::complain(format_args!(
+            out::error_line(format_args!(
                 "Unknown help topic [{}]\n{}",
                 words.join(" "),
                 help::usage(program, &[]).trim_end_matches('\n')
@@ -50,11 +50,11 @@ pub fn serve(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatches) 
             let Some((unknown, _)) = text.rsplit_once('\n').filter(|_| program.repeats_errors) else {
                 return Err(Failure::new(Exit::Error, text));
             };
-            out::complain(format_args!("Error: {text}"));
+            out::error_line(format_args!("Error: {text}"));
             Err(Failure::new(Exit::Error, unknown))
         }
-        Parsed::Misused(path, text) => {
-            out::complain(format_args!("Error: {text}\n{}", help::usage(program, &path)));
+        Parsed::UsageError(path, text) => {
+            out::error_line(format_args!("Error: {text}\n{}", help::usage(program, &path)));
             Err(if program.repeats_errors { Failure::new(Exit::Error, text) } else { Failure::silent(Exit::Error) })
         }
         Parsed::Run(path, matches) => run(&path, &matches),

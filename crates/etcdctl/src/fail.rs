@@ -1,4 +1,4 @@
-//! How a command ends when it does not end well.
+//! Command failures and exit codes.
 
 use std::fmt::Display;
 
@@ -9,21 +9,21 @@ use client::Trouble;
 pub enum Exit {
     /// Anything that has no code of its own.
     Error,
-    /// No client could be made, or a lease command got no answer.
+    /// The client could not be created, or a lease request failed.
     BadConnection,
-    /// What was typed at a prompt cannot be understood.
+    /// Invalid interactive input.
     InvalidInput,
     /// A value, or an output format, that is not supported.
     BadFeature,
-    /// Ended by the other side.
+    /// A watch or download was interrupted.
     Interrupted,
-    /// Reading or writing failed here.
+    /// A local I/O error.
     Io,
-    /// Arguments that cannot be understood.
+    /// Invalid arguments.
     BadArguments,
-    /// Nobody reads what is written: as the end by SIGPIPE is shown by a shell.
-    NobodyReads,
-    /// Told to stop by the signal of this number: as the end by it is shown by a shell.
+    /// Standard output was closed. The code is what a shell reports for SIGPIPE.
+    BrokenPipe,
+    /// Stopped by this signal. The code is what a shell reports for it.
     Stopped(u8),
     /// The code of the program that was run.
     Program(u8),
@@ -40,21 +40,21 @@ impl Exit {
             Exit::Interrupted => 5,
             Exit::Io => 6,
             Exit::BadArguments => 128,
-            Exit::NobodyReads => 128 + 13,
+            Exit::BrokenPipe => 128 + 13,
             Exit::Stopped(signal) => 128 + signal,
             Exit::Program(code) => code,
         }
     }
 }
 
-/// A failed command: its exit code, and what is said about it.
+/// The exit code and message of a failed command.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The exit code.
     pub exit: Exit,
-    /// Printed after `Error: `; None when all was said before.
+    /// Printed after `Error: `. `None` if there is nothing more to print.
     pub text: Option<String>,
-    /// The endpoints that were tried in vain, for the log.
+    /// The endpoints that failed, for the log.
     pub troubles: Vec<Trouble>,
 }
 
@@ -62,41 +62,41 @@ pub struct Failure {
 pub type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {
-    /// Ends with this code after printing `Error: text`.
+    /// A failure that prints `Error: text`.
     pub fn new(exit: Exit, text: impl Display) -> Self {
         Self { exit, text: Some(text.to_string()), troubles: Vec::new() }
     }
 
-    /// Arguments that cannot be understood.
+    /// A failure for invalid arguments.
     pub fn arguments(text: impl Display) -> Self {
         Self::new(Exit::BadArguments, text)
     }
 
-    /// Ends with this code; all was said already.
+    /// A failure that prints no message.
     pub fn silent(exit: Exit) -> Self {
         Self { exit, text: None, troubles: Vec::new() }
     }
 
-    /// With another exit code.
+    /// Sets the exit code.
     pub fn exiting(mut self, exit: Exit) -> Self {
         self.exit = exit;
         self
     }
 
-    /// With the endpoints that the error tells of.
+    /// Attaches the failed endpoints of the error.
     pub fn with_troubles(mut self, error: &client::Error) -> Self {
         self.troubles = troubles(error).to_vec();
         self
     }
 
-    /// As `what (text)`.
+    /// Changes the message to `what (text)`.
     pub fn because(mut self, what: &str) -> Self {
         self.text = self.text.map(|text| format!("{what} ({text})"));
         self
     }
 }
 
-/// The endpoints that were tried in vain.
+/// The failed endpoints of a deadline error.
 pub fn troubles(error: &client::Error) -> &[Trouble] {
     match error {
         client::Error::Deadline { troubles } => troubles,

@@ -14,31 +14,31 @@ pub struct Flag {
     pub short: Option<char>,
     /// Type of the value.
     pub kind: Kind,
-    /// Default as one would write it.
+    /// The default, in command-line syntax.
     pub default: &'static str,
-    /// What help says.
+    /// The help text.
     pub help: &'static str,
 }
 
 /// Types of flags, with the names that help gives them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Alone it means true; a value needs `=`.
+    /// True if given without a value. A value requires `=`.
     Bool,
     /// 64 bits, signed.
     Int,
-    /// 64 bits, without a sign.
+    /// 64 bits, unsigned.
     Uint,
     /// Like `1.5s`.
     Duration,
-    /// Any text.
+    /// A string.
     Text,
-    /// Texts with commas between them, also in quotes; repeated flags add up.
+    /// Comma-separated strings, optionally quoted. Repeated flags accumulate.
     Texts,
 }
 
 impl Kind {
-    /// As help calls it; nothing for a switch.
+    /// The type name in the help. Empty for booleans.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Bool => "",
@@ -50,7 +50,7 @@ impl Kind {
         }
     }
 
-    /// Whether a default says nothing that help should repeat.
+    /// Whether a default is the zero value, which the help omits.
     pub fn is_zero(self, default: &str) -> bool {
         match self {
             Kind::Bool => default == "false",
@@ -62,17 +62,17 @@ impl Kind {
 }
 
 impl Flag {
-    /// A switch that is off.
+    /// A boolean flag that defaults to false.
     pub const fn switch(name: &'static str, help: &'static str) -> Self {
         Self::new(name, Kind::Bool, "false", help)
     }
 
-    /// A number that is 0.
+    /// An integer flag that defaults to 0.
     pub const fn int(name: &'static str, help: &'static str) -> Self {
         Self::new(name, Kind::Int, "0", help)
     }
 
-    /// A text with this default.
+    /// A string flag.
     pub const fn text(name: &'static str, default: &'static str, help: &'static str) -> Self {
         Self::new(name, Kind::Text, default, help)
     }
@@ -82,13 +82,13 @@ impl Flag {
         Self { name, short: None, kind, default, help }
     }
 
-    /// The same, with a short name.
+    /// Sets the short name.
     pub const fn short(mut self, short: char) -> Self {
         self.short = Some(short);
         self
     }
 
-    /// For the parser.
+    /// The clap argument.
     pub fn arg(&self) -> Arg {
         let arg = Arg::new(self.name).long(self.name).short(self.short).help(self.help).allow_hyphen_values(true);
         match self.kind {
@@ -105,44 +105,44 @@ impl Flag {
         }
     }
 
-    /// The value as written, or the default.
+    /// The value on the command line, if any.
     fn written<T: Clone + Send + Sync + 'static>(&self, matches: &ArgMatches) -> Option<T> {
         matches.get_one::<T>(self.name).cloned()
     }
 
-    /// Whether the flag is on. Only for switches.
+    /// The value of a [`Kind::Bool`] flag.
     pub fn is_on(&self, matches: &ArgMatches) -> bool {
         assert_eq!(self.kind, Kind::Bool);
         self.written(matches).unwrap_or(self.default == "true")
     }
 
-    /// The number. Only for numbers.
+    /// The value of a [`Kind::Int`] flag.
     pub fn number(&self, matches: &ArgMatches) -> i64 {
         assert_eq!(self.kind, Kind::Int);
         let default = || parse_int(self.default).expect("the default is a number");
         self.written(matches).unwrap_or_else(default)
     }
 
-    /// The number. Only for numbers without a sign.
+    /// The value of a [`Kind::Uint`] flag.
     pub fn count(&self, matches: &ArgMatches) -> u64 {
         assert_eq!(self.kind, Kind::Uint);
         let default = || parse_uint(self.default).expect("the default is a number");
         self.written(matches).unwrap_or_else(default)
     }
 
-    /// Whether it stands in the command line.
+    /// Whether the flag is on the command line.
     pub fn is_given(&self, matches: &ArgMatches) -> bool {
         matches.contains_id(self.name)
     }
 
-    /// The text. Only for texts.
+    /// The value of a [`Kind::Text`] flag.
     pub fn value(&self, matches: &ArgMatches) -> String {
         assert_eq!(self.kind, Kind::Text);
         let default = || self.default.to_owned();
         self.written(matches).unwrap_or_else(default)
     }
 
-    /// The texts of all its values, without spaces around them; none for those that are empty. Only for lists.
+    /// The trimmed, non-empty values of a [`Kind::Texts`] flag.
     pub fn list(&self, matches: &ArgMatches) -> Vec<String> {
         assert_eq!(self.kind, Kind::Texts);
         match matches.get_many::<Vec<String>>(self.name) {
@@ -151,7 +151,7 @@ impl Flag {
         }
     }
 
-    /// The duration. Only for durations.
+    /// The value of a [`Kind::Duration`] flag.
     pub fn duration(&self, matches: &ArgMatches) -> go::Duration {
         assert_eq!(self.kind, Kind::Duration);
         let default = || go::Duration::parse(self.default).expect("the default is a duration");
@@ -159,7 +159,7 @@ impl Flag {
     }
 }
 
-/// Texts as they are meant: without spaces around them, and without those that are empty.
+/// Trims the strings and drops empty ones.
 pub fn trimmed(texts: &[String]) -> Vec<String> {
     let trimmed = texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty());
     trimmed.map(str::to_owned).collect()

@@ -1,5 +1,4 @@
-//! The flags every command has, the environment that stands in for them, and
-//! the session they describe.
+//! Global flags, their environment variables, and the session built from them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use crate::log;
 use crate::out;
 use crate::password;
 use crate::print::{Format, Style};
-use crate::secure::Secure;
+use crate::secure::TlsFlags;
 
 const ENDPOINTS: Flag = Flag::new("endpoints", Kind::Texts, "127.0.0.1:2379", "gRPC endpoints");
 const DEBUG: Flag = Flag::switch("debug", "enable client-side debug logging");
@@ -63,7 +62,7 @@ const DISCOVERY_SRV: Flag =
     Flag::text("discovery-srv", "", "domain name to query for SRV records describing cluster endpoints").short('d');
 const DISCOVERY_SRV_NAME: Flag = Flag::text("discovery-srv-name", "", "service name to query when using DNS discovery");
 
-/// All of them.
+/// All global flags.
 pub const GLOBAL: &[Flag] = &[
     ENDPOINTS,
     DEBUG,
@@ -88,39 +87,38 @@ pub const GLOBAL: &[Flag] = &[
     DISCOVERY_SRV_NAME,
 ];
 
-/// What one attempt to connect may take when `--dial-timeout` sets no limit, as with Go's gRPC.
+/// The connect timeout if `--dial-timeout` is 0, as in Go's gRPC.
 const UNLIMITED_DIAL: Duration = Duration::from_secs(20);
 
-/// Least time between two looks at what does not answer.
-const TROUBLES_PAUSE_MIN: Duration = Duration::from_secs(1);
-/// A command with a time limit has ended by then, and has named them itself.
-const TROUBLES_GRACE: Duration = Duration::from_millis(500);
+/// The minimum interval between checks for failing endpoints.
+const REPORT_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// Added to the interval, so that a command that times out reports its endpoints first.
+const REPORT_GRACE: Duration = Duration::from_millis(500);
 
 const PREFIX: &str = "ETCDCTL_";
 /// Read by `watch` itself.
 const WATCH_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 
-/// A client, and how to show what it learns.
+/// A client and the output options.
 #[derive(Debug)]
 pub struct Session {
-    /// Without a time limit.
+    /// The client, without a timeout.
     pub client: Client,
-    /// How to show answers.
+    /// The output options.
     pub style: Style,
     /// How long a short command may take.
     pub command_timeout: Duration,
-    /// Values of the environment, by name of the flag they stand in for.
+    /// Values from environment variables, by flag name.
     environment: BTreeMap<&'static str, String>,
 }
 
 impl Session {
-    /// What the flags and the environment describe. Nothing is sent yet, except
-    /// that a user is logged in.
+    /// Creates a session from the flags and the environment. The only request is the login, if a user is given.
     pub async fn open(matches: &ArgMatches) -> Result<Self> {
         Self::open_with(matches, &[]).await
     }
 
-    /// The same, for a command that shares more flags with its group.
+    /// Like [`Session::open`], for a command that inherits flags from its group.
     pub async fn open_with(matches: &ArgMatches, shared: &[Flag]) -> Result<Self> {
         let environment = environment(matches, shared)?;
         let values = Values { matches, environment: &environment };
@@ -134,7 +132,7 @@ impl Session {
                 return Err(Failure::arguments(text));
             }
         }
-        let secure = Secure {
+        let secure = TlsFlags {
             cert: values.text(&CERT),
             key: values.text(&KEY),
             cacert: values.text(&CACERT),
@@ -170,13 +168,13 @@ impl Session {
             error => Failure::from(error).exiting(Exit::BadConnection),
         };
         let client = Client::new(config).map_err(bad_connection)?;
-        let hurried = client.clone().with_timeout(dial_timeout);
-        hurried.log_in().await.map_err(bad_connection)?;
-        tokio::spawn(tell_troubles(client.clone(), command_timeout));
+        let login_client = client.clone().with_timeout(dial_timeout);
+        login_client.log_in().await.map_err(bad_connection)?;
+        tokio::spawn(log_failing_endpoints(client.clone(), command_timeout));
         Ok(Self { client, style, command_timeout, environment })
     }
 
-    /// The client, for a short command.
+    /// The client with `--command-timeout` applied.
     pub fn timed(&self) -> Client {
         let timeout = Some(self.command_timeout);
         self.client.clone().with_timeout(timeout)
@@ -189,7 +187,7 @@ impl Session {
         is_given.then_some(self.command_timeout)
     }
 
-    /// Whether a flag that is not global is on, here or in the environment.
+    /// The value of an inherited boolean flag, from the command line or the environment.
     pub fn is_on(&self, flag: &Flag, matches: &ArgMatches) -> Result<bool> {
         let environment = &self.environment;
         let values = Values { matches, environment };
@@ -197,24 +195,24 @@ impl Session {
     }
 }
 
-/// Names the endpoints that do not answer while none does, and those that say they cannot, as long as the command runs: a
-/// command without a time limit would wait without a word. Each is named once, and again when it has answered meanwhile.
-async fn tell_troubles(client: Client, command_timeout: Duration) {
-    let pause = command_timeout.max(TROUBLES_PAUSE_MIN) + TROUBLES_GRACE;
-    let mut told: Vec<String> = Vec::new();
+/// Periodically logs failing endpoints, so that a command without a timeout does not hang silently. Unreachable
+/// endpoints are logged only while none is connected. An endpoint is logged once until it recovers.
+async fn log_failing_endpoints(client: Client, command_timeout: Duration) {
+    let pause = command_timeout.max(REPORT_INTERVAL_MIN) + REPORT_GRACE;
+    let mut logged: Vec<String> = Vec::new();
     loop {
         tokio::time::sleep(pause).await;
-        let mut news = client.troubles();
-        let served = client.is_connected();
-        news.retain(|trouble| trouble.answered || !served);
-        let present: Vec<String> = news.iter().map(|trouble| trouble.endpoint.clone()).collect();
-        news.retain(|trouble| !told.contains(&trouble.endpoint));
-        log::troubles(&news);
-        told = present;
+        let mut failing = client.troubles();
+        let is_connected = client.is_connected();
+        failing.retain(|trouble| trouble.answered || !is_connected);
+        let present: Vec<String> = failing.iter().map(|trouble| trouble.endpoint.clone()).collect();
+        failing.retain(|trouble| !logged.contains(&trouble.endpoint));
+        log::troubles(&failing);
+        logged = present;
     }
 }
 
-/// Flags, or what the environment says in their place.
+/// Flag values from the command line or the environment.
 struct Values<'a> {
     matches: &'a ArgMatches,
     environment: &'a BTreeMap<&'static str, String>,
@@ -230,7 +228,7 @@ impl Values<'_> {
         let Some(text) = self.environment.get(flag.name) else {
             return Ok(given(self.matches));
         };
-        // Files that set variables leave spaces and line ends behind.
+        // Values from environment files may contain stray whitespace.
         parse(text.trim()).map_err(|error| {
             let text = go::quote(text.as_bytes());
             let variable = variable(flag);
@@ -264,7 +262,7 @@ impl Values<'_> {
         self.of(flag, |matches| flag.list(matches), parse)
     }
 
-    /// What `--debug` shows first: every flag as a variable.
+    /// Prints every flag as an environment variable, for `--debug`.
     fn print(&self, shared: &[Flag]) -> Result<()> {
         let mut lines = Vec::new();
         for flag in GLOBAL.iter().chain(shared) {
@@ -280,21 +278,20 @@ impl Values<'_> {
         }
         lines.sort();
         for line in lines {
-            out::complain(format_args!("{line}"));
+            out::error_line(format_args!("{line}"));
         }
         Ok(())
     }
 }
 
-/// The environment variable that stands in for a flag.
+/// The name of a flag's environment variable.
 fn variable(flag: &Flag) -> String {
     format!("{PREFIX}{}", flag.name.to_uppercase().replace('-', "_"))
 }
 
-/// The variables that stand in for flags not given.
+/// Reads the environment variables of flags.
 ///
-/// One whose flag is given too is an error that nobody can miss; one that no
-/// flag answers to is a warning.
+/// Setting both a variable and its flag is a fatal error. An unknown variable causes a warning.
 fn environment(matches: &ArgMatches, shared: &[Flag]) -> Result<BTreeMap<&'static str, String>> {
     let mut found = BTreeMap::new();
     for (name, value) in std::env::vars_os() {

@@ -1,4 +1,4 @@
-//! Help, usage, and the list of global flags, in the shape etcdctl 3.7 has.
+//! Help, usage, and the list of global flags, in the layout of etcdctl 3.7.
 
 use std::fmt::Write;
 
@@ -7,13 +7,13 @@ use crate::flag::{Flag, Kind};
 use crate::go;
 use crate::verb::{Rest, Verb};
 
-/// Names of commands are padded to this at least.
+/// The minimum width of the column of command names.
 const NAME_WIDTH_MIN: usize = 11;
 
 /// The one command whose usage does not mention that it has flags.
 const COMPLETION: &str = "completion";
 
-/// What `--help` shows.
+/// The output of `--help`.
 pub fn help(program: &Program, path: &[&'static Verb]) -> String {
     let Some(lists_global) = program.lists_global else { return usage(program, path) };
     let about = match path.last() {
@@ -29,7 +29,7 @@ pub fn help(program: &Program, path: &[&'static Verb]) -> String {
     )
 }
 
-/// What follows a refusal.
+/// The usage text, which also follows usage errors.
 pub fn usage(program: &Program, path: &[&'static Verb]) -> String {
     let mut out = String::from("Usage:\n");
     let mut names = vec![program.name];
@@ -53,7 +53,7 @@ pub fn usage(program: &Program, path: &[&'static Verb]) -> String {
         out.push_str("\nAvailable Commands:\n");
         verbs(&mut out, program, program.below(path));
     }
-    // Those of the root are its own flags, unless a command lists them.
+    // Global flags are listed here unless a separate command lists them.
     let global: &[Flag] = if program.lists_global.is_some() { &[] } else { program.global };
     if path.is_empty() && program.lists_global.is_none() {
         let help = format!("help for {}", program.name);
@@ -116,12 +116,12 @@ fn verbs(out: &mut String, program: &Program, verbs: impl Iterator<Item = &'stat
     let longest = sorted.iter().map(|verb| verb.name().len()).max();
     let width = longest.unwrap_or(0).max(NAME_WIDTH_MIN);
     for verb in sorted {
-        line(out, format_args!("  {:width$} {}", verb.name(), note(program, verb)));
+        line(out, format_args!("  {:width$} {}", verb.name(), summary(program, verb)));
     }
 }
 
-/// The sentence about a command, honest about those that do nothing yet.
-fn note(program: &Program, verb: &Verb) -> String {
+/// The one-line description of a command. Unimplemented commands are marked.
+fn summary(program: &Program, verb: &Verb) -> String {
     match verb.rest {
         Rest::Anything => format!("{} (not implemented yet)", verb.short),
         _ if !verb.verbs.is_empty() && program.lists_global.is_some() => {
@@ -132,10 +132,10 @@ fn note(program: &Program, verb: &Verb) -> String {
 }
 
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
-    writeln!(out, "{text}").expect("a string takes everything");
+    writeln!(out, "{text}").expect("writing to a String cannot fail");
 }
 
-/// What is said of a command that does not exist.
+/// The error message for an unknown command.
 pub fn unknown_command(program: &Program, word: &str) -> String {
     let quoted = go::quote(word.as_bytes());
     let near: String = program
@@ -151,7 +151,7 @@ pub fn unknown_command(program: &Program, word: &str) -> String {
     format!("unknown command {quoted} for \"{name}\"{suggestion}\nRun '{name} --help' for usage.")
 }
 
-/// Most letters that may differ between a word and a suggestion.
+/// The maximum edit distance of a suggestion.
 const DISTANCE_MAX: usize = 2;
 
 fn is_near(word: &str, name: &str) -> bool {
@@ -218,7 +218,7 @@ Inserts value into the store.
     }
 
     #[test]
-    fn suggestions_are_near() {
+    fn similar_commands_are_suggested() {
         assert_eq!(distance("kitten", "sitting"), 3);
         assert_eq!(distance("", "get"), 3);
         let text = unknown_command(&ETCDCTL, "gett");

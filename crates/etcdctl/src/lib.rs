@@ -1,14 +1,13 @@
 //! etcdctl: a command line client for etcd, version 3.7.
 //!
-//! Everything scripts can see is etcdctl's own: commands, flags, environment,
-//! output in each format, texts of errors, exit codes. A command goes one way:
-//! `cli` finds out what is meant, a file in `cmd` checks the arguments and asks
-//! the cluster, and what it learned is an [`print::Answer`] that a file in
-//! `print` writes in the format wished for. Only [`main`] decides how the process ends.
+//! Everything visible to scripts matches etcd's etcdctl: commands, flags, environment variables, output formats, error
+//! messages and exit codes. `cli` parses the command line, a module in `cmd` checks the arguments and calls the
+//! cluster, and a module in `print` formats the resulting [`print::Answer`]. No code exits the process; [`main`]
+//! returns the exit code.
 //!
-//! Commands of etcdctl that do not work yet have a name here and say so.
+//! Commands that are not implemented yet are recognized and report that.
 //!
-//! [`utl`] is another program, etcdutl. It shares the parser, the help and the ways to end.
+//! [`utl`] is a second program, etcdutl. It shares the parser, the help and the exit codes.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -31,19 +30,19 @@ mod verb;
 use std::process::ExitCode;
 
 use cmd::ETCDCTL;
-use dispatch::{end, is_called_as, serve};
+use dispatch::{dispatch, is_called_as, report};
 
-/// Whether this process was started by the name `etcdctl`, as through a link to a program that holds others too.
+/// Whether this process was started as `etcdctl`, for example through a link to the `etcd` binary.
 pub fn is_called() -> bool {
     is_called_as("etcdctl")
 }
 
-/// Does what the command line of this process asks for; returns how the process ends.
+/// Runs the command line of this process and returns the exit code.
 pub fn main() -> ExitCode {
-    end(serve(&ETCDCTL, |path, matches| {
+    report(dispatch(&ETCDCTL, |path, matches| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(cmd::run(path, matches));
-        // A thread may still wait for a line of input that nobody needs.
+        // A thread may still be blocked reading standard input.
         runtime.shutdown_background();
         result
     }))

@@ -1,8 +1,7 @@
-//! Asking for a password.
+//! The password prompt.
 //!
-//! What is typed is not shown. Who thinks better of it and interrupts must find
-//! a terminal that shows again what is typed, and a signal would leave no time
-//! for that: so while the line is typed, the key that interrupts only ends it.
+//! Echo is disabled during input and must be restored after Ctrl-C. SIGINT would prevent that, so Ctrl-C is temporarily
+//! configured to end the line instead.
 
 use std::io::{BufRead, IsTerminal};
 use std::process::{Command, Stdio};
@@ -10,11 +9,11 @@ use std::process::{Command, Stdio};
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 
-/// What Ctrl-C types.
+/// The byte that Ctrl-C sends.
 const INTERRUPT: u8 = 3;
-/// How etcdctl ends then.
-const GIVEN_UP: Exit = Exit::Program(255);
-/// No echo; Ctrl-C is a character, and one that ends the line.
+/// etcdctl's exit code after Ctrl-C.
+const INTERRUPTED: Exit = Exit::Program(255);
+/// `stty` settings: no echo, and Ctrl-C ends the line instead of raising a signal.
 const HIDDEN: [&str; 4] = ["-echo", "-isig", "eol", "^C"];
 
 /// The password of the user that a command runs as.
@@ -22,27 +21,27 @@ pub fn ask() -> Result<String> {
     ask_for("Password: ")
 }
 
-/// A line from standard input, without its end.
+/// Prints the prompt and reads a line, without its newline.
 pub fn ask_for(prompt: &str) -> Result<String> {
     let stdin = std::io::stdin();
     let before = if stdin.is_terminal() { stty(&["-g"]) } else { None };
     let hidden = before.as_deref().is_some_and(|_| stty(&HIDDEN).is_some());
-    // From here on: whoever has read it can type.
-    let asked = out::write(prompt.as_bytes());
-    let typed = asked.and_then(|()| Ok(line(&mut stdin.lock(), hidden)?));
+    // Prompt only after echo is off, because the user may type immediately.
+    let prompted = out::write(prompt.as_bytes());
+    let typed = prompted.and_then(|()| Ok(line(&mut stdin.lock(), hidden)?));
     if let Some(settings) = &before {
-        // A terminal that could be read of can be set.
+        // Reading the settings succeeded, so restoring them should too.
         drop(stty(&[settings]));
     }
-    // What ended the line was not shown, and where it was not typed there is none to see.
+    // The newline of the input was not echoed.
     out::line("")?;
     match typed? {
         Some(line) => Ok(String::from_utf8_lossy(&line).trim_end_matches('\r').to_owned()),
-        None => Err(Failure::silent(GIVEN_UP)),
+        None => Err(Failure::silent(INTERRUPTED)),
     }
 }
 
-/// What comes before the end of a line, or of the input; nothing when that is an interrupt.
+/// Reads up to a newline or EOF. Returns `None` on Ctrl-C, if `interrupt_ends`.
 fn line(input: &mut impl BufRead, interrupt_ends: bool) -> std::io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     loop {
@@ -64,11 +63,11 @@ fn line(input: &mut impl BufRead, interrupt_ends: bool) -> std::io::Result<Optio
     }
 }
 
-/// Reads or changes what the terminal does; what stty says, if it could.
+/// Runs `stty`, and returns its output on success.
 fn stty(arguments: &[&str]) -> Option<String> {
     let output = Command::new("stty").args(arguments).stdin(Stdio::inherit()).output().ok()?;
-    let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    output.status.success().then_some(said)
+    let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    output.status.success().then_some(stdout)
 }
 
 #[cfg(test)]
@@ -80,13 +79,13 @@ mod tests {
     }
 
     #[test]
-    fn a_line_ends_or_is_given_up() {
+    fn a_line_ends_or_is_interrupted() {
         assert_eq!(typed(b"secret\nmore", true).as_deref(), Some(&b"secret"[..]));
         assert_eq!(typed(b"secret", true).as_deref(), Some(&b"secret"[..]));
         assert_eq!(typed(b"", true).as_deref(), Some(&b""[..]));
         assert_eq!(typed(b"sec\x03ret\n", true), None);
         assert_eq!(typed(b"sec\x03ret\n", false).as_deref(), Some(&b"sec\x03ret"[..]));
-        // In pieces, as a terminal gives them.
+        // A terminal may deliver the input in several reads.
         let mut pieces = std::io::Read::chain(&b"sec"[..], &b"ret\n"[..]);
         assert_eq!(line(&mut pieces, true).unwrap().as_deref(), Some(&b"secret"[..]));
     }

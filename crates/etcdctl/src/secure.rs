@@ -1,7 +1,6 @@
-//! TLS, as flags describe it.
+//! TLS settings from flags.
 //!
-//! The real etcdctl has the same refusals in the same order. Only of files that can be
-//! read and not be used it says less.
+//! The checks and their order match etcd's etcdctl. Only the errors for readable but invalid files are more detailed.
 
 use std::fs::File;
 use std::io;
@@ -11,33 +10,33 @@ use client::{Pair, Tls};
 use crate::fail::{Failure, Result};
 use crate::go;
 
-/// What the flags say; texts are empty when nothing is said.
+/// The TLS flags. Paths are empty if unset.
 #[derive(Clone, Debug, Default)]
-pub struct Secure {
-    /// File with the certificate that servers are shown.
+pub struct TlsFlags {
+    /// The client certificate file.
     pub cert: String,
-    /// File with its key.
+    /// The client key file.
     pub key: String,
-    /// File with the authorities of the servers' certificates.
+    /// The CA file for server certificates.
     pub cacert: String,
-    /// Whether TLS is only spoken where something else asks for it.
+    /// Use TLS only if an endpoint or another flag requires it.
     pub insecure_transport: bool,
-    /// Whether any certificate is good.
+    /// Accept any server certificate.
     pub skip_verification: bool,
 }
 
-impl Secure {
-    /// What the client needs to know of it; nothing when TLS is left to the endpoints.
+impl TlsFlags {
+    /// The client's TLS settings, or `None` if the endpoint schemes decide.
     pub fn tls(self) -> Result<Option<Tls>> {
-        let Secure { cert, key, cacert, insecure_transport, skip_verification } = self;
+        let TlsFlags { cert, key, cacert, insecure_transport, skip_verification } = self;
         if cert.is_empty() != key.is_empty() {
             let text = format!("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]");
             return Err(Failure::arguments(text));
         }
         let given = [&cert, &key, &cacert].into_iter().filter(|path| !path.is_empty());
-        let is_asked_for = given.clone().count() > 0 || skip_verification || !insecure_transport;
+        let is_enabled = given.clone().count() > 0 || skip_verification || !insecure_transport;
         given.into_iter().try_for_each(|path| readable(path))?;
-        Ok(is_asked_for.then(|| Tls {
+        Ok(is_enabled.then(|| Tls {
             authorities: Some(cacert).filter(|path| !path.is_empty()).map(Into::into),
             pair: Some(cert)
                 .filter(|path| !path.is_empty())
@@ -48,7 +47,7 @@ impl Secure {
     }
 }
 
-/// Refuses a file that cannot be read in Go's words, which scripts may know.
+/// Checks that a file is readable. The error matches Go's, for scripts.
 fn readable(path: &str) -> Result<()> {
     let refusal = |step, error| Failure::arguments(format!("{step} {path}: {}", go::process::system_error(&error)));
     let mut file = File::open(path).map_err(|error| refusal("open", error))?;
@@ -60,17 +59,17 @@ fn readable(path: &str) -> Result<()> {
 mod tests {
     use super::*;
 
-    fn secure(cert: &str, key: &str, cacert: &str) -> Secure {
+    fn secure(cert: &str, key: &str, cacert: &str) -> TlsFlags {
         let [cert, key, cacert] = [cert, key, cacert].map(str::to_owned);
-        Secure { cert, key, cacert, insecure_transport: true, skip_verification: false }
+        TlsFlags { cert, key, cacert, insecure_transport: true, skip_verification: false }
     }
 
     #[test]
-    fn tls_is_asked_for_in_several_ways() {
+    fn several_flags_enable_tls() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         assert_eq!(secure("", "", "").tls(), Ok(None));
-        assert_eq!(Secure { insecure_transport: false, ..secure("", "", "") }.tls(), Ok(Some(Tls::default())));
-        let unverified = Secure { skip_verification: true, ..secure("", "", "") }.tls();
+        assert_eq!(TlsFlags { insecure_transport: false, ..secure("", "", "") }.tls(), Ok(Some(Tls::default())));
+        let unverified = TlsFlags { skip_verification: true, ..secure("", "", "") }.tls();
         assert_eq!(unverified, Ok(Some(Tls { skip_verification: true, ..Tls::default() })));
         let trusting = secure("", "", file).tls();
         assert_eq!(trusting, Ok(Some(Tls { authorities: Some(file.into()), ..Tls::default() })));
@@ -79,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_those_of_etcdctl() {
+    fn errors_match_etcdctl() {
         for (secure, text) in [
             (secure("c", "", ""), "KeyFile and CertFile must both be present[key: , cert: c]"),
             (secure("", "k", ""), "KeyFile and CertFile must both be present[key: k, cert: ]"),

@@ -1,7 +1,7 @@
-//! etcdutl: backups and data directories of members that do not run, version 3.7.
+//! etcdutl 3.7: operations on backups and on data directories of stopped members.
 //!
-//! A file in `utl/` declares a command and checks its arguments in the order etcdutl does. The crate `offline` does the
-//! work; `show` writes what it has found.
+//! Each command module in `utl/` checks its arguments in the same order as etcd's etcdutl. Crate `offline` does the
+//! work, and `show` prints the result.
 
 mod args;
 mod compare;
@@ -19,7 +19,7 @@ use clap::ArgMatches;
 
 use self::args::{TIMEOUT, WRITE_OUT};
 use crate::cli::{Group, HELP, Program};
-use crate::dispatch::{end, is_called_as, serve};
+use crate::dispatch::{dispatch, is_called_as, report};
 use crate::fail::{Exit, Failure, Result};
 use crate::verb::Verb;
 
@@ -50,9 +50,9 @@ pub fn is_called() -> bool {
     is_called_as("etcdutl")
 }
 
-/// Does what the command line of this process asks for; returns how the process ends.
+/// Runs the command line of this process and returns the exit code.
 pub fn main() -> ExitCode {
-    end(serve(&ETCDUTL, run))
+    report(dispatch(&ETCDUTL, run))
 }
 
 fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
@@ -66,7 +66,7 @@ fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
         ["version"] => version::run(),
         ["completion"] => completion::run(&ETCDUTL, path, matches),
         ["migrate"] => migrate::run(&ETCDUTL, path, matches),
-        _ => unreachable!("every verb has a line here: {names:?}"),
+        _ => unreachable!("no handler for command: {names:?}"),
     }
 }
 

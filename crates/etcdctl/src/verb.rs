@@ -1,4 +1,4 @@
-//! What a command is called, takes and says about itself, as a value.
+//! The declaration of a command: name, flags and help.
 //!
 //! Each file in `cmd/` declares its [`Verb`]s; the tree of them is the one
 //! source for parsing and for help.
@@ -13,17 +13,17 @@ use crate::flag::Flag;
 /// A command, or a group of commands.
 #[derive(Clone, Copy, Debug)]
 pub struct Verb {
-    /// Its line in help; the first word is the name.
+    /// The usage line. Its first word is the name.
     pub usage: &'static str,
     /// One sentence, without a full stop.
     pub short: &'static str,
-    /// More about it; empty when one sentence is enough.
+    /// The long description, which may be empty.
     pub long: &'static str,
-    /// Flags of its own.
+    /// Flags of this command only.
     pub flags: &'static [Flag],
-    /// Flags that the commands below it have too.
+    /// Flags that subcommands inherit.
     pub shared: &'static [Flag],
-    /// Commands below it.
+    /// Subcommands.
     pub verbs: &'static [Verb],
     /// What may follow the flags.
     pub rest: Rest,
@@ -49,13 +49,13 @@ impl Verb {
         Self { usage, short, long: "", flags: &[], shared: &[], verbs: &[], rest: Rest::Arguments }
     }
 
-    /// The same, with these flags.
+    /// Sets the flags.
     pub const fn flags(mut self, flags: &'static [Flag]) -> Self {
         self.flags = flags;
         self
     }
 
-    /// The same, as a group of these.
+    /// Sets the subcommands.
     pub const fn verbs(mut self, verbs: &'static [Verb]) -> Self {
         self.verbs = verbs;
         self
@@ -67,12 +67,12 @@ impl Verb {
         &self.usage[..end]
     }
 
-    /// The command with all below it, for scripts that complete command lines.
+    /// The clap command with its subcommands, for shell completion.
     pub fn tree(&self) -> Command {
         self.command().subcommands(self.verbs.iter().map(Verb::tree))
     }
 
-    /// For the parser: the command alone.
+    /// The clap command without subcommands.
     pub fn command(&self) -> Command {
         let mut command = Command::new(self.name())
             .about(self.short)
@@ -93,12 +93,12 @@ impl Verb {
     }
 }
 
-/// What followed the flags, as bytes: keys need not be text.
+/// The positional arguments, as bytes because keys need not be UTF-8.
 pub fn arguments(matches: &ArgMatches) -> Vec<Vec<u8>> {
     bytes(matches, ARGUMENTS)
 }
 
-/// What followed `--`, for a verb with [`Rest::Program`].
+/// The arguments after `--`, for a verb with [`Rest::Program`].
 pub fn program(matches: &ArgMatches) -> Vec<Vec<u8>> {
     bytes(matches, PROGRAM)
 }

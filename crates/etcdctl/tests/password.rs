@@ -1,10 +1,10 @@
-//! A password that is typed at a terminal: not shown, and whoever thinks better of it has his terminal back. The terminal is
-//! that of `script`, of util-linux.
+//! The password prompt hides its input and restores the terminal, also after Ctrl-C. `script` from util-linux provides
+//! the terminal.
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
-/// Types an answer to the question; all that the terminal shows, the code of the command, and the terminal's settings.
+/// Types `answer` at the prompt. Returns the terminal output, followed by the exit code and the terminal settings.
 fn typed(answer: &[u8]) -> String {
     let etcdctl = env!("CARGO_BIN_EXE_etcdctl");
     let arguments = "get a --user root --endpoints 127.0.0.1:1 --dial-timeout 100ms";
@@ -20,16 +20,16 @@ fn typed(answer: &[u8]) -> String {
     let (mut shown, mut chunk) = (Vec::new(), [0; 4096]);
     while !shown.ends_with(b"Password: ") {
         let read = stdout.read(&mut chunk).expect("a terminal");
-        assert!(read > 0, "no question: {}", String::from_utf8_lossy(&shown));
+        assert!(read > 0, "no prompt: {}", String::from_utf8_lossy(&shown));
         shown.extend_from_slice(&chunk[..read]);
     }
-    stdin.write_all(answer).expect("it is typed");
+    stdin.write_all(answer).expect("the write succeeds");
     stdout.read_to_end(&mut shown).expect("a terminal");
-    assert!(child.wait().expect("it ends").success());
+    assert!(child.wait().expect("an exit status").success());
     String::from_utf8(shown).expect("text")
 }
 
-fn shows_what_is_typed(shown: &str) -> bool {
+fn is_terminal_restored(shown: &str) -> bool {
     let settings: Vec<&str> = shown.split([' ', ';', '\r', '\n']).collect();
     assert!(settings.contains(&"echo") || settings.contains(&"-echo"), "no settings: {shown}");
     settings.contains(&"echo") && settings.contains(&"isig")
@@ -39,15 +39,15 @@ fn shows_what_is_typed(shown: &str) -> bool {
 fn a_password_is_not_shown() {
     let shown = typed(b"secret\n");
     assert!(!shown.contains("secret"), "{shown}");
-    // Nobody is there to be told.
+    // The login fails because the endpoint is closed.
     assert!(shown.contains("code=2\r\n"), "{shown}");
-    assert!(shows_what_is_typed(&shown), "{shown}");
+    assert!(is_terminal_restored(&shown), "{shown}");
 }
 
 #[test]
-fn an_interrupt_gives_the_terminal_back() {
+fn an_interrupt_restores_the_terminal() {
     let shown = typed(b"sec\x03");
     assert!(!shown.contains("sec\r"), "{shown}");
     assert!(shown.contains("code=255\r\n"), "{shown}");
-    assert!(shows_what_is_typed(&shown), "{shown}");
+    assert!(is_terminal_restored(&shown), "{shown}");
 }

@@ -1,5 +1,5 @@
-//! Endpoints that do not answer: whoever typed the command reads which, and why. What scripts look at, the last line and
-//! the exit code, is etcdctl's.
+//! Unreachable endpoints are logged with a reason. The last line and the exit code, which scripts use, match etcd's
+//! etcdctl.
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
@@ -10,16 +10,16 @@ use std::time::Duration;
 use serde_json::Value;
 
 /// How long a line of output may take.
-const LINE_PATIENCE: Duration = Duration::from_secs(20);
+const LINE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What a command said on standard error: its log, and the rest.
-struct Said {
+/// A command's standard error, split into log lines and other lines, and its exit code.
+struct Outcome {
     log: Vec<Value>,
     rest: Vec<String>,
     exit: Option<i32>,
 }
 
-impl Said {
+impl Outcome {
     /// The endpoints named, each with its reason.
     fn troubles(&self) -> Vec<(&str, &str)> {
         let text = |value: &'_ Value| value.as_str().is_some();
@@ -28,33 +28,33 @@ impl Said {
     }
 }
 
-fn run(endpoints: &str, line: &str) -> Said {
+fn run(endpoints: &str, line: &str) -> Outcome {
     let arguments = line.split(' ').chain(["--command-timeout=1s", "--dial-timeout=1s"]);
-    let ended = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
+    let output = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
         .args(arguments)
         .env("ETCDCTL_ENDPOINTS", endpoints)
         .stdin(Stdio::null())
         .output()
         .expect("etcdctl runs");
-    let text = String::from_utf8(ended.stderr).expect("it writes text");
+    let text = String::from_utf8(output.stderr).expect("valid UTF-8");
     let (log, rest): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.starts_with('{'));
-    Said {
+    Outcome {
         log: log.into_iter().map(|line| serde_json::from_str(line).expect("a line of JSON")).collect(),
         rest: rest.into_iter().map(str::to_owned).collect(),
-        exit: ended.status.code(),
+        exit: output.status.code(),
     }
 }
 
-/// Where nobody listens: bound and closed again. At an address of its own, so that no other test gets the port.
-fn nobody() -> String {
+/// A closed port, at a separate address so that no other test reuses it.
+fn closed() -> String {
     let listener = TcpListener::bind("127.0.0.2:0").expect("a free port");
-    listener.local_addr().expect("it is bound").to_string()
+    listener.local_addr().expect("a local address").to_string()
 }
 
 #[test]
-fn each_command_names_the_endpoint_where_nobody_listens() {
+fn each_command_names_a_closed_endpoint() {
     let deadline = "context deadline exceeded";
-    let nobody = nobody();
+    let closed = closed();
     for (line, exit, last) in [
         ("get a", 1, format!("Error: {deadline}")),
         ("get a --stream", 1, format!("Error: {deadline}")),
@@ -63,7 +63,7 @@ fn each_command_names_the_endpoint_where_nobody_listens() {
         ("lease grant 10", 1, format!("Error: failed to grant lease ({deadline})")),
         ("get a --user root:x", 2, format!("Error: {deadline}")),
         ("endpoint health", 1, "Error: unhealthy cluster".to_owned()),
-        ("endpoint status", 1, format!("Failed to get the status of endpoint {nobody} ({deadline})")),
+        ("endpoint status", 1, format!("Failed to get the status of endpoint {closed} ({deadline})")),
         ("endpoint hashkv", 1, format!("Error: {deadline}")),
         (
             "endpoint health --cluster",
@@ -71,71 +71,74 @@ fn each_command_names_the_endpoint_where_nobody_listens() {
             format!("Error: failed to fetch endpoints from etcd cluster member list: {deadline}"),
         ),
     ] {
-        let said = run(&nobody, line);
-        assert_eq!(said.troubles(), [(&*nobody, "Connection refused (os error 111)")], "{line}");
-        assert_eq!((said.rest.last(), said.exit), (Some(&last), Some(exit)), "{line}: {:?}", said.rest);
+        let outcome = run(&closed, line);
+        assert_eq!(outcome.troubles(), [(&*closed, "Connection refused (os error 111)")], "{line}");
+        assert_eq!((outcome.rest.last(), outcome.exit), (Some(&last), Some(exit)), "{line}: {:?}", outcome.rest);
     }
 }
 
 #[test]
 fn every_endpoint_is_named_with_its_own_reason() {
-    let (nobody, mute) = (nobody(), TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    let mute_at = mute.local_addr().expect("it is bound").to_string();
-    let said = run(&format!("{nobody},{mute_at}"), "get a");
-    assert_eq!(said.troubles(), [(&*nobody, "Connection refused (os error 111)"), (&*mute_at, "no answer in time")]);
+    let (closed, silent) = (closed(), TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let silent_at = silent.local_addr().expect("a local address").to_string();
+    let outcome = run(&format!("{closed},{silent_at}"), "get a");
+    assert_eq!(
+        outcome.troubles(),
+        [(&*closed, "Connection refused (os error 111)"), (&*silent_at, "no answer in time")]
+    );
 }
 
 #[test]
-fn each_command_names_the_endpoint_that_stays_mute() {
-    let mute = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let mute_at = mute.local_addr().expect("it is bound").to_string();
+fn each_command_names_a_silent_endpoint() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let silent_at = silent.local_addr().expect("a local address").to_string();
     for line in ["get a", "get a --stream", "get a --user root:x"] {
-        let said = run(&mute_at, line);
-        assert_eq!(said.troubles(), [(&*mute_at, "no answer in time")], "{line}");
+        let outcome = run(&silent_at, line);
+        assert_eq!(outcome.troubles(), [(&*silent_at, "no answer in time")], "{line}");
     }
 }
 
 #[test]
-fn who_answers_otherwise_is_asked_about() {
-    // As a server does that expects TLS: it hangs up at the first bytes.
+fn a_failed_handshake_suggests_tls() {
+    // Close the connection after the first bytes, like a TLS server.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let endpoint = listener.local_addr().expect("it is bound").to_string();
+    let endpoint = listener.local_addr().expect("a local address").to_string();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().map_while(Result::ok) {
             drop(stream.read(&mut [0; 16]));
         }
     });
     for line in ["get a", "put a b"] {
-        let said = run(&endpoint, line);
-        let [(target, reason)] = said.troubles()[..] else { panic!("not one endpoint: {:?}", said.log) };
+        let outcome = run(&endpoint, line);
+        let [(target, reason)] = outcome.troubles()[..] else { panic!("not one endpoint: {:?}", outcome.log) };
         assert_eq!(target, endpoint, "{line}");
         assert!(reason.ends_with("; is it etcd, or does it expect TLS (https://)?"), "{line}: {reason}");
-        let last = said.rest.last().map(String::as_str);
-        assert_eq!((last, said.exit), (Some("Error: context deadline exceeded"), Some(1)), "{line}");
+        let last = outcome.rest.last().map(String::as_str);
+        assert_eq!((last, outcome.exit), (Some("Error: context deadline exceeded"), Some(1)), "{line}");
     }
 }
 
-/// A command without a time limit waits for its endpoints, but not without a word.
+/// A command without a timeout logs its unreachable endpoints while it waits.
 #[test]
-fn a_watch_that_reaches_nobody_says_so() {
-    let nobody = nobody();
+fn a_watch_logs_unreachable_endpoints() {
+    let closed = closed();
     let mut child = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
-        .args(["watch", "a", "--command-timeout=100ms", "--endpoints", &nobody])
+        .args(["watch", "a", "--command-timeout=100ms", "--endpoints", &closed])
         .stdin(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
         .expect("etcdctl starts");
-    let mut stderr = BufReader::new(child.stderr.take().expect("it is piped"));
-    let (tell, told) = mpsc::channel();
-    // Ends when the child does.
+    let mut stderr = BufReader::new(child.stderr.take().expect("a pipe"));
+    let (sender, receiver) = mpsc::channel();
+    // The thread exits with the child.
     std::thread::spawn(move || {
         let mut line = String::new();
-        tell.send(stderr.read_line(&mut line).map(|_| line))
+        sender.send(stderr.read_line(&mut line).map(|_| line))
     });
-    let line = told.recv_timeout(LINE_PATIENCE);
+    let line = receiver.recv_timeout(LINE_TIMEOUT);
     drop(child.kill());
     drop(child.wait());
     let line = line.expect("a line comes in time").expect("it can be read");
     let line: Value = serde_json::from_str(&line).expect("a line of JSON");
-    assert_eq!(line["target"].as_str(), Some(&*nobody));
+    assert_eq!(line["target"].as_str(), Some(&*closed));
 }

@@ -1,4 +1,4 @@
-//! The first members of a cluster, from the flags that every one of them is started with.
+//! The initial membership of a cluster, derived from the bootstrap flags.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,24 +6,24 @@ use store::roster::{Member, identity};
 
 use crate::url::Url;
 
-/// The first members of a cluster.
+/// The initial members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// Follows from the ids of the members.
+    /// Derived from the member ids.
     pub id: u64,
-    /// By ascending id.
+    /// Sorted by id.
     pub members: Vec<Member>,
-    /// The id of the one that the flags are for.
+    /// The id of the local member.
     pub me: u64,
 }
 
 impl Cluster {
-    /// Makes the same checks as etcd when it starts a new cluster, and the same ids.
+    /// Applies the same checks and derives the same ids as etcd does for a new cluster.
     ///
     /// `initial_cluster` is `name=url,name=url`, `peer_urls` is separated by commas and must be those of `name`.
     ///
     /// # Errors
-    /// In etcd's words.
+    /// The messages match etcd's.
     pub fn new(name: &str, initial_cluster: &str, token: &str, peer_urls: &str) -> Result<Cluster, String> {
         let advertised = Url::parse_all(peer_urls.split(','))?;
         let named = parse(initial_cluster)?;
@@ -49,7 +49,7 @@ fn member(name: &str, urls: &[Url], token: &str) -> Member {
     Member { id, name: name.to_owned(), peer_urls, ..Member::default() }
 }
 
-/// URLs by name, sorted. A word without `=` counts as a name without a URL.
+/// URLs by name, sorted. An item without `=` counts as a name without a URL.
 fn parse(text: &str) -> Result<BTreeMap<String, Vec<Url>>, String> {
     let mut texts: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for part in text.split(',').filter(|part| !part.is_empty()) {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_etcds_words() {
+    fn errors_match_etcd() {
         for (name, cluster, urls, reason) in [
             ("m", "a=http://a:1", URL, "couldn't find local name \"m\" in the initial cluster configuration"),
             (

@@ -1,42 +1,42 @@
-//! Giving back the room of what compactions have dropped.
+//! Reclaiming the disk space of compacted revisions.
 
 use std::path::Path;
 
 use crate::Error;
-use crate::place::{DATABASE, Patience, Place, open_member};
+use crate::location::{DATABASE, Location, LockTimeout, open_member};
 
-/// How much is looked at in one step.
+/// Bytes scanned per step.
 const STEP_BYTES: u64 = 64 << 20;
 
-/// What defragmenting has done.
+/// The result of a defragmentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defragmented {
-    /// Bytes of the revision log before,
+    /// The size of the revision log before.
     pub before_bytes: u64,
-    /// and after.
+    /// The size of the revision log afterwards.
     pub after_bytes: u64,
 }
 
-/// Gives back what can be given back of a data directory of ours. A running member does the same by itself.
+/// Reclaims unused space in a Quorate data directory. A running member does this automatically.
 ///
 /// # Errors
-/// When it is no data directory of ours, is in use, or cannot be read.
-pub fn defrag(dir: &Path, patience: Patience) -> Result<Defragmented, Error> {
-    let dir = match Place::of(dir) {
-        Place::Member(dir) => dir,
-        Place::Image(path) => {
+/// If `dir` is not a Quorate data directory, is in use, or cannot be read.
+pub fn defrag(dir: &Path, lock_timeout: LockTimeout) -> Result<Defragmented, Error> {
+    let dir = match Location::of(dir) {
+        Location::Member(dir) => dir,
+        Location::Image(path) => {
             let path = if path == dir { path.join(DATABASE) } else { path };
             std::fs::metadata(&path).map_err(Error::file("stat", &path))?;
-            let advice = "defragment it with the etcdutl of etcd, or start this etcd on it, which takes the data over";
-            return Err(Error::Refused(format!("{} is a database of etcd: {advice}", path.display())));
+            let advice = "defragment it with etcd's own etcdutl, or start Quorate on it to import the data";
+            return Err(Error::Refused(format!("{} is an etcd database: {advice}", path.display())));
         }
     };
-    let mut held = open_member(&dir, patience)?;
-    let before_bytes = held.store.stats().size_bytes;
-    held.store.begin_defragmentation();
-    while held.store.wants_sweep() {
-        held.store.sweep(STEP_BYTES)?;
+    let mut locked = open_member(&dir, lock_timeout)?;
+    let before_bytes = locked.store.stats().size_bytes;
+    locked.store.begin_defragmentation();
+    while locked.store.wants_sweep() {
+        locked.store.sweep(STEP_BYTES)?;
     }
-    held.store.sync()?;
-    Ok(Defragmented { before_bytes, after_bytes: held.store.stats().size_bytes })
+    locked.store.sync()?;
+    Ok(Defragmented { before_bytes, after_bytes: locked.store.stats().size_bytes })
 }

@@ -1,28 +1,28 @@
-//! Why something could not be done with a backup or a data directory.
+//! The errors of this crate.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// See the module. The texts are etcd's where it has some.
+/// An error about a backup or a data directory. Messages match etcd's where it has an equivalent.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The operating system refused.
+    /// A file operation failed.
     #[error("{call} {}: {}", path.display(), reason(source))]
     File {
-        /// What was tried, as Go names it.
+        /// The operation, as Go names it.
         call: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The operating system's words.
+        /// The OS error.
         source: io::Error,
     },
-    /// A running process holds the file or directory.
+    /// Another process has locked the file or directory.
     #[error("{} is in use by another process: stop the member first", .0.display())]
     InUse(PathBuf),
-    /// The file is no whole backup.
+    /// The backup is truncated or corrupt.
     #[error("snapshot file integrity check failed. 1 errors found.\n{0}")]
     Damaged(String),
-    /// The flags or the request do not fit.
+    /// The flags or the request are invalid.
     #[error("{0}")]
     Refused(String),
     /// The data cannot be read or written.
@@ -31,7 +31,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// For `map_err`: what was tried with which file.
+    /// For `map_err`: adds the operation and the path to an I/O error.
     pub(crate) fn file(call: &'static str, path: &Path) -> impl Fn(io::Error) -> Error {
         move |source| Error::File { call, path: path.to_owned(), source }
     }
@@ -46,7 +46,7 @@ impl From<store::Fault> for Error {
     }
 }
 
-/// The operating system's words as Go writes them: without a capital and a number.
+/// Formats an OS error as Go does: in lower case, without the error number.
 fn reason(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();

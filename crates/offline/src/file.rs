@@ -1,4 +1,4 @@
-//! A backup as a file that is only read.
+//! Read-only access to a backup file.
 
 use std::fs::File;
 use std::io;
@@ -10,24 +10,24 @@ use bolt::ReadAt;
 
 use crate::Error;
 
-/// Bytes of the hash behind the image.
+/// The size of the hash that follows the image.
 const HASH_BYTES: u64 = 32;
-/// An image is a multiple of this long: the smallest sector of a disk.
+/// The image size is a multiple of this, the smallest disk sector size.
 const SECTOR_BYTES: u64 = 512;
-/// How much is hashed at once.
+/// The buffer size for hashing.
 const READ_BYTES: usize = 1 << 20;
 
-/// An image in a file, without the hash that may stand behind it.
+/// The image in a file, excluding its optional trailing hash.
 #[derive(Debug)]
 pub(crate) struct Backup {
     file: File,
     image_bytes: u64,
-    /// The SHA-256 that the file says its image has.
+    /// The SHA-256 stored in the file.
     hash: Option<[u8; HASH_BYTES as usize]>,
 }
 
 impl Backup {
-    /// Looks at the length of an open file, as etcd does, to tell whether there is a hash behind the image.
+    /// Detects a trailing hash from the file length, as etcd does.
     pub(crate) fn new(file: File, path: &Path) -> Result<Backup, Error> {
         let len = file.metadata().map_err(Error::file("stat", path))?.len();
         if len % SECTOR_BYTES != HASH_BYTES {
@@ -63,9 +63,9 @@ impl Backup {
 }
 
 impl Drop for Backup {
-    /// Its lock ends now, although a child process that is being started may hold a copy of the file.
+    /// Unlocks explicitly, because a child process that is being spawned may hold a copy of the descriptor.
     fn drop(&mut self) {
-        // The lock also ends with the last copy.
+        // If this fails, closing the last descriptor releases the lock.
         let _ = self.file.unlock();
     }
 }

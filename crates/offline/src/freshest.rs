@@ -1,6 +1,6 @@
-//! Which of several data directories has the newest state, for an operator who has lost the majority of a cluster.
+//! Finds the data directory with the newest state, for recovery after the loss of a quorum.
 //!
-//! That is the one that would win an election: whose last entry has the highest term, and among those the highest index. It
+//! The newest is the one that would win an election: its last entry has the highest term, then the highest index. It
 //! has every acknowledged write that any of the others has.
 
 use std::path::{Path, PathBuf};
@@ -11,14 +11,14 @@ use member::log::Identity;
 use store::snapshot;
 
 use crate::Error;
-use crate::place::{Patience, Place, open_image, read_log, read_member};
+use crate::location::{Location, LockTimeout, open_image, read_log, read_member};
 
-/// How far the member of a data directory had come.
+/// The log position and state of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
     /// The data directory.
     pub dir: PathBuf,
-    /// Whose data it is.
+    /// The member id and cluster id.
     pub identity: Identity,
     /// Term of the last entry in the log.
     pub last_term: u64,
@@ -26,21 +26,21 @@ pub struct Survivor {
     pub last_index: u64,
     /// Index of the last entry whose effects are in the store. The member applies the rest when it starts.
     pub applied: u64,
-    /// The main revision after that.
+    /// The main revision at `applied`.
     pub revision: i64,
 }
 
-/// Looks at data directories, ours and etcd's. Gives them back with the newest first; equal ones in the order given.
+/// Inspects Quorate or etcd data directories and returns them newest first. Ties keep the given order.
 ///
 /// # Errors
-/// When one cannot be read, or is of another cluster than the others: their positions cannot be compared.
-pub fn freshest(dirs: &[PathBuf], patience: Patience) -> Result<Vec<Survivor>, Error> {
-    let survivors = dirs.iter().map(|dir| survivor(dir, patience)).collect::<Result<Vec<Survivor>, Error>>();
+/// If a directory cannot be read, or the directories belong to different clusters.
+pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survivor>, Error> {
+    let survivors = dirs.iter().map(|dir| survivor(dir, lock_timeout)).collect::<Result<Vec<Survivor>, Error>>();
     let mut survivors = survivors?;
     let differs = |pair: &&[Survivor]| pair[0].identity.cluster_id != pair[1].identity.cluster_id;
     if let Some([one, other]) = survivors.windows(2).find(differs) {
         return Err(Error::Refused(format!(
-            "{} is of cluster {:x}, but {} of cluster {:x}: they cannot be compared",
+            "{} belongs to cluster {:x}, but {} to cluster {:x}: they cannot be compared",
             one.dir.display(),
             one.identity.cluster_id,
             other.dir.display(),
@@ -52,12 +52,12 @@ pub fn freshest(dirs: &[PathBuf], patience: Patience) -> Result<Vec<Survivor>, E
     Ok(survivors)
 }
 
-fn survivor(dir: &Path, patience: Patience) -> Result<Survivor, Error> {
-    match Place::of(dir) {
-        Place::Member(root) => {
-            let held = read_member(&root, patience)?;
-            let view = held.store.view();
-            let recovered = read_log(&root, patience)?;
+fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
+    match Location::of(dir) {
+        Location::Member(root) => {
+            let locked = read_member(&root, lock_timeout)?;
+            let view = locked.store.view();
+            let recovered = read_log(&root, lock_timeout)?;
             let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
             Ok(Survivor {
                 dir: dir.to_owned(),
@@ -68,9 +68,9 @@ fn survivor(dir: &Path, patience: Patience) -> Result<Survivor, Error> {
                 revision: view.revision(),
             })
         }
-        Place::Image(database) if dir.is_dir() => {
-            // Also keeps a running etcd away while its log is read.
-            let backup = open_image(&database, patience)?;
+        Location::Image(database) if dir.is_dir() => {
+            // The lock also keeps etcd from running while its log is read.
+            let backup = open_image(&database, lock_timeout)?;
             let position = snapshot::position(&backup)?;
             let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
             let (identity, entries) = import::entries_behind(&disk, position.applied)?;
@@ -84,7 +84,7 @@ fn survivor(dir: &Path, patience: Patience) -> Result<Survivor, Error> {
                 revision: position.revision,
             })
         }
-        Place::Image(path) => {
+        Location::Image(path) => {
             std::fs::metadata(&path).map_err(Error::file("stat", &path))?;
             Err(Error::Refused(format!("{} is not a data directory", path.display())))
         }

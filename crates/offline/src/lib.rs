@@ -1,4 +1,4 @@
-//! Backups and data directories of members that do not run: what `etcdutl` does.
+//! Operations on backups and on data directories of stopped members. `etcdutl` is built on this crate.
 //!
 //! ```text
 //!   backup (bbolt image) ──▶ status, hash_kv
@@ -6,9 +6,9 @@
 //!   data directories     ──▶ status, hash_kv, defrag, freshest
 //! ```
 //!
-//! A path may name a backup, a database file of etcd, or a data directory: ours or etcd's. A directory in use is refused
-//! ([`Patience`] says how long to wait for it). This crate returns values and errors in etcd's words where etcd has some.
-//! It must never print, parse a command line, or use the network but to resolve the names of members.
+//! A path may name a backup, an etcd database file, or a Quorate or etcd data directory. A directory in use is refused
+//! after the [`LockTimeout`]. Error messages match etcd's where it has an equivalent. This crate must never print, parse a
+//! command line, or use the network except to resolve the host names of members.
 
 pub mod cluster;
 mod defrag;
@@ -16,7 +16,7 @@ mod error;
 mod file;
 mod freshest;
 mod hash_kv;
-mod place;
+mod location;
 mod restore;
 mod source;
 mod status;
@@ -26,7 +26,7 @@ pub use defrag::{Defragmented, defrag};
 pub use error::Error;
 pub use freshest::{Survivor, freshest};
 pub use hash_kv::hash_kv;
-pub use place::{Patience, Place};
+pub use location::{Location, LockTimeout};
 pub use restore::{Restore, Restored, restore};
 pub use status::{Status, status};
 pub use store::HashKv;

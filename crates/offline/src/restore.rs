@@ -1,12 +1,12 @@
-//! A backup as the data directory of a new cluster's member.
+//! Restoring a backup into the data directory of a member of a new cluster.
 //!
 //! ```text
-//!   DATA-DIR/restore.partial/member ──whole and durable──▶ DATA-DIR/member
+//!   DATA-DIR/restore.partial/member ──complete and durable──▶ DATA-DIR/member
 //! ```
 //!
-//! Until then nothing counts, and what a failure leaves is removed. What a killed process leaves, the next restore into the same
-//! directories removes. The data directory itself is not renamed: it may be where a volume is mounted. With `--wal-dir`,
-//! `member/log` is a link to `WAL-DIR/log`.
+//! The rename commits the restore. A failed restore removes its files; those of a killed one are removed by the next
+//! restore into the same directories. The data directory itself is not renamed, because it may be a mount point. With
+//! `--wal-dir`, `member/log` is a symlink to `WAL-DIR/log`.
 
 mod wal_dir;
 
@@ -21,64 +21,65 @@ use store::snapshot::Beginning;
 
 use crate::Error;
 use crate::cluster::Cluster;
-use crate::place::{Patience, lock};
+use crate::location::{LockTimeout, lock};
 use crate::source::Source;
 use wal_dir::WalDir;
 
-/// Holds what is not finished, below the data directory.
+/// The staging directory, inside the data directory.
 const PARTIAL: &str = "restore.partial";
-/// What a member's data lies in, below the data directory.
+/// The subdirectory with a member's data.
 const MEMBER: &str = "member";
-/// The term of the entries that add the first members.
+/// The term of the entries that add the initial members.
 const FIRST_TERM: u64 = 1;
 
-/// What to restore, and as whom. The fields are the flags of `etcdutl snapshot restore`.
+/// The options of a restore. The fields are the flags of `etcdutl snapshot restore`.
 #[derive(Clone, Debug)]
 pub struct Restore {
     /// The backup, a database file of etcd, or a data directory.
     pub snapshot: PathBuf,
     /// Must be missing or empty.
     pub data_dir: PathBuf,
-    /// For the write-ahead log, if it is to be outside `data_dir`. Must be missing.
+    /// The directory for the write-ahead log, if outside `data_dir`. Must not exist.
     pub wal_dir: Option<PathBuf>,
     /// Name of the member.
     pub name: String,
-    /// All first members with their peer URLs.
+    /// The initial members with their peer URLs.
     pub initial_cluster: String,
-    /// Goes into the ids, with the URLs.
+    /// Member ids are derived from this token and the URLs.
     pub initial_cluster_token: String,
-    /// Those of this member.
+    /// The peer URLs of this member.
     pub initial_advertise_peer_urls: String,
-    /// Takes an image without a hash behind it, or with a wrong one.
+    /// Accept an image whose hash is missing or wrong.
     pub skip_hash_check: bool,
-    /// By how much the revision rises above the backup's; everything before it is compacted then.
+    /// Added to the backup's revision. If not 0, all earlier revisions are compacted.
     pub bump_revision: u64,
     /// How long to wait for a directory in use.
-    pub patience: Patience,
+    // RENAME: lock_timeout
+    pub patience: LockTimeout,
 }
 
-/// What was restored.
+/// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// The members of the new cluster.
     pub cluster: Cluster,
     /// The main revision.
     pub revision: i64,
-    /// What it is compacted to; −1 if it never was.
+    /// The compaction revision, or −1 if there is none.
     pub compacted: i64,
 }
 
-/// Makes the data directory. Members restored with the same flags from the same backup form one cluster, also with those that
-/// etcd's `etcdutl` has restored.
+/// Creates the data directory. Members restored from the same backup with the same flags form one cluster, including
+/// those restored by etcd's `etcdutl`.
 ///
 /// # Errors
-/// In etcd's words where it has some. Then the data directory is as it was.
+/// Messages match etcd's where it has an equivalent. The data directory is left unchanged.
 pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     let Restore { name, initial_cluster, initial_cluster_token, initial_advertise_peer_urls, data_dir, .. } = flags;
     let cluster = Cluster::new(name, initial_cluster, initial_cluster_token, initial_advertise_peer_urls);
     let cluster = cluster.map_err(Error::Refused)?;
     let bump = i64::try_from(flags.bump_revision);
-    let bump = bump.map_err(|_| Error::Refused(format!("--bump-revision={} is too much", flags.bump_revision)))?;
+    let bump = bump.map_err(|_| Error::Refused(format!("--bump-revision={} is too large", flags.bump_revision)))?;
     check_free(data_dir)?;
     let wal_dir = wal_dir(flags)?;
     let source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.patience)?;
@@ -103,7 +104,7 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     Ok(Restored { cluster, revision: view.revision(), compacted: view.compacted() })
 }
 
-/// Refuses a data directory that holds something.
+/// Refuses a data directory that is not empty.
 fn check_free(data_dir: &Path) -> Result<(), Error> {
     let taken =
         || Error::Refused(format!("data-dir {:?} not empty or could not be read", data_dir.display().to_string()));
@@ -118,7 +119,7 @@ fn check_free(data_dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Where the log goes, if not into the data directory: the place that etcd has there is none of its own.
+/// The separate log directory, if any. etcd's default, `member/wal`, does not count as separate.
 fn wal_dir(flags: &Restore) -> Result<Option<PathBuf>, Error> {
     let Some(dir) = &flags.wal_dir else { return Ok(None) };
     wal_dir::check_free(dir, &flags.data_dir)?;
@@ -128,21 +129,21 @@ fn wal_dir(flags: &Restore) -> Result<Option<PathBuf>, Error> {
     std::path::absolute(dir).map(Some).map_err(Error::file("find", dir))
 }
 
-/// A data directory in the making. What is not finished is removed when it is dropped.
+/// An unfinished restore. Dropping it removes its files.
 struct Partial {
     data_dir: PathBuf,
     path: PathBuf,
-    /// Holds the log, if that is elsewhere.
+    /// The separate log directory, if any.
     wal_dir: Option<WalDir>,
-    /// The data directory was not there before.
+    /// This restore created the data directory.
     is_new: bool,
     _lock: disk::DirectoryLock,
 }
 
 impl Partial {
-    fn begin(data_dir: &Path, wal_dir: Option<PathBuf>, patience: Patience) -> Result<Partial, Error> {
+    fn begin(data_dir: &Path, wal_dir: Option<PathBuf>, lock_timeout: LockTimeout) -> Result<Partial, Error> {
         let is_new = !data_dir.exists();
-        let lock = lock(data_dir, patience)?;
+        let lock = lock(data_dir, lock_timeout)?;
         let path = data_dir.join(PARTIAL);
         let mut partial = Partial { data_dir: data_dir.to_owned(), path, wal_dir: None, is_new, _lock: lock };
         // Another restore may have finished since this was checked without the lock.
@@ -154,7 +155,7 @@ impl Partial {
         Ok(partial)
     }
 
-    /// Makes it count.
+    /// Commits the restore.
     fn finish(mut self, disk: &OsDisk) -> Result<(), Error> {
         let (from, to) = (self.path.join(MEMBER), self.data_dir.join(MEMBER));
         disk.sync_dir(MEMBER).map_err(Error::file("fsync", &from))?;
@@ -173,9 +174,9 @@ impl Partial {
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        // What cannot be removed goes with the next restore.
+        // If this fails, the next restore cleans up.
         let _ = fs::remove_dir_all(&self.path);
-        // Before the lock is free.
+        // Remove the log directory before the lock is released.
         self.wal_dir = None;
         if self.is_new {
             let _ = fs::remove_dir(&self.data_dir);

@@ -1,8 +1,8 @@
-//! What a member is restored from: a backup, or the data directory of a member that is lost otherwise.
+//! The source of a restore: a backup, or the data directory of a member.
 //!
-//! The store of a data directory may be behind its log: the member would apply the rest when it starts. A client may have been
-//! told that the rest is written, so it belongs to what is restored, all of it, as if this member had been elected. The data
-//! directory itself is not changed by that: it is done on a copy.
+//! The store of a data directory may lag behind its log. The remaining entries may have been acknowledged to clients,
+//! so all of them are applied, as if this member had been elected. They are applied to a copy; the source is not
+//! modified.
 
 use std::fs;
 use std::io::Write;
@@ -15,38 +15,38 @@ use store::{Entry, EntryKind, Settings, Store, View};
 
 use crate::Error;
 use crate::file::Backup;
-use crate::place::{Held, Patience, Place, open_image, read_log, read_member};
+use crate::location::{Location, LockTimeout, Locked, open_image, read_log, read_member};
 
-/// Files below the place that the new member is made in.
+/// Temporary files in the staging directory.
 const IMAGE: &str = "db";
 const CAUGHT_UP: &str = "db.new";
 const SCRATCH: &str = "scratch";
-/// Entries that are applied at once.
+/// Entries per batch.
 const BATCH: usize = 1000;
 
-/// See the module.
+/// An opened source.
 pub(crate) struct Source {
     state: State,
-    /// Behind what the state has applied.
+    /// The log entries that `state` has not applied.
     entries: Vec<raft::Entry>,
 }
 
 enum State {
     Image(Backup),
-    Member(Box<Held<Overlay>>),
+    Member(Box<Locked<Overlay>>),
 }
 
 impl Source {
-    /// Opens it, and compares a backup with its hash.
-    pub(crate) fn open(path: &Path, skip_hash_check: bool, patience: Patience) -> Result<Source, Error> {
-        let database = match Place::of(path) {
-            Place::Member(dir) => return Source::of_member(&dir, patience),
-            Place::Image(database) => database,
+    /// Opens the source, and verifies the hash of a backup.
+    pub(crate) fn open(path: &Path, skip_hash_check: bool, lock_timeout: LockTimeout) -> Result<Source, Error> {
+        let database = match Location::of(path) {
+            Location::Member(dir) => return Source::of_member(&dir, lock_timeout),
+            Location::Image(database) => database,
         };
         fs::File::open(&database).map_err(Error::file("open", &database))?;
-        let backup = open_image(&database, patience)?;
+        let backup = open_image(&database, lock_timeout)?;
         if database != path {
-            // The data directory of an etcd: a database has no hash.
+            // This is an etcd data directory. Its database has no hash.
             let applied = snapshot::position(&backup)?.applied;
             let disk = OsDisk::new(path).map_err(Error::file("open", path))?;
             let (_, entries) = import::entries_behind(&disk, applied)?;
@@ -58,10 +58,10 @@ impl Source {
         Ok(Source { state: State::Image(backup), entries: Vec::new() })
     }
 
-    fn of_member(dir: &Path, patience: Patience) -> Result<Source, Error> {
-        let held = read_member(dir, patience)?;
-        let (applied, _) = held.store.applied();
-        let mut recovered = read_log(dir, patience)?;
+    fn of_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Source, Error> {
+        let locked = read_member(dir, lock_timeout)?;
+        let (applied, _) = locked.store.applied();
+        let mut recovered = read_log(dir, lock_timeout)?;
         if recovered.base.0 > applied {
             return Err(Error::Refused(format!(
                 "{} has a snapshot from a leader that is not in its store yet: start the member once, and stop it",
@@ -69,14 +69,14 @@ impl Source {
             )));
         }
         recovered.entries.retain(|entry| entry.index > applied);
-        Ok(Source { state: State::Member(Box::new(held)), entries: recovered.entries })
+        Ok(Source { state: State::Member(Box::new(locked)), entries: recovered.entries })
     }
 
-    /// The image, with all entries applied. What has to be written for that lies on `disk`.
+    /// Returns the image with all entries applied. Temporary files are written to `disk`.
     pub(crate) fn into_image(self, disk: &OsDisk) -> Result<Backup, Error> {
         let image = match self.state {
             State::Image(backup) => backup,
-            State::Member(held) => write(&held.store.view(), &disk.root().join(IMAGE))?,
+            State::Member(locked) => write(&locked.store.view(), &disk.root().join(IMAGE))?,
         };
         if self.entries.is_empty() {
             return Ok(image);
@@ -104,7 +104,7 @@ fn entry(entry: &raft::Entry) -> Entry {
     Entry { index: entry.index, term: entry.term, kind, data: entry.data.clone() }
 }
 
-/// Writes a moment as an image.
+/// Writes a View as an image.
 fn write<D: Disk>(view: &View<D>, path: &PathBuf) -> Result<Backup, Error> {
     let created = fs::OpenOptions::new().read(true).write(true).create_new(true).open(path);
     let file = created.map_err(Error::file("open", path))?;

@@ -1,4 +1,4 @@
-//! What a backup holds, in the numbers of `etcdutl snapshot status`.
+//! The statistics that `etcdutl snapshot status` prints.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -8,23 +8,23 @@ use prost::Message;
 use proto::mvccpb::KeyValue;
 
 use crate::Error;
-use crate::place::{Patience, Place, open_image, read_member};
+use crate::location::{Location, LockTimeout, open_image, read_member};
 
-/// Length of a row's key without the mark of a deletion.
+/// The length of a row's key without the tombstone marker.
 const REVISION_BYTES: usize = 17;
 
-/// What is said of a backup.
+/// Statistics of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// CRC-32C over the names of all buckets and everything in them.
     pub hash: u32,
-    /// The main revision of the last change that is still there.
+    /// The main revision of the newest row.
     pub revision: i64,
-    /// Keys that exist.
+    /// The number of live keys.
     pub keys: u64,
     /// Pairs in all buckets, which etcdctl 3.5 gives as the number of keys.
     pub pairs: u64,
-    /// Bytes of the image, without the hash behind it.
+    /// The size of the image, excluding the trailing hash.
     pub size_bytes: u64,
     /// The version of the storage format; empty before 3.6.
     pub version: String,
@@ -32,27 +32,26 @@ pub struct Status {
 
 /// Reads a backup, a database file or a data directory from end to end.
 ///
-/// Unlike `etcdutl` this also compares a backup with the SHA-256 that stands behind it: a changed bit in a value is found
-/// by nothing else.
+/// Unlike etcd's `etcdutl`, this also verifies the trailing SHA-256. No other check detects a flipped bit in a value.
 ///
 /// # Errors
-/// [`Error::Damaged`] when it is not whole.
-pub fn status(path: &Path, patience: Patience) -> Result<Status, Error> {
+/// [`Error::Damaged`] if the data is truncated or corrupt.
+pub fn status(path: &Path, lock_timeout: LockTimeout) -> Result<Status, Error> {
     let mut tally = Tally::default();
-    let size_bytes = match Place::of(path) {
-        Place::Member(dir) => {
-            let view = read_member(&dir, patience)?.store.view();
-            let mut told = Ok(());
+    let size_bytes = match Location::of(path) {
+        Location::Member(dir) => {
+            let view = read_member(&dir, lock_timeout)?.store.view();
+            let mut result = Ok(());
             view.pairs(&mut |pair| {
-                if told.is_ok() {
-                    told = tally.add(pair.bucket, pair.pair);
+                if result.is_ok() {
+                    result = tally.add(pair.bucket, pair.pair);
                 }
             })?;
-            told?;
+            result?;
             view.image()?.size_bytes()
         }
-        Place::Image(file) => {
-            let backup = open_image(&file, patience)?;
+        Location::Image(file) => {
+            let backup = open_image(&file, lock_timeout)?;
             backup.check_hash(&file).map_err(|error| match error {
                 Error::Refused(what) => Error::Damaged(what),
                 other => other,
@@ -77,7 +76,7 @@ fn damaged(error: bolt::Error) -> Error {
     Error::Damaged(error.to_string())
 }
 
-/// The numbers as pairs come in.
+/// Accumulates the statistics.
 #[derive(Default)]
 struct Tally {
     hash: u32,
@@ -88,7 +87,7 @@ struct Tally {
 }
 
 impl Tally {
-    /// A bucket, or a pair in it.
+    /// Adds a bucket name, or a pair of that bucket.
     fn add(&mut self, bucket: &[u8], pair: Option<(&[u8], &[u8])>) -> Result<(), Error> {
         let Some((key, value)) = pair else {
             self.hash = crc32c::crc32c_append(self.hash, bucket);

@@ -1,4 +1,4 @@
-//! URLs of members, as `etcdutl` takes them.
+//! Peer URLs, as `etcdutl` parses them.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub struct Url {
 }
 
 impl Url {
-    /// Reads one. The reason of a refusal is in etcd's words.
+    /// Parses a URL. Error messages match etcd's.
     pub fn parse(text: &str) -> Result<Url, String> {
         let text = text.trim();
         let unknown = || format!("URL scheme must be http, https, unix, or unixs: {text}");
@@ -45,15 +45,15 @@ impl Url {
         Ok(Url { scheme, authority: authority.to_owned() })
     }
 
-    /// Reads several; sorted.
+    /// Parses and sorts URLs.
     pub fn parse_all<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<Url>, String> {
         let mut urls = texts.map(Url::parse).collect::<Result<Vec<Url>, String>>()?;
         urls.sort();
         Ok(urls)
     }
 
-    /// With an address in place of a name that can be resolved, so that two ways to write one place are equal. As in etcd,
-    /// `localhost` stays as it is.
+    /// The URL with its host name resolved if possible, so that equivalent URLs compare equal. As in etcd, `localhost`
+    /// is not resolved.
     pub fn resolved(&self) -> String {
         use std::net::ToSocketAddrs;
         let address = match self.scheme.starts_with("unix") || self.authority.starts_with("localhost:") {
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_have_etcds_words() {
+    fn errors_match_etcd() {
         for good in ["http://localhost:2380", "https://[::1]:2380", "unix:///run/a.sock"] {
             assert_eq!(Url::parse(good).unwrap().to_string(), good);
         }

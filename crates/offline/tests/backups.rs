@@ -1,4 +1,4 @@
-//! Backups of a small store, as stories: what is said of them, restoring them, and what is refused.
+//! Status, restore and error cases, on backups of a small store.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,7 +34,7 @@ fn entry(index: u64, request: Request) -> Entry {
     match request {
         Request::RequestPut(put) => message.put = Some(put),
         Request::RequestDeleteRange(delete) => message.delete_range = Some(delete),
-        other => panic!("no test asks for {other:?}"),
+        other => panic!("unsupported request: {other:?}"),
     }
     Entry { index, term: 1, kind: EntryKind::Normal, data: message.encode_to_vec().into() }
 }
@@ -83,7 +83,7 @@ fn flags(snapshot: &Path, data_dir: PathBuf) -> Restore {
 
 fn open(dir: &Path) -> boot::Opened<OsDisk> {
     let disk = OsDisk::new(dir).unwrap();
-    let identity = boot::identity(&disk).unwrap().expect("the log says whose it is");
+    let identity = boot::identity(&disk).unwrap().expect("the log has an identity");
     let config = Config {
         raft: raft::Config::new(identity.member_id, 3),
         catch_up_entries: 10,
@@ -104,10 +104,10 @@ fn a_backup_becomes_a_member() {
     let data = dir.path().join("m1.etcd");
     let restored = restore(&flags(&backup, data.clone())).unwrap();
     assert_eq!((restored.revision, restored.compacted, restored.cluster.members.len()), (6, -1, 2));
-    assert_eq!(fs::read_dir(&data).unwrap().count(), 1, "nothing is left but the member");
+    assert_eq!(fs::read_dir(&data).unwrap().count(), 1, "only the member directory remains");
     let opened = open(&data);
     assert_eq!(opened.identity.member_id, restored.cluster.me);
-    assert_eq!(opened.store.applied(), (2, 1), "one entry for each first member");
+    assert_eq!(opened.store.applied(), (2, 1), "one entry for each initial member");
     let view = opened.store.view();
     let original = small_store().view();
     assert_eq!(view.hash_kv(0).unwrap(), original.hash_kv(0).unwrap());
@@ -120,7 +120,7 @@ fn a_backup_becomes_a_member() {
 }
 
 #[test]
-fn a_raised_revision_compacts_what_was_before() {
+fn a_bumped_revision_compacts_earlier_history() {
     let dir = TempDir::new().unwrap();
     let data = dir.path().join("data");
     let raised = Restore { bump_revision: 1000, ..flags(&backup(&dir), data.clone()) };
@@ -140,21 +140,21 @@ fn a_data_directory_is_a_backup_too() {
     restore(&flags(&backup, first.clone())).unwrap();
     // A script may name the file that etcd would have there.
     let file = first.join("member/snap/db");
-    let patience = flags(&backup, first.clone()).patience;
-    assert_eq!(hash_kv(&file, 0, patience).unwrap(), small_store().view().hash_kv(0).unwrap());
-    assert_eq!(status(&file, patience).unwrap().keys, 2);
+    let lock_timeout = flags(&backup, first.clone()).patience;
+    assert_eq!(hash_kv(&file, 0, lock_timeout).unwrap(), small_store().view().hash_kv(0).unwrap());
+    assert_eq!(status(&file, lock_timeout).unwrap().keys, 2);
     let second = dir.path().join("second");
     assert_eq!(restore(&flags(&file, second.clone())).unwrap().revision, 6);
-    let defragmented = defrag(&second, patience).unwrap();
+    let defragmented = defrag(&second, lock_timeout).unwrap();
     assert!(defragmented.after_bytes <= defragmented.before_bytes);
-    let found = freshest(&[first.clone(), second], patience).unwrap();
+    let found = freshest(&[first.clone(), second], lock_timeout).unwrap();
     assert_eq!(
         (found[0].dir.clone(), found[0].last_term, found[0].last_index, found[0].revision),
         (first.clone(), 1, 2, 6)
     );
 
     let _running = OsDisk::lock(&first).unwrap();
-    let refused = hash_kv(&first, 0, patience).unwrap_err();
+    let refused = hash_kv(&first, 0, lock_timeout).unwrap_err();
     assert!(matches!(&refused, Error::InUse(path) if *path == first), "{refused}");
 }
 
@@ -174,7 +174,7 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_data_directory_that_is_read_stays_as_it_is() {
+fn reading_a_data_directory_does_not_modify_it() {
     let dir = TempDir::new().unwrap();
     let data = dir.path().join("data");
     restore(&flags(&backup(&dir), data.clone())).unwrap();
@@ -184,10 +184,10 @@ fn a_data_directory_that_is_read_stays_as_it_is() {
         fs::File::options().append(true).open(newest).unwrap().write_all(b"torn").unwrap();
     }
     let before = tree(&data);
-    let patience = flags(&data, data.clone()).patience;
-    assert_eq!(status(&data, patience).unwrap().keys, 2);
-    assert_eq!(hash_kv(&data, 0, patience).unwrap(), small_store().view().hash_kv(0).unwrap());
-    assert_eq!(freshest(std::slice::from_ref(&data), patience).unwrap()[0].revision, 6);
+    let lock_timeout = flags(&data, data.clone()).patience;
+    assert_eq!(status(&data, lock_timeout).unwrap().keys, 2);
+    assert_eq!(hash_kv(&data, 0, lock_timeout).unwrap(), small_store().view().hash_kv(0).unwrap());
+    assert_eq!(freshest(std::slice::from_ref(&data), lock_timeout).unwrap()[0].revision, 6);
     assert_eq!(restore(&flags(&data, dir.path().join("copy"))).unwrap().revision, 6);
     assert!(tree(&data) == before, "no file has changed");
     let opened = open(&data);
@@ -195,7 +195,7 @@ fn a_data_directory_that_is_read_stays_as_it_is() {
 }
 
 #[test]
-fn an_image_says_what_its_store_says() {
+fn an_image_matches_its_store() {
     let dir = TempDir::new().unwrap();
     let backup = backup(&dir);
     let Status { revision, keys, size_bytes, version, .. } = status(&backup, None).unwrap();
@@ -209,7 +209,7 @@ fn an_image_says_what_its_store_says() {
     assert_eq!(future, "mvcc: required revision is a future revision");
 }
 
-/// Changes a backup, and expects that neither is anything said of it nor anything left of a restore.
+/// Corrupts a backup, and asserts that status and restore fail and leave no files.
 #[track_caller]
 fn refuses(change: impl FnOnce(&mut Vec<u8>), skip_hash_check: bool, why: &str) {
     let dir = TempDir::new().unwrap();
@@ -217,8 +217,8 @@ fn refuses(change: impl FnOnce(&mut Vec<u8>), skip_hash_check: bool, why: &str) 
     let mut bytes = fs::read(&path).unwrap();
     change(&mut bytes);
     fs::write(&path, bytes).unwrap();
-    let said = status(&path, None).unwrap_err().to_string();
-    assert!(said.starts_with("snapshot file integrity check failed."), "{said}");
+    let message = status(&path, None).unwrap_err().to_string();
+    assert!(message.starts_with("snapshot file integrity check failed."), "{message}");
     let data = dir.path().join("data");
     let refused = restore(&Restore { skip_hash_check, ..flags(&path, data.clone()) }).unwrap_err().to_string();
     assert!(refused.contains(why), "{refused}");
@@ -227,7 +227,7 @@ fn refuses(change: impl FnOnce(&mut Vec<u8>), skip_hash_check: bool, why: &str) 
 
 #[test]
 fn damaged_and_foreign_files_are_refused() {
-    // One bit of a long value: no structure suffers.
+    // Flipping a bit in a value leaves the structure intact.
     let flip = |bytes: &mut Vec<u8>| {
         let at = bytes.windows(100).position(|part| part == [b'3'; 100]).expect("the long value");
         bytes[at + 50] ^= 1;
@@ -281,42 +281,42 @@ fn bytes(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn a_copy_does_not_lead_to_the_log_of_a_running_member() {
+fn a_copied_directory_cannot_open_the_log_of_a_running_member() {
     let dir = TempDir::new().unwrap();
     let (data, wal, copy) = (dir.path().join("data"), dir.path().join("wal"), dir.path().join("copy"));
     restore(&Restore { wal_dir: Some(wal.clone()), ..flags(&backup(&dir), data.clone()) }).unwrap();
     assert!(std::process::Command::new("cp").arg("-a").arg(&data).arg(&copy).status().unwrap().success());
     let log = wal.join("log");
     let running = [OsDisk::lock(&data).unwrap(), OsDisk::lock(&log).unwrap()];
-    // The member has just written this, and the rest of it will come.
+    // Simulate a write in progress.
     let segment = fs::read_dir(&log).unwrap().next().unwrap().unwrap().path();
     let mut file = fs::OpenOptions::new().append(true).open(segment).unwrap();
     std::io::Write::write_all(&mut file, b"the beginning of a frame").unwrap();
     let before = bytes(&log);
 
-    let patience = Some(std::time::Duration::ZERO);
+    let lock_timeout = Some(std::time::Duration::ZERO);
     let in_use = |error: Error| matches!(error, Error::InUse(path) if path == copy.join("member/log"));
-    assert!(in_use(freshest(std::slice::from_ref(&copy), patience).unwrap_err()));
+    assert!(in_use(freshest(std::slice::from_ref(&copy), lock_timeout).unwrap_err()));
     assert!(in_use(restore(&flags(&copy, dir.path().join("other"))).unwrap_err()));
     assert!(bytes(&log) == before, "the log was changed");
     drop(running);
-    assert_eq!(freshest(std::slice::from_ref(&copy), patience).unwrap()[0].last_index, 2);
+    assert_eq!(freshest(std::slice::from_ref(&copy), lock_timeout).unwrap()[0].last_index, 2);
 }
 
-/// Two restores into the same directories: one is held up until the other has finished.
+/// Concurrent restores into the same directories wait for the lock. Only the first succeeds.
 #[test]
 fn a_second_restore_leaves_the_first_alone() {
     let dir = TempDir::new().unwrap();
     let (data, wal) = (dir.path().join("data"), dir.path().join("wal"));
     let backup = backup(&dir);
-    let patience = Some(std::time::Duration::from_secs(60));
-    let both = Restore { wal_dir: Some(wal.clone()), patience, ..flags(&backup, data.clone()) };
+    let lock_timeout = Some(std::time::Duration::from_secs(60));
+    let both = Restore { wal_dir: Some(wal.clone()), patience: lock_timeout, ..flags(&backup, data.clone()) };
     let done = std::thread::scope(|scope| {
         let restores = [0; 4].map(|_| scope.spawn(|| restore(&both)));
         restores.map(|restore| restore.join().unwrap())
     });
     assert_eq!(done.iter().filter(|done| done.is_ok()).count(), 1, "{done:?}");
-    assert_eq!(freshest(std::slice::from_ref(&data), patience).unwrap()[0].last_index, 2);
+    assert_eq!(freshest(std::slice::from_ref(&data), lock_timeout).unwrap()[0].last_index, 2);
     assert_eq!(fs::read_dir(&wal).unwrap().count(), 1, "only the log");
 }
 
@@ -325,7 +325,7 @@ fn a_killed_restore_does_not_block_the_next() {
     let dir = TempDir::new().unwrap();
     let (data, wal) = (dir.path().join("data"), dir.path().join("wal"));
     let again = Restore { wal_dir: Some(wal.clone()), ..flags(&backup(&dir), data.clone()) };
-    // What it leaves.
+    // The files that a killed restore leaves.
     fs::create_dir_all(data.join("restore.partial/member/store")).unwrap();
     fs::create_dir_all(wal.join("log")).unwrap();
     fs::write(wal.join("log/0000000000000000.wal"), "half").unwrap();

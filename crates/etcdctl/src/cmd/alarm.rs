@@ -1,4 +1,4 @@
-//! `alarm`: what members have raised, and that it is over.
+//! `alarm`: lists and disarms alarms.
 
 use clap::ArgMatches;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -21,19 +21,19 @@ pub async fn list(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::Alarms(response))
 }
 
-/// `alarm disarm`: each alarm there is, one after the other, as etcd's client does it. What is shown comes of several answers
-/// and has no header.
+/// `alarm disarm`: disarms the alarms one by one, as etcd's client does. The output merges the responses and has no
+/// header.
 pub async fn disarm(matches: &ArgMatches) -> Result<()> {
     no_arguments(matches, "disarm")?;
     let session = Session::open(matches).await?;
     let client = session.timed();
-    let mut gone = AlarmResponse::default();
+    let mut disarmed = AlarmResponse::default();
     for raised in client.alarm_list().await?.alarms {
         let action = AlarmAction::Deactivate.into();
         let request = AlarmRequest { action, member_id: raised.member_id, alarm: raised.alarm };
-        gone.alarms.extend(client.alarm(request).await?.alarms);
+        disarmed.alarms.extend(client.alarm(request).await?.alarms);
     }
-    session.style.show(&Answer::Alarms(gone))
+    session.style.show(&Answer::Alarms(disarmed))
 }
 
 fn no_arguments(matches: &ArgMatches, verb: &str) -> Result<()> {

@@ -1,8 +1,8 @@
-//! `auth`: whether authentication is on. Switching it is not here yet.
+//! `auth`: the authentication status. Enabling and disabling are not implemented yet.
 
 use clap::ArgMatches;
 
-use crate::cmd::absent::absent;
+use crate::cmd::stub::stub;
 use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
@@ -10,8 +10,8 @@ use crate::verb::{Verb, arguments};
 
 /// The commands.
 pub const VERB: Verb = Verb::new("auth <enable or disable>", "Enable or disable authentication").verbs(&[
-    absent("enable", "Enables authentication"),
-    absent("disable", "Disables authentication"),
+    stub("enable", "Enables authentication"),
+    stub("disable", "Disables authentication"),
     Verb::new("status", "Returns authentication status"),
 ]);
 

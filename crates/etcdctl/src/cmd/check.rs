@@ -1,4 +1,4 @@
-//! `check`: how a cluster does under load.
+//! `check`: load tests of a cluster.
 
 pub mod datascale;
 mod load;

@@ -1,4 +1,4 @@
-//! `compaction`: forgets history.
+//! `compaction`: discards history.
 
 use clap::ArgMatches;
 use proto::etcdserverpb::CompactionRequest;
@@ -16,7 +16,7 @@ const PHYSICAL: Flag = Flag::switch("physical", "'true' to wait for compaction t
 pub const VERB: Verb =
     Verb::new("compaction [options] <revision>", "Compacts the event history in etcd").flags(&[PHYSICAL]);
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [revision] = arguments.as_slice() else {

@@ -1,4 +1,4 @@
-//! `completion`: scripts that complete command lines in a shell.
+//! `completion`: generates shell completion scripts.
 
 use clap::ArgMatches;
 use clap_complete::Shell;
@@ -27,7 +27,7 @@ To load completions for each session, write the script to a file that the shell 
     ..Verb::new("completion [bash|zsh|fish|powershell]", "Generate completion script")
 };
 
-/// Runs it.
+/// Runs the command.
 pub fn run(program: &Program, matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let count = arguments.len();

@@ -25,19 +25,19 @@ pub const VERB: Verb =
     Verb::new("del [options] <key> [range_end]", "Removes the specified key or range of keys [key, range_end)")
         .flags(&[PREFIX, PREV_KV, FROM, RANGE]);
 
-/// Time to think better of deleting a range that may not have been meant as one.
-const SECOND_THOUGHTS: Duration = Duration::from_secs(2);
+/// The time to cancel a range deletion that may be unintended.
+const RANGE_DELAY: Duration = Duration::from_secs(2);
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let request = request(matches)?;
-    if needs_second_thoughts(matches, &request) {
+    if needs_delay(matches, &request) {
         let (from, to) = (quote(&request.key), quote(&request.range_end));
-        out::complain(format_args!(
+        out::error_line(format_args!(
             "Warning: Keys between {from} and {to} will be deleted. Please interrupt the command \
              within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay."
         ));
-        tokio::time::sleep(SECOND_THOUGHTS).await;
+        tokio::time::sleep(RANGE_DELAY).await;
     }
     let session = Session::open(matches).await?;
     let response = session.timed().delete(request).await?;
@@ -70,7 +70,7 @@ pub fn request(matches: &ArgMatches) -> Result<DeleteRangeRequest> {
 }
 
 /// Whether the range came as two arguments, without `--range`.
-fn needs_second_thoughts(matches: &ArgMatches, request: &DeleteRangeRequest) -> bool {
+fn needs_delay(matches: &ArgMatches, request: &DeleteRangeRequest) -> bool {
     let by_flag = PREFIX.is_on(matches) || FROM.is_on(matches) || RANGE.is_on(matches);
     !by_flag && !request.range_end.is_empty()
 }
@@ -88,7 +88,7 @@ mod tests {
             let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();
             let matches = parse_alone(&VERB, &words).unwrap();
             let request = request(&matches).unwrap();
-            assert_eq!(needs_second_thoughts(&matches, &request), waits, "{line}");
+            assert_eq!(needs_delay(&matches, &request), waits, "{line}");
         }
     }
 }

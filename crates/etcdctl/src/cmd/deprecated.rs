@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::out;
 
-/// For commands that etcdctl had until 3.5: says that they are here now.
-pub fn advertise(command: &str) {
-    out::complain(format_args!("Deprecated: Use `etcdutl {command}` instead.\n"));
+/// Prints the notice that a command has moved to etcdutl.
+pub fn print_deprecation(command: &str) {
+    out::error_line(format_args!("Deprecated: Use `etcdutl {command}` instead.\n"));
 }
 
-/// How long etcdctl waits for what a running process holds. In 3.5 it waits without end.
-pub const PATIENCE_OF_ETCDCTL: Option<Duration> = Some(Duration::from_secs(10));
+/// How long these commands wait for a locked file. etcdctl 3.5 waits forever.
+pub const LOCK_TIMEOUT: Option<Duration> = Some(Duration::from_secs(10));

@@ -1,4 +1,4 @@
-//! `downgrade`: to the minor version before.
+//! `downgrade`: downgrades the cluster to the previous minor version.
 
 use clap::ArgMatches;
 

@@ -1,11 +1,11 @@
-//! `elect`: stands for election with a proposal, or tells who is elected.
+//! `elect`: campaigns in an election, or observes its leader.
 
 use clap::ArgMatches;
 use proto::etcdserverpb::{RangeResponse, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
 
-use super::turn::{Place, Signals, first, prefix_of};
+use super::queue::{Signals, Waiter, first, prefix_of};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -13,14 +13,14 @@ use crate::print::Answer;
 use crate::verb::{Verb, arguments};
 
 const LISTEN: Flag = Flag::switch("listen", "observation mode").short('l');
-/// How long a candidate may be out of reach, in seconds.
+/// The TTL of a candidate's lease, in seconds.
 const TTL: i64 = 60;
 
 /// The command.
 pub const VERB: Verb =
     Verb::new("elect <election-name> [proposal]", "Observes and participates in leader election").flags(&[LISTEN]);
 
-/// Runs it until it is told to stop.
+/// Runs the command until it receives a signal.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let listen = LISTEN.is_on(matches);
@@ -35,19 +35,19 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 async fn campaign(session: &Session, name: &[u8], proposal: &[u8]) -> Result<()> {
     let mut signals = Signals::listen()?;
-    let mut place = signals.or(Place::take(&session.client, name, TTL, proposal)).await?;
-    let led = lead(session, &mut signals, &mut place).await;
-    let left = place.leave(&mut signals).await;
+    let mut waiter = signals.or(Waiter::enqueue(&session.client, name, TTL, proposal)).await?;
+    let led = lead(session, &mut signals, &mut waiter).await;
+    let left = waiter.leave(&mut signals).await;
     led.and(left)
 }
 
-async fn lead(session: &Session, signals: &mut Signals, place: &mut Place) -> Result<()> {
+async fn lead(session: &Session, signals: &mut Signals, waiter: &mut Waiter) -> Result<()> {
     let expired = || Failure::new(Exit::Error, "elect: session expired");
-    let turn = signals.or(place.turn()).await?.ok_or_else(expired)?;
+    let turn = signals.or(waiter.turn()).await?.ok_or_else(expired)?;
     session.style.show(&Answer::Get(turn.own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
-        () = place.lost() => Err(expired()),
+        () = waiter.lost() => Err(expired()),
     }
 }
 
@@ -59,7 +59,7 @@ async fn observe(session: &Session, name: &[u8]) -> Result<()> {
     }
 }
 
-/// Shows each leader and what it proclaims, for ever.
+/// Prints each leader and its proposals indefinitely.
 async fn follow(session: &Session, name: &[u8]) -> Result<()> {
     loop {
         let found = first(&session.client, name).await?;
@@ -71,11 +71,11 @@ async fn follow(session: &Session, name: &[u8]) -> Result<()> {
                 None => continue,
             },
         };
-        reign(session, leader).await?;
+        follow_leader(session, leader).await?;
     }
 }
 
-/// The first candidate there will be; none if a compaction has come in between.
+/// Waits for the first candidate. Returns `None` if a compaction cancels the watch.
 async fn first_after(session: &Session, name: &[u8], revision: i64) -> Result<Option<RangeResponse>> {
     let prefix = prefix_of(name);
     let mut watcher = session.client.watch(WatchCreateRequest {
@@ -97,8 +97,8 @@ async fn first_after(session: &Session, name: &[u8], revision: i64) -> Result<Op
     }
 }
 
-/// Shows what a leader proclaims until its key is gone.
-async fn reign(session: &Session, leader: RangeResponse) -> Result<()> {
+/// Prints a leader's proposals until its key is deleted.
+async fn follow_leader(session: &Session, leader: RangeResponse) -> Result<()> {
     let (key, revision) = {
         let kv: &KeyValue = &leader.kvs[0];
         (kv.key.clone(), leader.header.as_ref().map_or(0, |header| header.revision))

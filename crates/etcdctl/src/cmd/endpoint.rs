@@ -1,7 +1,6 @@
-//! `endpoint`: how each of the endpoints is.
+//! `endpoint`: health, status and hash of each endpoint.
 //!
-//! Every endpoint is asked by a client of its own, because each speaks for
-//! itself.
+//! Each endpoint gets its own client, because the results are specific to one member.
 
 use std::time::Instant;
 
@@ -69,8 +68,7 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
     Ok(())
 }
 
-/// An endpoint is healthy when it answers a linearizable read, allowed or not,
-/// and no alarm is raised.
+/// An endpoint is healthy if a linearizable read succeeds or is denied permission, and no alarm is active.
 async fn check(endpoint: String, client: client::Result<Client>) -> Health {
     let client = match client {
         Ok(client) => client,
@@ -78,7 +76,7 @@ async fn check(endpoint: String, client: client::Result<Client>) -> Health {
             return Health { endpoint, error: error.to_string(), took: String::new() };
         }
     };
-    let begun = Instant::now();
+    let started = Instant::now();
     let read = client.range(RangeRequest { key: "health".into(), ..RangeRequest::default() });
     let error = match read.await {
         Err(error) if !error.says("etcdserver: permission denied") => {
@@ -87,7 +85,7 @@ async fn check(endpoint: String, client: client::Result<Client>) -> Health {
         }
         _ => String::new(),
     };
-    let took = go::Duration::from(begun.elapsed()).to_string();
+    let took = go::Duration::from(started.elapsed()).to_string();
     let error = match error.as_str() {
         "" => alarms(&client).await,
         _ => error,
@@ -95,7 +93,7 @@ async fn check(endpoint: String, client: client::Result<Client>) -> Health {
     Health { endpoint, error, took }
 }
 
-/// What the raised alarms say; empty when there are none.
+/// Describes the active alarms. Empty if there are none.
 async fn alarms(client: &Client) -> String {
     let Ok(response) = client.alarm_list().await else {
         return "Unable to fetch the alarm list".to_owned();
@@ -120,12 +118,12 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
     let mut all = Vec::new();
     let mut failed = false;
     for endpoint in endpoints(&session, matches).await? {
-        let asked = async { session.timed().at(&endpoint)?.status().await };
-        match asked.await {
+        let call = async { session.timed().at(&endpoint)?.status().await };
+        match call.await {
             Ok(response) => all.push((endpoint, response)),
             Err(error) => {
                 log::troubles(troubles(&error));
-                out::complain(format_args!("Failed to get the status of endpoint {endpoint} ({error})"));
+                out::error_line(format_args!("Failed to get the status of endpoint {endpoint} ({error})"));
                 failed = true;
             }
         }
@@ -144,12 +142,12 @@ pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
     let mut all = Vec::new();
     let mut failed = None;
     for endpoint in endpoints(&session, matches).await? {
-        let asked = async { session.timed().at(&endpoint)?.hash_kv(revision).await };
-        match asked.await {
+        let call = async { session.timed().at(&endpoint)?.hash_kv(revision).await };
+        match call.await {
             Ok(response) => all.push((endpoint, response)),
             Err(error) => {
                 log::troubles(troubles(&error));
-                out::complain(format_args!("Failed to get the hash of endpoint {endpoint} ({error})"));
+                out::error_line(format_args!("Failed to get the hash of endpoint {endpoint} ({error})"));
                 failed = Some(Failure::new(Exit::Error, error));
             }
         }

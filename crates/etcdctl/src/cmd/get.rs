@@ -15,7 +15,7 @@ use crate::verb::{Verb, arguments};
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const ORDER: Flag = Flag::text("order", "", "Order of results; ASCEND or DESCEND (ASCEND by default)");
 const SORT_BY: Flag = Flag::text("sort-by", "", "Sort target; CREATE, KEY, MODIFY, VALUE, or VERSION");
-/// Most results.
+/// The maximum number of results.
 pub const LIMIT: Flag = Flag::int("limit", "Maximum number of results");
 /// All keys that begin with the argument.
 pub const PREFIX: Flag = Flag::switch("prefix", "Get keys with matching prefix");
@@ -51,7 +51,7 @@ pub const VERB: Verb = Verb::new("get [options] <key> [range_end]", "Gets the ke
     STREAM,
 ]);
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let request = request(matches)?;
     let mut session = Session::open(matches).await?;
@@ -117,8 +117,7 @@ pub fn request(matches: &ArgMatches) -> Result<RangeRequest> {
         min_create_revision: create_revisions.0,
         max_create_revision: create_revisions.1,
     };
-    // Keys come in ascending order anyway; asking for it would only forbid
-    // streaming them.
+    // Ascending key order is the default. Requesting it explicitly would prevent streaming.
     if target == SortTarget::Key && order == SortOrder::Ascend {
         request.sort_order = SortOrder::None.into();
     }
@@ -136,7 +135,7 @@ fn bounds(matches: &ArgMatches, min: &Flag, max: &Flag, name: &str) -> Result<(i
     Ok((min, max))
 }
 
-/// Whether `--consistency` says that one member's own answer is enough.
+/// Whether `--consistency` selects a serializable read.
 pub fn serializable(consistency: &str) -> Result<bool> {
     match consistency {
         "l" => Ok(false),

@@ -1,4 +1,4 @@
-//! `lock`: holds a lock while a program runs, or until it is told to stop.
+//! `lock`: holds a lock while a program runs, or until a signal arrives.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -7,7 +7,7 @@ use std::process::Stdio;
 use clap::ArgMatches;
 use tokio::process::Command;
 
-use super::turn::{Place, Signals};
+use super::queue::{Signals, Waiter};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
@@ -17,54 +17,54 @@ use crate::print::Answer;
 use crate::verb::{Verb, arguments};
 
 const TTL: Flag = Flag::new("ttl", Kind::Int, "10", "timeout for session");
-/// What a time of no length stands for: the default of Go's sessions, not that of the flag.
-const TTL_OF_SESSIONS: i64 = 60;
+/// Replaces a TTL that is not positive. This is the default of Go's sessions, not of the flag.
+const DEFAULT_SESSION_TTL: i64 = 60;
 
 /// The command.
 pub const VERB: Verb = Verb::new("lock <lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock").flags(&[TTL]);
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let Some((name, program)) = arguments.split_first() else {
         return Err(Failure::arguments("lock takes a lock name argument and an optional command to execute"));
     };
-    let ttl = Some(TTL.number(matches)).filter(|&ttl| ttl > 0).unwrap_or(TTL_OF_SESSIONS);
+    let ttl = Some(TTL.number(matches)).filter(|&ttl| ttl > 0).unwrap_or(DEFAULT_SESSION_TTL);
     let session = Session::open(matches).await?;
     let mut signals = Signals::listen()?;
-    let mut place = signals.or(Place::take(&session.client, name, ttl, b"")).await?;
-    let held = hold(&session, &mut signals, &mut place, program).await;
-    // The failure tells more than that the place cannot be given back either.
-    let left = place.leave(&mut signals).await;
+    let mut waiter = signals.or(Waiter::enqueue(&session.client, name, ttl, b"")).await?;
+    let held = hold(&session, &mut signals, &mut waiter, program).await;
+    // If both fail, the first error is more useful than the error from releasing the lock.
+    let left = waiter.leave(&mut signals).await;
     held.and(left)
 }
 
-async fn hold(session: &Session, signals: &mut Signals, place: &mut Place, program: &[Vec<u8>]) -> Result<()> {
-    let Some(turn) = signals.or(place.turn()).await? else {
+async fn hold(session: &Session, signals: &mut Signals, waiter: &mut Waiter, program: &[Vec<u8>]) -> Result<()> {
+    let Some(turn) = signals.or(waiter.turn()).await? else {
         return Err(Failure::new(Exit::Error, "mutex: session is expired"));
     };
     if !program.is_empty() {
-        // As Go's mutex says it: the revision of the answer that gave the lock.
+        // As in Go's mutex, this is the revision of the response that granted the lock.
         let later = turn.own.header.map_or(0, |header| header.revision);
-        let revision = if turn.waited { later } else { place.created };
-        return execute(signals, place, revision, program).await;
+        let revision = if turn.waited { later } else { waiter.created };
+        return execute(signals, waiter, revision, program).await;
     }
     session.style.show(&Answer::Get(turn.own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
-        () = place.lost() => Err(Failure::new(Exit::Error, "session expired")),
+        () = waiter.lost() => Err(Failure::new(Exit::Error, "session expired")),
     }
 }
 
-/// Runs the program, which learns key and revision from its environment; its exit code is ours.
+/// Runs the program with the key and revision in its environment, and passes on its exit code.
 ///
-/// It is the program that ends the lock, as with etcdctl: neither a signal to this process nor the end of the lease stops it.
-async fn execute(signals: &mut Signals, place: &mut Place, revision: i64, program: &[Vec<u8>]) -> Result<()> {
+/// As in etcdctl, neither a signal to this process nor the expiry of the lease stops the program.
+async fn execute(signals: &mut Signals, waiter: &mut Waiter, revision: i64, program: &[Vec<u8>]) -> Result<()> {
     let word = |word: &Vec<u8>| OsStr::from_bytes(word).to_owned();
     let started = Command::new(word(&program[0]))
         .args(program[1..].iter().map(word))
         .stdin(Stdio::null())
-        .env("ETCD_LOCK_KEY", OsStr::from_bytes(&place.key))
+        .env("ETCD_LOCK_KEY", OsStr::from_bytes(&waiter.key))
         .env("ETCD_LOCK_REV", revision.to_string())
         .spawn();
     let mut child = started.map_err(|error| Failure::new(Exit::Error, not_started(&program[0], &error)))?;
@@ -73,7 +73,7 @@ async fn execute(signals: &mut Signals, place: &mut Place, revision: i64, progra
         tokio::select! {
             status = child.wait() => break status?,
             () = signals.next() => {}
-            () = place.lost(), if !is_lost => {
+            () = waiter.lost(), if !is_lost => {
                 is_lost = true;
                 log::line("warn", "the session has expired: the lock is lost while its program runs", &[]);
             }

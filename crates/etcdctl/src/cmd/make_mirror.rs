@@ -1,4 +1,4 @@
-//! `make-mirror`: copies keys to another cluster, and then every change of them.
+//! `make-mirror`: copies keys to another cluster, then replicates their changes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,7 @@ use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::out;
 use crate::password;
-use crate::secure::Secure;
+use crate::secure::TlsFlags;
 use crate::verb::{Verb, arguments};
 
 const PREFIX: Flag = Flag::text("prefix", "", "Key-value prefix to mirror");
@@ -71,14 +71,14 @@ pub const VERB: Verb =
         DEST_PASSWORD,
     ]);
 
-/// Keys that are read at once, as by etcdctl.
+/// Keys per range request, as in etcdctl.
 const KEYS_MAX: i64 = 1000;
-/// Keys that may be on their way to the destination. Their order does not matter before changes are copied.
+/// The maximum number of puts in flight. Their order does not matter during the initial copy.
 const PUTS_MAX: usize = 64;
-/// Time between two lines with the number of copied changes.
-const COUNT_PAUSE: Duration = Duration::from_secs(30);
+/// The interval at which the number of copied changes is printed.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Runs it, until something fails.
+/// Runs the command until an error occurs.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [destination] = arguments.as_slice() else {
@@ -86,7 +86,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let credentials = credentials(&DEST_USER.value(matches), DEST_PASSWORD.value(matches))?;
     let session = Session::open(matches).await?;
-    let secure = Secure {
+    let secure = TlsFlags {
         cert: DEST_CERT.value(matches),
         key: DEST_KEY.value(matches),
         cacert: DEST_CACERT.value(matches),
@@ -102,7 +102,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let ops_max = usize::try_from(MAX_TXN_OPS.count(matches)).unwrap_or(0).max(1);
     let mirror = Mirror { source: session.client.clone(), destination, keys, ops_max, copied };
     let next = match REV.number(matches) {
-        // What was there before is not copied: an earlier run has done it.
+        // Skip the initial copy: an earlier run has done it.
         from @ 2.. => from,
         _ => mirror.copy_all().await? + 1,
     };
@@ -120,15 +120,15 @@ fn credentials(user: &str, password: String) -> Result<Option<Credentials>> {
     Ok(Some(Credentials::User { name: name.to_owned(), password }))
 }
 
-/// Shows from time to time how many changes were copied.
+/// Periodically prints the number of copied changes.
 async fn count(copied: Arc<AtomicU64>) -> Result<()> {
     loop {
-        tokio::time::sleep(COUNT_PAUSE).await;
+        tokio::time::sleep(REPORT_INTERVAL).await;
         out::line(&copied.load(Ordering::Relaxed).to_string())?;
     }
 }
 
-/// Which keys are copied, and what they are called at the destination.
+/// The key prefix at the source and at the destination.
 #[derive(Debug, PartialEq, Eq)]
 struct Keys {
     prefix: Vec<u8>,
@@ -171,7 +171,7 @@ struct Mirror {
 }
 
 impl Mirror {
-    /// Copies all keys as they are at one revision; which.
+    /// Copies all keys at one revision, and returns that revision.
     async fn copy_all(&self) -> Result<i64> {
         let (mut first, end) = self.keys.range();
         let mut revision = 0;
@@ -193,7 +193,7 @@ impl Mirror {
             first = found.kvs.last().map(|last| [&last.key[..], &[0]].concat()).unwrap_or_default();
             for pair in found.kvs {
                 if puts.len() >= PUTS_MAX {
-                    self.ended(puts.join_next().await)?;
+                    self.record_put(puts.join_next().await)?;
                 }
                 let (destination, key) = (self.destination.clone(), self.keys.renamed(&pair.key));
                 let put = PutRequest { key: key.into(), value: pair.value, ..PutRequest::default() };
@@ -204,12 +204,12 @@ impl Mirror {
             }
         }
         while let Some(put) = puts.join_next().await {
-            self.ended(Some(put))?;
+            self.record_put(Some(put))?;
         }
         Ok(revision)
     }
 
-    fn ended(&self, put: Option<std::result::Result<client::Result<()>, tokio::task::JoinError>>) -> Result<()> {
+    fn record_put(&self, put: Option<std::result::Result<client::Result<()>, tokio::task::JoinError>>) -> Result<()> {
         let lost = |error| Failure::new(Exit::Error, error);
         put.transpose().map_err(lost)?.transpose()?;
         self.copied.fetch_add(1, Ordering::Relaxed);
@@ -268,7 +268,7 @@ mod tests {
 
     fn keys(line: &str) -> Result<Keys> {
         let words: Vec<Vec<u8>> = line.split_whitespace().map(Into::into).collect();
-        Keys::of(&parse_alone(&VERB, &words).expect("it is understood"))
+        Keys::of(&parse_alone(&VERB, &words).expect("valid arguments"))
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `member`: who is in the cluster.
+//! `member`: cluster membership.
 
 pub mod add;
 mod peer_urls;

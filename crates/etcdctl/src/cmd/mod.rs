@@ -1,12 +1,11 @@
 //! The commands, one file each.
 //!
-//! A file declares what the command is called and takes ([`Verb`]), checks the
-//! arguments, asks the cluster, and hands the answer to the style. Arguments are
-//! checked before anything is sent, in the order etcdctl checks them.
+//! Each file declares a command ([`Verb`]), checks its arguments, calls the cluster and prints the result. Arguments
+//! are checked before any request, in the same order as in etcd's etcdctl.
 
-pub mod absent;
 pub mod alarm;
 pub mod auth;
+pub mod cancellation;
 pub mod check;
 pub mod compaction;
 pub mod completion;
@@ -18,15 +17,15 @@ pub mod elect;
 pub mod endpoint;
 pub mod get;
 pub mod lease;
-pub mod limit;
 pub mod lock;
 pub mod make_mirror;
 pub mod member;
 pub mod move_leader;
 pub mod options;
 pub mod put;
+pub mod queue;
 pub mod snapshot;
-pub mod turn;
+pub mod stub;
 pub mod txn;
 pub mod version;
 pub mod watch;
@@ -67,7 +66,7 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group { title: "Concurrency commands", verbs: &[lock::VERB, elect::VERB] },
-    Group { title: "Authentication commands", verbs: &[auth::VERB, absent::USER, absent::ROLE] },
+    Group { title: "Authentication commands", verbs: &[auth::VERB, stub::USER, stub::ROLE] },
     Group {
         title: "Utility commands",
         verbs: &[make_mirror::VERB, check::VERB, completion::VERB, version::VERB, options::VERB, HELP],
@@ -78,7 +77,7 @@ const GROUPS: &[Group] = &[
 pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let names: Vec<&str> = path.iter().map(|verb| verb.name()).collect();
     if path.iter().any(|verb| verb.rest == Rest::Anything) {
-        return absent::run(&names);
+        return stub::run(&names);
     }
     match names.as_slice() {
         ["get"] => get::run(matches).await,
@@ -110,8 +109,8 @@ pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
         ["downgrade", "enable"] => downgrade::enable(matches).await,
         ["downgrade", "cancel"] => downgrade::cancel(matches).await,
         ["snapshot", "save"] => snapshot::save::run(matches).await,
-        ["snapshot", "status"] => snapshot::former::status(matches),
-        ["snapshot", "restore"] => snapshot::former::restore(matches),
+        ["snapshot", "status"] => snapshot::legacy::status(matches),
+        ["snapshot", "restore"] => snapshot::legacy::restore(matches),
         ["lock"] => lock::run(matches).await,
         ["elect"] => elect::run(matches).await,
         ["check", "datascale"] => check::datascale::run(matches).await,
@@ -120,6 +119,6 @@ pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
         ["completion"] => completion::run(&ETCDCTL, matches),
         ["version"] => version::run(),
         ["options"] => options::run(),
-        _ => unreachable!("every verb has a line here: {names:?}"),
+        _ => unreachable!("no handler for command: {names:?}"),
     }
 }

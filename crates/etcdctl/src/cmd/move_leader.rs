@@ -1,4 +1,4 @@
-//! `move-leader`: makes another member lead.
+//! `move-leader`: transfers leadership.
 
 use clap::ArgMatches;
 
@@ -12,7 +12,7 @@ use crate::verb::{Verb, arguments};
 pub const VERB: Verb =
     Verb::new("move-leader <transferee-member-id>", "Transfers leadership to another etcd cluster member.");
 
-/// Runs it: finds the leader among the endpoints, and asks it.
+/// Finds the leader among the endpoints and sends it the request.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [target] = arguments.as_slice() else {

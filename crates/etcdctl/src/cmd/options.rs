@@ -10,7 +10,7 @@ use crate::verb::Verb;
 /// The command.
 pub const VERB: Verb = Verb::new("options", "Show the global command-line flags");
 
-/// Runs it.
+/// Runs the command.
 pub fn run() -> Result<()> {
     let flags: Vec<(Flag, &str)> = GLOBAL.iter().map(|flag| (*flag, flag.help)).collect();
     let mut text = "The following options can be passed to any command:\n\n".to_owned();

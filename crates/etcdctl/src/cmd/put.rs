@@ -45,7 +45,7 @@ will store the content of the file to <key>.
     .flags(&[LEASE, PREV_KV, IGNORE_VALUE, IGNORE_LEASE])
 };
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let request = request(matches, read_input)?;
     let session = Session::open(matches).await?;
@@ -81,7 +81,7 @@ pub fn request(matches: &ArgMatches, input: impl Fn() -> Vec<u8>) -> Result<PutR
     })
 }
 
-/// All of standard input. What cannot be read is as good as nothing.
+/// Reads all of standard input. A read error counts as empty input.
 fn read_input() -> Vec<u8> {
     let mut bytes = Vec::new();
     match std::io::stdin().lock().read_to_end(&mut bytes) {

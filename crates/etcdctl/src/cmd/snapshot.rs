@@ -1,7 +1,7 @@
 //! `snapshot`: the data of a member as a file.
 
 mod checksum;
-pub mod former;
+pub mod legacy;
 pub mod save;
 
 use crate::verb::Verb;
@@ -9,6 +9,6 @@ use crate::verb::Verb;
 /// The commands.
 pub const VERB: Verb = Verb::new("snapshot <subcommand>", "Manages etcd node snapshots").verbs(&[
     save::VERB,
-    former::STATUS,
-    former::RESTORE,
+    legacy::STATUS,
+    legacy::RESTORE,
 ]);

@@ -1,7 +1,6 @@
-//! `txn`: guarded operations, typed line by line.
+//! `txn`: reads a transaction from standard input.
 //!
-//! Three paragraphs come from standard input, each ended by an empty line:
-//! guards, what to do when they hold, and what to do otherwise.
+//! The input has three paragraphs, each ended by an empty line: comparisons, success requests and failure requests.
 
 use std::io::BufRead;
 
@@ -48,7 +47,7 @@ The left side of a condition is ver, mod, create, val or lease of a key, and the
     ..Verb::new("txn [options]", "Txn processes all the requests in one transaction").flags(&[INTERACTIVE])
 };
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     if !arguments(matches).is_empty() {
         return Err(Failure::arguments("txn command does not accept argument"));
@@ -65,7 +64,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     prompt("failure requests (get, put, del):")?;
     let failure = paragraph(&mut input, operation)?;
     let request = TxnRequest { compare, success, failure };
-    // As long as it takes: the user was asked to think, so may the cluster.
+    // The command timeout does not apply to transactions.
     let response = session.client.txn(request).await?;
     session.style.show(&Answer::Txn(response))
 }
@@ -74,7 +73,7 @@ fn invalid(text: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::InvalidInput, text)
 }
 
-/// Lines up to an empty one. A line without an end is no line.
+/// Parses lines up to an empty one. An unterminated line counts as EOF.
 fn paragraph<T>(input: &mut impl BufRead, parse: impl Fn(&[u8]) -> Result<T>) -> Result<Vec<T>> {
     let mut all = Vec::new();
     loop {
@@ -144,7 +143,7 @@ fn compare(line: &[u8]) -> Result<Compare> {
     })
 }
 
-/// What was understood of `"key") op "value"`, from the left.
+/// The parts of `"key") op "value"` that could be parsed, from left to right.
 #[derive(Default)]
 struct Parts {
     key: Option<Vec<u8>>,
@@ -185,10 +184,10 @@ fn operation(line: &[u8]) -> Result<RequestOp> {
         return Err(invalid(format!("invalid txn compare request: {shown}")));
     }
     let refused = || invalid(format!("invalid txn request: {shown}"));
-    // Flags may stand in front here too; none of them is known yet.
+    // Flags may precede the command, so none is known yet.
     let at = first_word(words.iter().map(Vec::as_slice), |_| false).ok_or_else(refused)?;
     let name = words.remove(at);
-    // And names may be shortened.
+    // Command names may be abbreviated.
     let verbs = [put::VERB, get::VERB, del::VERB];
     let verb = verbs.iter().find(|verb| verb.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
     let matches = parse_alone(verb, &words).map_err(|_| refused())?;
@@ -205,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guards() {
+    fn comparisons() {
         for (line, target, result, union) in [
             (r#"ver("a") > "0""#, CompareTarget::Version, CompareResult::Greater, TargetUnion::Version(0)),
             (
@@ -218,16 +217,16 @@ mod tests {
             (r#"value("a") != "x y""#, CompareTarget::Value, CompareResult::NotEqual, TargetUnion::Value("x y".into())),
             (r#"lease("a") = "1f""#, CompareTarget::Lease, CompareResult::Equal, TargetUnion::Lease(31)),
         ] {
-            let guard = compare(line.as_bytes()).unwrap();
-            assert_eq!(guard.target(), target, "{line}");
-            assert_eq!(guard.result(), result, "{line}");
-            assert_eq!(guard.key, "a", "{line}");
-            assert_eq!(guard.target_union, Some(union), "{line}");
+            let comparison = compare(line.as_bytes()).unwrap();
+            assert_eq!(comparison.target(), target, "{line}");
+            assert_eq!(comparison.result(), result, "{line}");
+            assert_eq!(comparison.key, "a", "{line}");
+            assert_eq!(comparison.target_union, Some(union), "{line}");
         }
     }
 
     #[test]
-    fn refusals_of_guards() {
+    fn invalid_comparisons() {
         for (line, text) in [
             ("foo", "malformed comparison: foo"),
             (r#"foo("a") = "b""#, r#"malformed comparison: foo("a") = "b" (unknown target foo)"#),
@@ -263,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_operations() {
+    fn invalid_operations() {
         for (line, text) in [
             ("put", "invalid txn compare request: put"),
             ("foo a", "invalid txn request: foo a"),

@@ -1,4 +1,4 @@
-//! `version`: which etcdctl this behaves as.
+//! `version`
 
 use crate::fail::Result;
 use crate::out;
@@ -7,10 +7,10 @@ use crate::verb::Verb;
 /// The command.
 pub const VERB: Verb = Verb::new("version", "Prints the version of etcdctl");
 
-/// The etcdctl whose behaviour this is.
+/// The etcdctl version that this program is compatible with.
 const VERSION: &str = "3.7.1";
 
-/// Runs it. The environment is of no interest.
+/// Runs the command. Environment variables are ignored.
 pub fn run() -> Result<()> {
     out::write(format!("etcdctl version: {VERSION}\nAPI version: {}\n", client::API_VERSION).as_bytes())
 }

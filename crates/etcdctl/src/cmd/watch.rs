@@ -1,9 +1,7 @@
 //! `watch`: shows changes as they happen, or runs a program for each.
 //!
-//! What to watch comes from the arguments or, for both ends, from the
-//! environment, but not from both. After `--` comes a program. With
-//! `--interactive`, standard input gives one such line after the other, each
-//! with flags of its own, and all watches run side by side.
+//! The key and range end come from the arguments or from the environment, but not from both. A program may follow `--`.
+//! With `--interactive`, each input line starts a watch with its own flags, and all watches run concurrently.
 
 use std::io::BufRead;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -44,47 +42,47 @@ const BAD_NUMBER: &str = "bad number of arguments";
 const NO_PROGRAM: &str = "bad number of arguments (found separator --, but no commands)";
 const CONFLICT: &str = "bad number of arguments (found conflicting environment key)";
 
-/// Lines typed ahead of what is done with them.
-const LINES_WAITING_MAX: usize = 16;
-/// Requests for progress that a busy watch may not have seen yet.
-const REQUESTS_WAITING_MAX: usize = 16;
+/// The capacity of the queue of input lines.
+const QUEUED_LINES_MAX: usize = 16;
+/// The capacity of the queue of progress requests.
+const QUEUED_REQUESTS_MAX: usize = 16;
 
-/// Runs it until it is interrupted, or the server ends the watch.
+/// Runs the command until it is interrupted, or the server ends the watch.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
-    let ends = environment()?;
+    let bounds = environment()?;
     if INTERACTIVE.is_on(matches) {
-        return interactive(&Session::open(matches).await?, &ends).await;
+        return interactive(&Session::open(matches).await?, &bounds).await;
     }
     let bare_dashes = std::env::args_os().next_back().is_some_and(|last| last == "--");
-    let job = Job::of(matches, &ends, bare_dashes)?;
+    let job = Job::of(matches, &bounds, bare_dashes)?;
     let session = Session::open(matches).await?;
     let create = job.create.map_err(Failure::arguments)?;
     let mut watcher = watcher(&session, create);
-    while let Some(news) = next(&mut watcher).await {
-        show(&session.style, news, &job.program).await?;
+    while let Some(update) = next(&mut watcher).await {
+        show(&session.style, update, &job.program).await?;
     }
     Err(Failure::new(Exit::Interrupted, "watch is canceled by the server"))
 }
 
-/// A response, and why the watch ends with it, if it does.
-type News = (WatchResponse, Option<String>);
+/// A response, and the cancellation reason if it ends the watch.
+type Update = (WatchResponse, Option<String>);
 
-/// What there is to show next; none when the watch has ended.
-async fn next(watcher: &mut Watcher) -> Option<News> {
+/// The next update, or `None` after the watch has ended.
+async fn next(watcher: &mut Watcher) -> Option<Update> {
     match watcher.next().await {
         Ok(response) => response.map(explained),
         Err(error) => Some(ended(error.to_string())),
     }
 }
 
-/// The end of a watch that was refused or broke: as with etcd's client, the response says nothing else.
-fn ended(why: String) -> News {
+/// The last update of a failed watch. As in etcd's client, the response is otherwise empty.
+fn ended(why: String) -> Update {
     let header = Some(ResponseHeader::default());
     (WatchResponse { header, canceled: true, ..WatchResponse::default() }, Some(why))
 }
 
-fn explained(response: WatchResponse) -> News {
-    // A server gives its reason in words that are a whole error.
+fn explained(response: WatchResponse) -> Update {
+    // The server's reason is already a complete error message.
     if response.canceled && response.compact_revision == 0 && !response.cancel_reason.is_empty() {
         return ended(response.cancel_reason);
     }
@@ -92,7 +90,7 @@ fn explained(response: WatchResponse) -> News {
     (response, why.map(|why| why.to_string()))
 }
 
-/// Key and range end that the environment gives.
+/// The key and range end from the environment.
 fn environment() -> Result<Vec<Vec<u8>>> {
     let variable = |name| {
         let value = std::env::var_os(name).unwrap_or_default();
@@ -106,38 +104,38 @@ fn environment() -> Result<Vec<Vec<u8>>> {
             "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END={range_end}"
         )));
     }
-    let ends = [key, range_end].into_iter();
-    Ok(ends.filter(|end| !end.is_empty()).collect())
+    let bounds = [key, range_end].into_iter();
+    Ok(bounds.filter(|end| !end.is_empty()).collect())
 }
 
-/// What one line asks for.
+/// A parsed watch command.
 #[derive(Debug)]
 struct Job {
-    /// The watch, or why it cannot be: this is found out later than the rest.
+    /// The request, or its error, which is reported after the other checks.
     create: std::result::Result<WatchCreateRequest, String>,
     /// The program to run for each event, if any.
     program: Vec<Vec<u8>>,
 }
 
 impl Job {
-    fn of(matches: &ArgMatches, ends: &[Vec<u8>], bare_dashes: bool) -> Result<Self> {
+    fn of(matches: &ArgMatches, bounds: &[Vec<u8>], bare_dashes: bool) -> Result<Self> {
         let (given, program) = (arguments(matches), program(matches));
         if bare_dashes && program.is_empty() {
             return Err(Failure::arguments(NO_PROGRAM));
         }
-        if given.is_empty() && ends.is_empty() && program.is_empty() {
+        if given.is_empty() && bounds.is_empty() && program.is_empty() {
             return Err(Failure::arguments(BAD_NUMBER));
         }
-        if !given.is_empty() && !ends.is_empty() {
+        if !given.is_empty() && !bounds.is_empty() {
             return Err(Failure::arguments(CONFLICT));
         }
-        let ends = if ends.is_empty() { &given } else { ends };
-        Ok(Self { create: create(matches, ends), program })
+        let bounds = if bounds.is_empty() { &given } else { bounds };
+        Ok(Self { create: create(matches, bounds), program })
     }
 }
 
-fn create(matches: &ArgMatches, ends: &[Vec<u8>]) -> std::result::Result<WatchCreateRequest, String> {
-    let Some(key) = ends.first() else {
+fn create(matches: &ArgMatches, bounds: &[Vec<u8>]) -> std::result::Result<WatchCreateRequest, String> {
+    let Some(key) = bounds.first() else {
         return Err(BAD_NUMBER.to_owned());
     };
     let mut request = WatchCreateRequest {
@@ -147,8 +145,8 @@ fn create(matches: &ArgMatches, ends: &[Vec<u8>]) -> std::result::Result<WatchCr
         progress_notify: PROGRESS_NOTIFY.is_on(matches),
         ..WatchCreateRequest::default()
     };
-    // More than two ends are no range; the key alone is watched.
-    if let [_, range_end] = ends {
+    // With more than two arguments, only the key is watched.
+    if let [_, range_end] = bounds {
         if PREFIX.is_on(matches) {
             return Err("`range_end` and `--prefix` are mutually exclusive".to_owned());
         }
@@ -169,9 +167,9 @@ fn watcher(session: &Session, create: WatchCreateRequest) -> Watcher {
 }
 
 /// Shows one response, and runs the program for each of its events.
-async fn show(style: &Style, (response, why): News, program: &[Vec<u8>]) -> Result<()> {
+async fn show(style: &Style, (response, why): Update, program: &[Vec<u8>]) -> Result<()> {
     if let Some(why) = why {
-        out::complain(format_args!("watch was canceled ({why})"));
+        out::error_line(format_args!("watch was canceled ({why})"));
     }
     let revision = response.header.as_ref().map_or(0, |header| header.revision);
     let is_progress = response.events.is_empty() && !response.canceled && revision != 0;
@@ -184,7 +182,7 @@ async fn show(style: &Style, (response, why): News, program: &[Vec<u8>]) -> Resu
     };
     style.show(&Answer::Watch(response))?;
     for mut command in commands {
-        // On a thread of its own, so that the connection is looked after.
+        // Use a blocking thread, so that the runtime keeps driving the connection.
         let ended = tokio::task::spawn_blocking(move || command.status()).await;
         let ended = ended.map_err(|error| Failure::new(Exit::Error, error))?;
         let why = match ended {
@@ -193,13 +191,13 @@ async fn show(style: &Style, (response, why): News, program: &[Vec<u8>]) -> Resu
             Err(error) => process::not_started(&program[0], &error),
         };
         let words: Vec<String> = program.iter().map(|word| quote(word)).collect();
-        out::complain(format_args!("command [{}] error ({why})", words.join(" ")));
+        out::error_line(format_args!("command [{}] error ({why})", words.join(" ")));
         return Err(Failure::silent(Exit::Error));
     }
     Ok(())
 }
 
-/// The program once for each event, which it finds in its environment.
+/// One command per event, with the event in its environment.
 fn commands(program: &[Vec<u8>], response: &WatchResponse, revision: i64) -> Vec<Command> {
     let word = |word: &Vec<u8>| std::ffi::OsStr::from_bytes(word).to_owned();
     let command = |event: &proto::mvccpb::Event| {
@@ -218,11 +216,11 @@ fn commands(program: &[Vec<u8>], response: &WatchResponse, revision: i64) -> Vec
     response.events.iter().map(command).collect()
 }
 
-/// Does what the lines of standard input say, until there are no more.
-async fn interactive(session: &Session, ends: &[Vec<u8>]) -> Result<()> {
-    let (typed, mut lines) = mpsc::channel(LINES_WAITING_MAX);
-    std::thread::spawn(move || read_lines(&typed));
-    let (ask_progress, _) = broadcast::channel(REQUESTS_WAITING_MAX);
+/// Executes lines from standard input until EOF.
+async fn interactive(session: &Session, bounds: &[Vec<u8>]) -> Result<()> {
+    let (sender, mut lines) = mpsc::channel(QUEUED_LINES_MAX);
+    std::thread::spawn(move || read_lines(&sender));
+    let (ask_progress, _) = broadcast::channel(QUEUED_REQUESTS_MAX);
     let (failed, mut failures) = mpsc::channel(1);
     loop {
         let line: Vec<u8> = tokio::select! {
@@ -237,15 +235,15 @@ async fn interactive(session: &Session, ends: &[Vec<u8>]) -> Result<()> {
             return Err(Failure::new(Exit::InvalidInput, "invalid syntax"));
         };
         match words.first().map(Vec::as_slice) {
-            None => out::complain(format_args!("Invalid command: {shown} (watch and progress supported)")),
+            None => out::error_line(format_args!("Invalid command: {shown} (watch and progress supported)")),
             Some(b"progress") => drop(ask_progress.send(())),
-            Some(b"watch") if words.len() < 2 && ends.is_empty() => {
-                out::complain(format_args!("Invalid command {shown} (command type or key is not provided)"));
+            Some(b"watch") if words.len() < 2 && bounds.is_empty() => {
+                out::error_line(format_args!("Invalid command {shown} (command type or key is not provided)"));
             }
             Some(b"watch") => {
-                let job = parse_line(&words[1..], ends)?;
+                let job = parse_line(&words[1..], bounds)?;
                 match job.create {
-                    Err(error) => out::complain(format_args!("Invalid command {shown} ({error})")),
+                    Err(error) => out::error_line(format_args!("Invalid command {shown} ({error})")),
                     Ok(create) => {
                         let watcher = watcher(session, create);
                         let (style, requests) = (session.style, ask_progress.subscribe());
@@ -259,22 +257,22 @@ async fn interactive(session: &Session, ends: &[Vec<u8>]) -> Result<()> {
                     }
                 }
             }
-            Some(_) => out::complain(format_args!("Invalid command {shown} (only support watch)")),
+            Some(_) => out::error_line(format_args!("Invalid command {shown} (only support watch)")),
         }
     }
 }
 
-fn parse_line(words: &[Vec<u8>], ends: &[Vec<u8>]) -> Result<Job> {
+fn parse_line(words: &[Vec<u8>], bounds: &[Vec<u8>]) -> Result<Job> {
     let bare_dashes = words.last().is_some_and(|last| last == b"--");
     if bare_dashes {
         return Err(Failure::arguments(NO_PROGRAM));
     }
     let matches = parse_alone(&VERB, words).map_err(Failure::arguments)?;
-    Job::of(&matches, ends, false)
+    Job::of(&matches, bounds, false)
 }
 
-/// Sends whole lines without their ends, and then why there are no more.
-fn read_lines(typed: &mpsc::Sender<Result<Vec<u8>>>) {
+/// Sends each line without its newline, and finally the EOF or read error.
+fn read_lines(sender: &mpsc::Sender<Result<Vec<u8>>>) {
     let mut input = std::io::stdin().lock();
     loop {
         let mut line = Vec::new();
@@ -284,7 +282,7 @@ fn read_lines(typed: &mpsc::Sender<Result<Vec<u8>>>) {
             Err(error) => Err(invalid_input(error)),
         };
         let last = read.is_err();
-        if typed.blocking_send(read).is_err() || last {
+        if sender.blocking_send(read).is_err() || last {
             return;
         }
     }
@@ -295,7 +293,7 @@ fn invalid_input(why: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::InvalidInput, text)
 }
 
-/// Shows one watch among others until it ends.
+/// Prints the responses of one interactive watch until it ends.
 async fn follow(
     mut watcher: Watcher,
     style: &Style,
@@ -304,11 +302,11 @@ async fn follow(
 ) -> Result<()> {
     loop {
         tokio::select! {
-            news = next(&mut watcher) => match news {
-                Some(news) => show(style, news, program).await?,
+            update = next(&mut watcher) => match update {
+                Some(update) => show(style, update, program).await?,
                 None => return Ok(()),
             },
-            // Late is as good as never: one request is like another.
+            // Progress requests are all alike, so a lagged receiver sends just one for those it missed.
             request = requests.recv() => match request {
                 Err(broadcast::error::RecvError::Closed) => return Ok(()),
                 _ => watcher.request_progress().await,
@@ -321,22 +319,22 @@ async fn follow(
 mod tests {
     use super::*;
 
-    fn job(line: &[&str], ends: &[&str], bare_dashes: bool) -> Result<Job> {
+    fn job(line: &[&str], bounds: &[&str], bare_dashes: bool) -> Result<Job> {
         let words: Vec<Vec<u8>> = line.iter().map(|word| (*word).into()).collect();
-        let ends: Vec<Vec<u8>> = ends.iter().map(|end| (*end).into()).collect();
-        Job::of(&parse_alone(&VERB, &words).unwrap(), &ends, bare_dashes)
+        let bounds: Vec<Vec<u8>> = bounds.iter().map(|end| (*end).into()).collect();
+        Job::of(&parse_alone(&VERB, &words).unwrap(), &bounds, bare_dashes)
     }
 
     #[test]
-    fn ends_come_from_arguments_or_environment() {
-        let ends = |line: &[&str], ends: &[&str]| {
-            let create = job(line, ends, false).unwrap().create.unwrap();
+    fn bounds_come_from_arguments_or_environment() {
+        let bounds = |line: &[&str], bounds: &[&str]| {
+            let create = job(line, bounds, false).unwrap().create.unwrap();
             (create.key.to_vec(), create.range_end.to_vec())
         };
-        assert_eq!(ends(&["a", "c"], &[]), (b"a".to_vec(), b"c".to_vec()));
-        assert_eq!(ends(&["--rev", "1"], &["a", "c"]), (b"a".to_vec(), b"c".to_vec()));
-        assert_eq!(ends(&["a", "--prefix"], &[]), (b"a".to_vec(), b"b".to_vec()));
-        assert_eq!(ends(&["", "--prefix"], &[]), (vec![0], vec![0]));
+        assert_eq!(bounds(&["a", "c"], &[]), (b"a".to_vec(), b"c".to_vec()));
+        assert_eq!(bounds(&["--rev", "1"], &["a", "c"]), (b"a".to_vec(), b"c".to_vec()));
+        assert_eq!(bounds(&["a", "--prefix"], &[]), (b"a".to_vec(), b"b".to_vec()));
+        assert_eq!(bounds(&["", "--prefix"], &[]), (vec![0], vec![0]));
         let conflict = job(&["b"], &["a"], false).unwrap_err();
         assert_eq!(conflict, Failure::arguments(CONFLICT));
         let conflict = job(&["b", "--", "echo"], &["a"], false).unwrap_err();
@@ -344,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn too_little_or_too_much() {
+    fn invalid_arguments() {
         let failure = job(&[], &[], false).unwrap_err();
         assert_eq!(failure, Failure::arguments(BAD_NUMBER));
         let failure = job(&["a", "--"], &[], true).unwrap_err();

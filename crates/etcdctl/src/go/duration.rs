@@ -21,7 +21,7 @@ const UNITS: [(&str, i64); 8] = [
 const SECOND: i64 = 1_000_000_000;
 
 impl Duration {
-    /// What `time.ParseDuration` makes of the text.
+    /// Equivalent to `time.ParseDuration`.
     pub fn parse(text: &str) -> Result<Self, String> {
         let quoted = quote(text.as_bytes());
         let invalid = || format!("time: invalid duration {quoted}");
@@ -63,7 +63,7 @@ impl Duration {
         Ok(Duration(i64::try_from(total).map_err(|_| invalid())?))
     }
 
-    /// As a span that cannot be negative; what is, becomes nothing.
+    /// Converts to a standard duration. Negative values become zero.
     pub fn to_std(self) -> std::time::Duration {
         std::time::Duration::from_nanos(self.0.max(0).unsigned_abs())
     }
@@ -75,7 +75,7 @@ impl From<std::time::Duration> for Duration {
     }
 }
 
-/// How many bytes at the start are of this kind.
+/// The number of leading bytes that match the predicate.
 fn span(text: &str, is: impl Fn(u8) -> bool) -> usize {
     text.bytes().take_while(|byte| is(*byte)).count()
 }
@@ -88,7 +88,7 @@ fn nanoseconds(number: &str, scale: i128) -> Option<i128> {
     };
     let mut place = scale;
     for digit in fraction.bytes() {
-        // Beyond a nanosecond every digit counts for nothing.
+        // Digits below one nanosecond are ignored.
         if place == 0 {
             break;
         }

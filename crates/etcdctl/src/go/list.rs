@@ -1,11 +1,11 @@
-//! Lists in one text: texts with commas between them, as a line of CSV.
+//! Comma-separated lists in CSV syntax.
 
 const BARE: &str = "bare \" in non-quoted-field";
 const UNCLOSED: &str = "extraneous or missing \" in quoted-field";
 
-/// The texts of the list. One that begins with `"` ends with it, and `""` in it is one `"`.
+/// Parses a list. A field may be quoted with `"`; inside it, `""` is one `"`.
 ///
-/// A line end separates texts too, where etcdctl reads the first line alone.
+/// Newlines also separate fields. etcd's etcdctl reads only the first line.
 pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
     let mut all = Vec::new();
     for (number, line) in text.lines().enumerate() {
@@ -23,7 +23,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
     Ok(all)
 }
 
-/// A text with its length in the line, or where it is wrong and why.
+/// A field and its length in the input, or the offset and reason of an error.
 type Field = Result<(String, usize), (usize, &'static str)>;
 
 fn bare(rest: &str) -> Field {

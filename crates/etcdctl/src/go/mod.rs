@@ -1,8 +1,7 @@
-//! How Go writes and reads things.
+//! Go-compatible formatting and parsing.
 //!
-//! etcdctl's output is a promise to scripts, and much of it is Go's way of
-//! printing: quoted strings, durations, sizes, and the texts of parse errors.
-//! Each file here is one of these, as pure functions. Nothing here knows etcd.
+//! Scripts depend on etcdctl's output, which uses Go's formats for quoted strings, durations, sizes and parse errors.
+//! These are pure functions, independent of etcd.
 
 pub mod duration;
 pub mod list;

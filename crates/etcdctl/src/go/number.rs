@@ -1,9 +1,9 @@
-//! Numbers and booleans as `strconv` reads them, with the same refusals.
+//! Parsing of numbers and booleans, with the rules and errors of `strconv`.
 
 use super::quote;
 
-/// What `strconv.ParseInt` makes of the text in this base; base 0 takes the base
-/// from a prefix (`0x`, `0o`, `0b`, `0`) and allows underscores between digits.
+/// Equivalent to `strconv.ParseInt`. Base 0 takes the base from a prefix (`0x`, `0o`, `0b`, `0`) and allows underscores
+/// between digits.
 pub fn parse_int(text: &[u8], base: u32) -> Result<i64, String> {
     let (negative, digits) = match text.split_first() {
         Some((b'-', rest)) => (true, rest),
@@ -11,60 +11,60 @@ pub fn parse_int(text: &[u8], base: u32) -> Result<i64, String> {
         _ => (false, text),
     };
     let signed = |magnitude: u128| {
-        let magnitude = i128::try_from(magnitude).map_err(|_| Refusal::Range)?;
+        let magnitude = i128::try_from(magnitude).map_err(|_| ParseError::Range)?;
         let value = if negative { -magnitude } else { magnitude };
-        i64::try_from(value).map_err(|_| Refusal::Range)
+        i64::try_from(value).map_err(|_| ParseError::Range)
     };
     let value = magnitude(digits, base).and_then(signed);
-    value.map_err(|refusal| refusal.text("ParseInt", text))
+    value.map_err(|error| error.text("ParseInt", text))
 }
 
-/// What `strconv.ParseUint` makes of the text in this base.
+/// Equivalent to `strconv.ParseUint`.
 pub fn parse_uint(text: &[u8], base: u32) -> Result<u64, String> {
-    let unsigned = |magnitude: u128| u64::try_from(magnitude).map_err(|_| Refusal::Range);
+    let unsigned = |magnitude: u128| u64::try_from(magnitude).map_err(|_| ParseError::Range);
     let value = magnitude(text, base).and_then(unsigned);
-    value.map_err(|refusal| refusal.text("ParseUint", text))
+    value.map_err(|error| error.text("ParseUint", text))
 }
 
-/// What `strconv.ParseBool` makes of the text.
+/// Equivalent to `strconv.ParseBool`.
 pub fn parse_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        _ => Err(Refusal::Syntax.text("ParseBool", text.as_bytes())),
+        _ => Err(ParseError::Syntax.text("ParseBool", text.as_bytes())),
     }
 }
 
 #[derive(Clone, Copy)]
-enum Refusal {
+enum ParseError {
     Syntax,
     Range,
 }
 
-impl Refusal {
+impl ParseError {
     fn text(self, function: &str, text: &[u8]) -> String {
         let why = match self {
-            Refusal::Syntax => "invalid syntax",
-            Refusal::Range => "value out of range",
+            ParseError::Syntax => "invalid syntax",
+            ParseError::Range => "value out of range",
         };
         format!("strconv.{function}: parsing {}: {why}", quote(text))
     }
 }
 
-fn magnitude(digits: &[u8], base: u32) -> Result<u128, Refusal> {
-    let text = std::str::from_utf8(digits).map_err(|_| Refusal::Syntax)?;
+fn magnitude(digits: &[u8], base: u32) -> Result<u128, ParseError> {
+    let text = std::str::from_utf8(digits).map_err(|_| ParseError::Syntax)?;
     let (base, text) = match base {
         0 => prefixed(text)?,
         base => (base, text.to_owned()),
     };
     if text.is_empty() || !text.chars().all(|character| character.is_digit(base)) {
-        return Err(Refusal::Syntax);
+        return Err(ParseError::Syntax);
     }
-    u128::from_str_radix(&text, base).map_err(|_| Refusal::Range)
+    u128::from_str_radix(&text, base).map_err(|_| ParseError::Range)
 }
 
 /// The base a prefix names, and the digits without it and without underscores.
-fn prefixed(text: &str) -> Result<(u32, String), Refusal> {
+fn prefixed(text: &str) -> Result<(u32, String), ParseError> {
     let lower = text.to_ascii_lowercase();
     let (base, digits) = match lower.as_bytes() {
         [b'0', b'x', ..] => (16, &lower[2..]),
@@ -73,11 +73,11 @@ fn prefixed(text: &str) -> Result<(u32, String), Refusal> {
         [b'0', _, ..] => (8, &lower[1..]),
         _ => (10, &lower[..]),
     };
-    // An underscore stands between digits, or between prefix and digit.
+    // An underscore must be between digits, or between prefix and digit.
     let doubled = digits.contains("__") || digits.ends_with('_');
     let leading = digits.starts_with('_') && base == 10;
     if doubled || leading {
-        return Err(Refusal::Syntax);
+        return Err(ParseError::Syntax);
     }
     Ok((base, digits.replace('_', "")))
 }

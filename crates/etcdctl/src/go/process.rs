@@ -1,4 +1,4 @@
-//! How programs end, or do not start, in the words of `os/exec`, and errors of the system in those of `syscall`.
+//! Exit statuses, spawn errors and OS errors, formatted as by Go's `os/exec` and `syscall`.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_have_gos_words() {
+    fn exit_statuses_match_go() {
         const DUMPED: i32 = 0x80;
         for (raw, text) in [
             (0, "exit status 0"),
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_start_has_gos_words() {
+    fn spawn_errors_match_go() {
         let missing = io::Error::from_raw_os_error(2);
         assert_eq!(not_started(b"nope", &missing), "exec: \"nope\": executable file not found in $PATH");
         assert_eq!(not_started(b"/nope", &missing), "fork/exec /nope: no such file or directory");

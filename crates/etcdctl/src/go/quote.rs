@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 /// Bytes between double quotes, with Go's escapes.
 ///
-/// Printable characters stay; bytes that are no UTF-8 become `\xNN`.
+/// Printable characters are kept. Invalid UTF-8 bytes become `\xNN`.
 pub fn quote(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len() + 2);
     out.push('"');
@@ -41,7 +41,7 @@ fn escape(out: &mut String, character: char) {
 }
 
 fn push(out: &mut String, text: std::fmt::Arguments<'_>) {
-    out.write_fmt(text).expect("a string takes everything");
+    out.write_fmt(text).expect("writing to a String cannot fail");
 }
 
 /// Letters, marks, numbers, punctuation, symbols and the space.
@@ -49,8 +49,8 @@ fn is_printable(character: char) -> bool {
     if character.is_ascii() {
         return (' '..='~').contains(&character);
     }
-    // The standard library's notion is the same, but it would escape a
-    // combining mark at the start of a string; so something stands before it.
+    // The standard library uses the same definition, but escapes a combining mark at the start of a string. Hence the
+    // leading letter.
     let text: String = ['a', character].iter().collect();
     text.escape_debug().count() == 2
 }
@@ -58,8 +58,7 @@ fn is_printable(character: char) -> bool {
 /// Reads a Go string literal at the start of `text`: quoted with `"`, or with
 /// a backquote, between which nothing is escaped.
 ///
-/// Gives the bytes it stands for and what follows. None when there is no whole
-/// and valid literal.
+/// Returns the decoded bytes and the remaining input, or `None` if the literal is incomplete or invalid.
 pub fn unquote_prefix(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let (mark, mut rest) = text.split_first()?;
     match mark {
@@ -85,7 +84,7 @@ pub fn unquote_prefix(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
-/// One escape, after its backslash. Gives what follows.
+/// Decodes one escape, after its backslash. Returns the remaining input.
 fn unescape<'a>(out: &mut Vec<u8>, text: &'a [u8]) -> Option<&'a [u8]> {
     let (kind, rest) = text.split_first()?;
     let plain = match kind {

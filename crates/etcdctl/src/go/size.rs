@@ -2,7 +2,7 @@
 
 const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
 
-/// Bytes with two digits, or one and one after the point: `20 kB`, `2.1 GB`.
+/// Formats a size, with one decimal place for values below 10: `20 kB`, `2.1 GB`.
 pub fn si(bytes: u64) -> String {
     if bytes < 10 {
         return format!("{bytes} B");

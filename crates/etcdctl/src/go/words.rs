@@ -2,9 +2,8 @@
 
 use super::quote::unquote_prefix;
 
-/// The words of a line. `"…"` is a Go literal, `'…'` is taken as it is, and
-/// anything else ends at the next space. A quotation mark without its partner is
-/// passed over.
+/// Splits a line into words. `"…"` is a Go literal, `'…'` is taken verbatim, and any other word ends at whitespace. An
+/// unmatched quote is skipped.
 ///
 /// None when a `"…"` has an escape that Go does not know.
 pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
@@ -39,7 +38,7 @@ pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(words)
 }
 
-/// Where the `"` is that closes the one `text` begins with.
+/// The index of the `"` that closes the one at the start of `text`.
 fn closing_quote(text: &[u8]) -> Option<usize> {
     let mut escaped = false;
     for (at, byte) in text.iter().enumerate().skip(1) {
@@ -53,7 +52,7 @@ fn closing_quote(text: &[u8]) -> Option<usize> {
     None
 }
 
-/// What a regular expression calls `\s`.
+/// Whether the byte matches `\s` in a Go regular expression.
 pub fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0c)
 }

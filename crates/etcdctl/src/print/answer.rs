@@ -9,9 +9,9 @@ use proto::etcdserverpb::{
 
 use super::joining;
 
-/// What a command has learned.
+/// The result of a command.
 #[derive(Clone, Debug)]
-#[allow(clippy::large_enum_variant)] // One lives at a time.
+#[allow(clippy::large_enum_variant)] // Only one value exists at a time.
 pub enum Answer {
     /// `get`
     Get(RangeResponse),
@@ -35,8 +35,8 @@ pub enum Answer {
     Leases(LeaseLeasesResponse),
     /// `member list`
     Members(MemberListResponse),
-    /// `member add`, with what the new member is started with
-    MemberAdd(MemberAddResponse, joining::Joining),
+    /// `member add`, with the settings for the new member
+    MemberAdd(MemberAddResponse, joining::JoinSettings),
     /// `member remove` of this id
     MemberRemove(u64, MemberRemoveResponse),
     /// `member update` of this id
@@ -51,7 +51,7 @@ pub enum Answer {
     HashKv(Vec<(String, HashKvResponse)>),
     /// `move-leader` from one member to another
     MoveLeader(u64, u64, MoveLeaderResponse),
-    /// `downgrade`, and which of its commands
+    /// `downgrade`, with the name of the subcommand
     Downgrade(&'static str, DowngradeResponse),
     /// `alarm list`
     Alarms(AlarmResponse),
@@ -59,14 +59,13 @@ pub enum Answer {
     Auth(AuthStatusResponse),
 }
 
-/// How one endpoint is.
+/// The health of one endpoint.
 #[derive(Clone, Debug)]
 pub struct Health {
     /// The endpoint as given.
     pub endpoint: String,
     /// Why it is unhealthy; empty when it is healthy.
     pub error: String,
-    /// How long it took to find out, as Go prints durations; empty when it could
-    /// not be tried.
+    /// The duration of the check in Go's format. Empty if no check was attempted.
     pub took: String,
 }

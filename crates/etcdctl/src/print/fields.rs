@@ -13,7 +13,7 @@ use super::{Answer, rows};
 use crate::fail::Result;
 use crate::go::quote;
 
-/// The answer, field by field; ids in hexadecimal if wished.
+/// Formats an answer field by field. `hex` prints ids in hexadecimal.
 pub fn text(answer: &Answer, hex: bool) -> Result<String> {
     let mut out = Fields { text: String::new(), hex };
     match answer {
@@ -101,7 +101,7 @@ struct Fields {
 
 impl Fields {
     fn field(&mut self, name: &str, value: impl Display) {
-        writeln!(self.text, "\"{name}\" : {value}").expect("a string takes everything");
+        writeln!(self.text, "\"{name}\" : {value}").expect("writing to a String cannot fail");
     }
 
     fn quoted(&mut self, name: &str, bytes: &[u8]) {
@@ -124,7 +124,7 @@ impl Fields {
         }
     }
 
-    /// A blank line after each of many.
+    /// Ends a list item with a blank line.
     fn end(&mut self) {
         self.text.push('\n');
     }
@@ -133,7 +133,7 @@ impl Fields {
         let header = header.copied().unwrap_or_default();
         self.member("ClusterID", header.cluster_id);
         self.member("MemberID", header.member_id);
-        // Answers that are not about keys have none.
+        // Responses that do not concern keys have no revision.
         if header.revision > 0 {
             self.field("Revision", header.revision);
         }
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_before() {
+    fn a_put_with_the_previous_pair() {
         let answer = Answer::Put(PutResponse {
             header: header(9),
             prev_kv: Some(KeyValue {
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn no_revision_where_there_is_none() {
+    fn a_zero_revision_is_omitted() {
         let answer = Answer::Members(MemberListResponse { header: header(0), members: Vec::new() });
         assert_eq!(text(&answer, false).unwrap(), "\"ClusterID\" : 16\n\"MemberID\" : 32\n\"RaftTerm\" : 3\n");
     }

@@ -1,4 +1,4 @@
-//! What a member that was added has to be started with.
+//! The settings for starting a newly added member.
 
 use std::fmt;
 
@@ -8,25 +8,25 @@ use crate::go::quote;
 
 /// The settings of a new member, shown as the variables that etcd reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joining {
+pub struct JoinSettings {
     name: String,
     cluster: String,
     peer_urls: String,
 }
 
-impl Joining {
-    /// For the member with this id among `members`, which is to have this name. Its URLs are shown as they were typed.
+impl JoinSettings {
+    /// The settings for member `id` of `members`, under the given name. `peer_urls` is printed as typed.
     pub fn new(id: u64, name: &str, peer_urls: &str, members: &[Member]) -> Self {
         let pairs = members.iter().flat_map(|member| {
             let name = if member.id == id { name } else { &member.name };
             member.peer_urls.iter().map(move |url| format!("{name}={url}"))
         });
         let cluster = pairs.collect::<Vec<String>>().join(",");
-        Joining { name: name.to_owned(), cluster, peer_urls: peer_urls.to_owned() }
+        JoinSettings { name: name.to_owned(), cluster, peer_urls: peer_urls.to_owned() }
     }
 }
 
-impl fmt::Display for Joining {
+impl fmt::Display for JoinSettings {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quoted = |text: &str| quote(text.as_bytes());
         writeln!(out, "ETCD_NAME={}", quoted(&self.name))?;

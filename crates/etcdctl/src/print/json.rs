@@ -12,7 +12,7 @@ use proto::mvccpb::{Event, KeyValue};
 use super::object::{Object, array, base64, slice, string};
 use super::{Answer, Health};
 
-/// The answer with a line end. Only members know hexadecimal ids here.
+/// Formats an answer as one line. `hex` affects only membership responses.
 pub fn line(answer: &Answer, hex: bool) -> String {
     let mut text = match answer {
         Answer::Get(response) => get(response),
@@ -57,7 +57,7 @@ pub fn line(answer: &Answer, hex: bool) -> String {
             with_header(response.header.as_ref()).list("alarms", &response.alarms, alarm).finish()
         }
         Answer::Auth(response) => with_header(response.header.as_ref())
-            .truth("enabled", response.enabled)
+            .boolean("enabled", response.enabled)
             .number("authRevision", response.auth_revision)
             .finish(),
     };
@@ -107,7 +107,7 @@ fn pair(pair: &KeyValue) -> String {
 fn get(response: &RangeResponse) -> String {
     with_header(response.header.as_ref())
         .list("kvs", &response.kvs, pair)
-        .truth("more", response.more)
+        .boolean("more", response.more)
         .number("count", response.count)
         .finish()
 }
@@ -125,7 +125,7 @@ fn delete(response: &DeleteRangeResponse) -> String {
 
 fn txn(response: &TxnResponse) -> String {
     with_header(response.header.as_ref())
-        .truth("succeeded", response.succeeded)
+        .boolean("succeeded", response.succeeded)
         .list("responses", &response.responses, op)
         .finish()
 }
@@ -163,12 +163,12 @@ fn event(event: &Event) -> String {
         .finish()
 }
 
-/// The members there are, behind the one that the answer is about.
-fn members(header: Option<ResponseHeader>, about: Option<&Member>, all: &[Member], hex: bool) -> String {
+/// A membership response: the header, the added member if any, and all members.
+fn members(header: Option<ResponseHeader>, added: Option<&Member>, all: &[Member], hex: bool) -> String {
     let header = header.map(|header| if hex { hex_header(&header) } else { self::header(&header) });
     Object::new()
         .maybe("header", header)
-        .maybe("member", about.map(|about| member(about, hex)))
+        .maybe("member", added.map(|added| member(added, hex)))
         .list("members", all, |item| member(item, hex))
         .finish()
 }
@@ -179,7 +179,7 @@ fn member(member: &Member, hex: bool) -> String {
     id.text("name", &member.name)
         .list("peerURLs", &member.peer_urls, |url| string(url))
         .list("clientURLs", &member.client_urls, |url| string(url))
-        .truth("isLearner", member.is_learner)
+        .boolean("isLearner", member.is_learner)
         .finish()
 }
 
@@ -198,7 +198,7 @@ fn of_endpoint(endpoint: &str, name: &str, response: &str) -> String {
 
 fn status(response: &StatusResponse) -> String {
     let downgrade = response.downgrade_info.as_ref().map(|downgrade| {
-        Object::new().truth("enabled", downgrade.enabled).text("targetVersion", &downgrade.target_version).finish()
+        Object::new().boolean("enabled", downgrade.enabled).text("targetVersion", &downgrade.target_version).finish()
     });
     with_header(response.header.as_ref())
         .text("version", &response.version)
@@ -209,7 +209,7 @@ fn status(response: &StatusResponse) -> String {
         .number("raftAppliedIndex", response.raft_applied_index)
         .list("errors", &response.errors, |error| string(error))
         .number("dbSizeInUse", response.db_size_in_use)
-        .truth("isLearner", response.is_learner)
+        .boolean("isLearner", response.is_learner)
         .text("storageVersion", &response.storage_version)
         .number("dbSizeQuota", response.db_size_quota)
         .maybe("downgradeInfo", downgrade)
@@ -291,7 +291,7 @@ mod tests {
         );
     }
 
-    /// Lists that Go has never filled are none; leases have a list that was made.
+    /// Go prints nil slices as `null`. The list of leases is never nil.
     #[test]
     fn empty_lists() {
         for answer in [Answer::Status(Vec::new()), Answer::HashKv(Vec::new()), Answer::Health(Vec::new())] {
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_an_empty_object() {
+    fn an_empty_response_is_an_empty_object() {
         let answer = Answer::MoveLeader(1, 2, MoveLeaderResponse { header: None });
         assert_eq!(line(&answer, false), "{}\n");
     }

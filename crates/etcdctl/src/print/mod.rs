@@ -1,9 +1,8 @@
-//! Showing what a command has learned.
+//! Output formatting.
 //!
-//! An [`Answer`] is what came back; a [`Style`] says how it is wished for. One
-//! file here is one format, a function from answer to bytes that neither asks
-//! nor decides anything else. Not every format can show every answer: then the
-//! command fails with etcdctl's words, after the fact.
+//! An [`Answer`] is the result of a command, and a [`Style`] selects its format. Each format is a pure function from
+//! answer to bytes. If a format does not support an answer, the command fails with etcdctl's message, after its request
+//! has taken effect.
 
 mod answer;
 mod fields;
@@ -27,8 +26,8 @@ impl Style {
     pub fn show(&self, answer: &Answer) -> Result<()> {
         let bytes = match self.format {
             Format::Simple => {
-                for line in simple::complaints(answer) {
-                    out::complain(format_args!("{line}"));
+                for line in simple::error_lines(answer) {
+                    out::error_line(format_args!("{line}"));
                 }
                 simple::bytes(answer, self)
             }

@@ -1,7 +1,7 @@
 //! A JSON object, field after field, as Go's encoder writes it.
 //!
-//! Go omits what is zero, keeps the order of the fields, writes 64-bit numbers
-//! as numbers and escapes what HTML would read. `serde_json` supplies strings.
+//! Go omits zero values, keeps the field order, writes 64-bit integers as numbers and escapes HTML characters.
+//! `serde_json` encodes the strings.
 
 use std::fmt::{Display, Write};
 
@@ -15,7 +15,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// Without fields yet.
+    /// An empty object.
     pub fn new() -> Self {
         Self::default()
     }
@@ -23,7 +23,7 @@ impl Object {
     /// A field whose value is JSON already.
     pub fn raw(mut self, name: &str, json: impl Display) -> Self {
         let separator = if self.text.is_empty() { '{' } else { ',' };
-        write!(self.text, "{separator}\"{name}\":{json}").expect("a string takes everything");
+        write!(self.text, "{separator}\"{name}\":{json}").expect("writing to a String cannot fail");
         self
     }
 
@@ -43,12 +43,12 @@ impl Object {
         self.raw(name, number)
     }
 
-    /// True, unless it is false.
-    pub fn truth(self, name: &str, value: bool) -> Self {
+    /// A boolean, unless it is false.
+    pub fn boolean(self, name: &str, value: bool) -> Self {
         if value { self.raw(name, true) } else { self }
     }
 
-    /// A text, unless it is empty.
+    /// A string, unless it is empty.
     pub fn text(self, name: &str, text: &str) -> Self {
         if text.is_empty() {
             return self;
@@ -82,13 +82,13 @@ impl Object {
     }
 }
 
-/// A list, also when it is empty.
+/// A list, which is `[]` if empty.
 pub fn array<T>(items: &[T], json: impl Fn(&T) -> String) -> String {
     let items: Vec<String> = items.iter().map(json).collect();
     format!("[{}]", items.join(","))
 }
 
-/// A list as Go's encoder writes a slice that was never filled: `null` when it is empty.
+/// A list, which is `null` if empty, like a nil slice in Go.
 pub fn slice<T>(items: &[T], json: impl Fn(&T) -> String) -> String {
     if items.is_empty() { "null".to_owned() } else { array(items, json) }
 }
@@ -106,7 +106,7 @@ pub fn string(text: &str) -> String {
         match character {
             '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
                 let code = u32::from(character);
-                write!(out, "\\u{code:04x}").expect("a string takes everything");
+                write!(out, "\\u{code:04x}").expect("writing to a String cannot fail");
             }
             character => out.push(character),
         }
@@ -123,7 +123,7 @@ mod tests {
         let object = Object::new()
             .number("a", 0u64)
             .number("b", -1i64)
-            .truth("c", false)
+            .boolean("c", false)
             .text("d", "")
             .bytes("e", b"\xff")
             .list("f", &[] as &[u8], u8::to_string)

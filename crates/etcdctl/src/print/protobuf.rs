@@ -1,4 +1,4 @@
-//! `--write-out=protobuf`: the message, and nothing after it.
+//! `--write-out=protobuf`: the encoded message, without a trailing newline.
 
 use prost::Message;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
@@ -24,7 +24,7 @@ pub fn bytes(answer: &Answer) -> Result<Vec<u8>> {
         Answer::MoveLeader(_, _, response) => Ok(response.encode_to_vec()),
         Answer::Alarms(response) => Ok(response.encode_to_vec()),
         Answer::Auth(response) => Ok(response.encode_to_vec()),
-        // Go's client wraps these, and the wire form of its wrapper is that of the header in it.
+        // Go's client wraps these responses in types that encode only the header.
         Answer::Grant(response) => Ok(header(response.header)),
         Answer::KeepAlive(response) => Ok(header(response.header)),
         Answer::TimeToLive(response, _) => Ok(header(response.header)),
@@ -34,7 +34,7 @@ pub fn bytes(answer: &Answer) -> Result<Vec<u8>> {
     }
 }
 
-/// What etcdctl keeps of a watch response.
+/// The fields of a watch response that etcdctl prints.
 fn watch(response: &WatchResponse) -> WatchResponse {
     WatchResponse { watch_id: 0, cancel_reason: String::new(), fragment: false, ..response.clone() }
 }
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn of_leases_there_is_the_header() {
+    fn lease_responses_encode_only_the_header() {
         let header = Some(ResponseHeader { revision: 5, ..ResponseHeader::default() });
         let granted = Answer::Grant(LeaseGrantResponse { header, id: 7, ..LeaseGrantResponse::default() });
         assert_eq!(bytes(&granted).unwrap(), [0x18, 5]);

@@ -1,5 +1,4 @@
-//! Answers that are tables by nature, shared by the simple format (joined by
-//! commas) and the table format.
+//! Tabular results, shared by the simple format (joined by commas) and the table format.
 
 use proto::etcdserverpb::{AlarmType, HashKvResponse, MemberListResponse, StatusResponse};
 
@@ -10,7 +9,7 @@ use super::Health;
 /// Titles and rows, all of the same width.
 #[derive(Debug)]
 pub struct Table {
-    /// Titles, as etcdctl writes them before they become capitals.
+    /// The column titles, before conversion to upper case.
     pub titles: Vec<&'static str>,
     /// Rows of cells.
     pub rows: Vec<Vec<String>>,

@@ -1,4 +1,4 @@
-//! `--write-out=simple`: lines for people and pipes.
+//! `--write-out=simple`: plain text.
 
 use std::fmt::Write as _;
 
@@ -79,17 +79,17 @@ fn cluster(header: Option<ResponseHeader>) -> u64 {
     header.map_or(0, |header| header.cluster_id)
 }
 
-/// What is said on standard error about the answer.
-pub fn complaints(answer: &Answer) -> Vec<String> {
+/// The lines to print on standard error for an answer.
+pub fn error_lines(answer: &Answer) -> Vec<String> {
     let Answer::Health(all) = answer else {
         return Vec::new();
     };
     let unhealthy = all.iter().filter(|health| !health.error.is_empty());
-    let complaint = |health: &super::Health| {
+    let error_line = |health: &super::Health| {
         let (endpoint, error) = (&health.endpoint, &health.error);
         format!("{endpoint} is unhealthy: failed to commit proposal: {error}")
     };
-    unhealthy.map(complaint).collect()
+    unhealthy.map(error_line).collect()
 }
 
 struct Lines<'a> {
@@ -114,7 +114,7 @@ impl Lines<'_> {
         if self.style.hex {
             let mut text = String::with_capacity(bytes.len() * 4);
             for byte in bytes {
-                write!(text, "\\x{byte:02x}").expect("a string takes everything");
+                write!(text, "\\x{byte:02x}").expect("writing to a String cannot fail");
             }
             self.bytes.extend_from_slice(text.as_bytes());
         } else {
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn events_with_what_was_before() {
+    fn events_with_previous_pairs() {
         let answer = Answer::Watch(WatchResponse {
             events: vec![
                 Event { kv: Some(pair("a", "2")), prev_kv: Some(pair("a", "1")), ..Event::default() },
@@ -296,6 +296,6 @@ mod tests {
         let health = |error: &str| Health { endpoint: "h:1".into(), error: error.into(), took: "1.2ms".into() };
         let answer = Answer::Health(vec![health(""), health("no")]);
         assert_eq!(text(&answer, &STYLE), "h:1 is healthy: successfully committed proposal: took = 1.2ms\n");
-        assert_eq!(complaints(&answer), ["h:1 is unhealthy: failed to commit proposal: no"]);
+        assert_eq!(error_lines(&answer), ["h:1 is unhealthy: failed to commit proposal: no"]);
     }
 }

@@ -2,12 +2,12 @@
 
 use crate::fail::{Exit, Failure, Result};
 
-/// How answers are shown.
+/// Output options.
 #[derive(Clone, Copy, Debug)]
 pub struct Style {
     /// The format.
     pub format: Format,
-    /// Bytes and ids in hexadecimal, where the format has it.
+    /// Print bytes and ids in hexadecimal, if the format supports it.
     pub hex: bool,
     /// Values without their keys; simple format only.
     pub value_only: bool,
@@ -16,20 +16,20 @@ pub struct Style {
 /// Values of `--write-out`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// For people, and for pipes that want keys and values only.
+    /// Plain text, with keys and values only.
     Simple,
     /// Every field on a line of its own.
     Fields,
     /// One line of JSON.
     Json,
-    /// The message as it came.
+    /// The encoded protobuf message.
     Protobuf,
     /// A table.
     Table,
 }
 
 impl Format {
-    /// The format of this name.
+    /// Parses a format name.
     pub fn parse(name: &str) -> Result<Self> {
         match name {
             "simple" => Ok(Format::Simple),
@@ -42,7 +42,7 @@ impl Format {
     }
 }
 
-/// The format cannot show this.
+/// The error for a result that the format does not support.
 pub fn unsupported(format: &str) -> Failure {
     let text = format!("{format} not supported as output format");
     Failure::new(Exit::BadFeature, text)

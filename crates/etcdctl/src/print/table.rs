@@ -1,4 +1,4 @@
-//! `--write-out=table`: boxes, for the few answers that are tables.
+//! `--write-out=table`, for tabular results.
 
 use tabled::builder::Builder;
 use tabled::settings::object::Rows;
@@ -19,7 +19,7 @@ pub fn text(answer: &Answer) -> Result<String> {
     }
 }
 
-/// Titles in capitals in the middle, cells to the right.
+/// Draws a table with centred upper-case titles and right-aligned cells.
 fn draw(table: rows::Table) -> String {
     let mut builder = Builder::default();
     let title = |title: &&str| title.to_uppercase().replace('_', " ");
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_are_no_table() {
+    fn ranges_are_not_supported() {
         let failure = text(&Answer::Get(RangeResponse::default())).unwrap_err();
         assert_eq!(failure.text.as_deref(), Some("table not supported as output format"));
     }

@@ -20,9 +20,9 @@ pub const TIMEOUT: Flag = Flag::new(
 pub const WRITE_OUT: Flag =
     Flag::text("write-out", "simple", "set the output format (fields, json, protobuf, simple, table)").short('w');
 
-/// How long to wait for what a running process holds.
-pub fn patience(matches: &ArgMatches) -> Option<Duration> {
-    Some(TIMEOUT.duration(matches).to_std()).filter(|patience| !patience.is_zero())
+/// How long to wait for a locked file or directory.
+pub fn lock_timeout(matches: &ArgMatches) -> Option<Duration> {
+    Some(TIMEOUT.duration(matches).to_std()).filter(|lock_timeout| !lock_timeout.is_zero())
 }
 
 /// The arguments as paths.
@@ -31,18 +31,18 @@ pub fn paths(matches: &ArgMatches) -> Vec<PathBuf> {
     arguments(matches).into_iter().map(|path| PathBuf::from(std::ffi::OsString::from_vec(path))).collect()
 }
 
-/// The command line is wrong: says so, with the usage.
-pub fn misused(program: &Program, path: &[&'static Verb], text: &str) -> Failure {
-    out::complain(format_args!("Error: {text}\n{}", help::usage(program, path)));
+/// Prints an error with the usage, and returns the failure.
+pub fn usage_error(program: &Program, path: &[&'static Verb], text: &str) -> Failure {
+    out::error_line(format_args!("Error: {text}\n{}", help::usage(program, path)));
     Failure::new(Exit::Error, text)
 }
 
-/// Refuses a command line without flags that must be there.
+/// Fails if a required flag is missing.
 pub fn require(program: &Program, path: &[&'static Verb], matches: &ArgMatches, flags: &[Flag]) -> Result<()> {
     let missing = flags.iter().filter(|flag| !flag.is_given(matches)).map(|flag| format!("{:?}", flag.name));
     let missing: Vec<String> = missing.collect();
     match missing.as_slice() {
         [] => Ok(()),
-        _ => Err(misused(program, path, &format!("required flag(s) {} not set", missing.join(", ")))),
+        _ => Err(usage_error(program, path, &format!("required flag(s) {} not set", missing.join(", ")))),
     }
 }

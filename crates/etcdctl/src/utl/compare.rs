@@ -10,7 +10,7 @@ use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 use crate::print::Format;
-use crate::utl::args::{WRITE_OUT, misused, paths, patience};
+use crate::utl::args::{WRITE_OUT, lock_timeout, paths, usage_error};
 use crate::utl::show::{format, table};
 use crate::verb::Verb;
 
@@ -23,14 +23,14 @@ pub const VERB: Verb = Verb {
 
 const TITLES: [&str; 7] = ["data dir", "member", "last term", "last index", "applied index", "revision", "newest"];
 
-/// Runs it. It writes a table unless another format is given.
+/// Runs the command. The default output format is a table.
 pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let dirs: Vec<PathBuf> = paths(matches);
     if dirs.is_empty() {
-        return Err(misused(program, path, "requires at least 1 arg(s), only received 0"));
+        return Err(usage_error(program, path, "requires at least 1 arg(s), only received 0"));
     }
     let format = if WRITE_OUT.is_given(matches) { format(matches)? } else { Format::Table };
-    let found = offline::freshest(&dirs, patience(matches))?;
+    let found = offline::freshest(&dirs, lock_timeout(matches))?;
     let position = |one: &Survivor| (one.last_term, one.last_index);
     let is_newest = |one: &Survivor| position(one) == position(&found[0]);
     let row = |one: &Survivor| {
@@ -59,7 +59,7 @@ pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> R
             out::line(&json!(found.iter().map(object).collect::<Vec<_>>()).to_string())
         }
         Format::Fields | Format::Protobuf => {
-            Err(Failure::new(Exit::BadFeature, "compare knows the output formats simple, json and table"))
+            Err(Failure::new(Exit::BadFeature, "compare supports only the output formats simple, json and table"))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `completion`: scripts that complete command lines in a shell.
+//! `completion`: generates shell completion scripts.
 
 use clap::ArgMatches;
 use clap_complete::Shell;
@@ -7,17 +7,17 @@ use crate::cli::Program;
 use crate::fail::Result;
 use crate::go::quote;
 use crate::out;
-use crate::utl::args::misused;
+use crate::utl::args::usage_error;
 use crate::verb::{Verb, arguments};
 
 /// The command.
 pub const VERB: Verb = Verb::new("completion [bash|zsh|fish|powershell]", "Generate completion script");
 
-/// Runs it.
+/// Runs the command.
 pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [shell] = arguments.as_slice() else {
-        return Err(misused(program, path, &format!("accepts 1 arg(s), received {}", arguments.len())));
+        return Err(usage_error(program, path, &format!("accepts 1 arg(s), received {}", arguments.len())));
     };
     let shell = match shell.as_slice() {
         b"bash" => Shell::Bash,
@@ -25,7 +25,7 @@ pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> R
         b"fish" => Shell::Fish,
         b"powershell" => Shell::PowerShell,
         other => {
-            return Err(misused(
+            return Err(usage_error(
                 program,
                 path,
                 &format!("invalid argument {} for \"etcdutl completion\"", quote(other)),

@@ -5,8 +5,8 @@ use clap::ArgMatches;
 use crate::cli::Program;
 use crate::fail::Result;
 use crate::flag::Flag;
-use crate::utl::args::{misused, paths, patience};
-use crate::utl::show::{Found, format, show};
+use crate::utl::args::{lock_timeout, paths, usage_error};
+use crate::utl::show::{Report, format, show};
 use crate::verb::Verb;
 
 const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest revision)");
@@ -14,13 +14,13 @@ const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest re
 /// The command.
 pub const VERB: Verb = Verb::new("hashkv <filename>", "Prints the KV history hash of a given file").flags(&[REV]);
 
-/// Runs it.
+/// Runs the command.
 pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let files = paths(matches);
     let [file] = files.as_slice() else {
-        return Err(misused(program, path, &format!("accepts 1 arg(s), received {}", files.len())));
+        return Err(usage_error(program, path, &format!("accepts 1 arg(s), received {}", files.len())));
     };
     let format = format(matches)?;
-    let hash = offline::hash_kv(file, REV.number(matches), patience(matches))?;
-    show(format, &Found::HashKv(hash))
+    let hash = offline::hash_kv(file, REV.number(matches), lock_timeout(matches))?;
+    show(format, &Report::HashKv(hash))
 }

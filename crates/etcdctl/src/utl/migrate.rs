@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::ArgMatches;
-use offline::Place;
+use offline::Location;
 
 use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
@@ -29,24 +29,24 @@ pub const VERB: Verb =
     Verb::new("migrate", "Migrates schema of etcd data dir files to make them compatible with different etcd version")
         .flags(&[DATA_DIR, TARGET_VERSION, FORCE]);
 
-/// Runs it.
+/// Runs the command.
 pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     require(program, path, matches, &[DATA_DIR, TARGET_VERSION])?;
     let target = TARGET_VERSION.value(matches);
     check_version(&target).map_err(Failure::arguments)?;
-    match Place::of(&PathBuf::from(DATA_DIR.value(matches))) {
-        Place::Member(_) => {
+    match Location::of(&PathBuf::from(DATA_DIR.value(matches))) {
+        Location::Member(_) => {
             log::line("info", "storage version up-to-date", &[("storage-version", &target)]);
             Ok(())
         }
-        Place::Image(database) => Err(Failure::new(Exit::Error, foreign(&database))),
+        Location::Image(database) => Err(Failure::new(Exit::Error, foreign(&database))),
     }
 }
 
 fn foreign(database: &Path) -> String {
     match std::fs::metadata(database) {
         Ok(found) if found.is_file() => {
-            format!("{} is a database of etcd: migrate it with the etcdutl of etcd", database.display())
+            format!("{} is an etcd database: migrate it with etcd's own etcdutl", database.display())
         }
         _ => format!("stat {}: no such file or directory", database.join("member/snap/db").display()),
     }
@@ -74,7 +74,7 @@ mod tests {
     use super::check_version;
 
     #[test]
-    fn versions_are_checked_in_etcds_words() {
+    fn version_errors_match_etcd() {
         assert_eq!(check_version("3.6"), Ok(()));
         assert_eq!(check_version("3.4"), Err("target version \"3.4\" not supported. Minimal \"3.5\"".to_owned()));
         let wrong = "wrong target version format, expected \"X.Y\", got \"3.6.0\"";

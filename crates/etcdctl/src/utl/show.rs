@@ -1,4 +1,4 @@
-//! What was found, in the format wished for.
+//! Output formatting for etcdutl.
 
 use clap::ArgMatches;
 use offline::{HashKv, Status};
@@ -13,23 +13,23 @@ use crate::out;
 use crate::print::Format;
 use crate::utl::args::WRITE_OUT;
 
-/// What a command has found.
+/// The result of a command.
 #[derive(Clone, Debug)]
-pub enum Found {
+pub enum Report {
     /// `snapshot status`
     Status(Status),
     /// `snapshot status` of etcdctl 3.5, which counts the pairs of all buckets as keys
-    FormerStatus(Status),
+    LegacyStatus(Status),
     /// `hashkv`
     HashKv(HashKv),
 }
 
-/// A value with its names in the formats, which are those of Go's structs and tables.
+/// A value with its name in each format, as in etcd's etcdutl.
 struct Column {
     title: &'static str,
     json: &'static str,
     field: &'static str,
-    /// As people read it.
+    /// The human-readable form.
     text: String,
     value: Value,
 }
@@ -39,12 +39,12 @@ pub fn format(matches: &ArgMatches) -> Result<Format> {
     Format::parse(&WRITE_OUT.value(matches))
 }
 
-/// Writes it to standard output.
-pub fn show(format: Format, found: &Found) -> Result<()> {
+/// Prints a result to standard output.
+pub fn show(format: Format, found: &Report) -> Result<()> {
     out::line(&text(format, found)?)
 }
 
-fn text(format: Format, found: &Found) -> Result<String> {
+fn text(format: Format, found: &Report) -> Result<String> {
     let columns = columns(found);
     let texts = columns.iter().map(|column| column.text.clone()).collect::<Vec<_>>();
     Ok(match format {
@@ -52,7 +52,7 @@ fn text(format: Format, found: &Found) -> Result<String> {
         Format::Table => {
             let titles: Vec<&str> = columns.iter().map(|column| column.title).collect();
             match found {
-                Found::FormerStatus(_) => draw(&titles, &[texts], Theme::from_style(Style::ascii())),
+                Report::LegacyStatus(_) => draw(&titles, &[texts], Theme::from_style(Style::ascii())),
                 _ => table(&titles, &[texts]),
             }
         }
@@ -69,7 +69,7 @@ fn text(format: Format, found: &Found) -> Result<String> {
     })
 }
 
-fn columns(found: &Found) -> Vec<Column> {
+fn columns(found: &Report) -> Vec<Column> {
     let column = |title, json, field, text, value| Column { title, json, field, text, value };
     let number = |title, json, field, number: i64| column(title, json, field, number.to_string(), number.into());
     let status = |status: &Status, keys: u64| {
@@ -82,14 +82,14 @@ fn columns(found: &Found) -> Vec<Column> {
         ]
     };
     match found {
-        Found::FormerStatus(found) => status(found, found.pairs),
-        Found::Status(found) => {
+        Report::LegacyStatus(found) => status(found, found.pairs),
+        Report::Status(found) => {
             let mut columns = status(found, found.keys);
             let version = &found.version;
             columns.push(column("version", "version", "Version", version.clone(), version.as_str().into()));
             columns
         }
-        Found::HashKv(HashKv { hash, compact_revision, hash_revision }) => vec![
+        Report::HashKv(HashKv { hash, compact_revision, hash_revision }) => vec![
             number("hash", "hash", "Hash", i64::from(*hash)),
             number("hash revision", "hashRevision", "Hash revision", *hash_revision),
             number("compact revision", "compactRevision", "Compact revision", *compact_revision),
@@ -97,7 +97,7 @@ fn columns(found: &Found) -> Vec<Column> {
     }
 }
 
-/// A box: titles in capitals in the middle, cells to the right.
+/// Draws a table with centred upper-case titles and right-aligned cells.
 pub fn table(titles: &[&str], rows: &[Vec<String>]) -> String {
     draw(titles, rows, Theme::from_style(Style::sharp()))
 }

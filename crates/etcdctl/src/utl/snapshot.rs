@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use clap::ArgMatches;
-use offline::{Patience, Restore, Status};
+use offline::{LockTimeout, Restore, Status};
 
 use crate::fail::{Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::log;
-use crate::utl::args::{paths, patience};
-use crate::utl::show::{Found, format, show};
+use crate::utl::args::{lock_timeout, paths};
+use crate::utl::show::{Report, format, show};
 use crate::verb::Verb;
 
-/// `etcdctl` has it under another help text.
+/// `etcdctl` uses this flag with a different help text.
 pub const DATA_DIR: Flag = Flag::text("data-dir", "", "Path to the output data directory");
 pub const WAL_DIR: Flag = Flag::text("wal-dir", "", "Path to the WAL directory (use --data-dir if none given)");
 pub const INITIAL_CLUSTER: Flag = Flag::text(
@@ -74,28 +74,28 @@ pub const VERB: Verb = Verb::new("snapshot <subcommand>", "Manages etcd node sna
 
 /// Runs `snapshot status`.
 pub fn status(matches: &ArgMatches) -> Result<()> {
-    status_as(matches, patience(matches), Found::Status)
+    status_as(matches, lock_timeout(matches), Report::Status)
 }
 
 /// Runs `snapshot restore`.
 pub fn restore(matches: &ArgMatches) -> Result<()> {
-    restore_with(matches, patience(matches), bump_revision)
+    restore_with(matches, lock_timeout(matches), bump_revision)
 }
 
-/// Shows the status of a file in the way that `found` names.
-pub fn status_as(matches: &ArgMatches, patience: Patience, found: fn(Status) -> Found) -> Result<()> {
+/// Prints the status of a file. `found` selects the layout.
+pub fn status_as(matches: &ArgMatches, lock_timeout: LockTimeout, found: fn(Status) -> Report) -> Result<()> {
     let files = paths(matches);
     let [file] = files.as_slice() else {
         return Err(Failure::arguments("snapshot status requires exactly one argument"));
     };
     let format = format(matches)?;
-    show(format, &found(offline::status(file, patience)?))
+    show(format, &found(offline::status(file, lock_timeout)?))
 }
 
 /// Restores a file. `bump_revision` reads the flags that only `etcdutl` has.
 pub fn restore_with(
     matches: &ArgMatches,
-    patience: Patience,
+    lock_timeout: LockTimeout,
     bump_revision: fn(&ArgMatches) -> Result<u64>,
 ) -> Result<()> {
     let files = paths(matches);
@@ -116,7 +116,7 @@ pub fn restore_with(
         initial_advertise_peer_urls: PEER_URLS.value(matches),
         skip_hash_check: SKIP_HASH_CHECK.is_on(matches),
         bump_revision,
-        patience,
+        patience: lock_timeout,
     })?;
     let fields = [
         ("path", snapshot.display().to_string()),

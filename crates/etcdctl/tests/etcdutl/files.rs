@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::LazyLock;
 use tempfile::TempDir;
 
-/// What a real etcd 3.7 has left.
+/// Files written by the real etcd 3.7.
 pub struct Files {
     directory: TempDir,
 }
@@ -24,10 +24,10 @@ impl Files {
 }
 
 pub static FILES: LazyLock<Files> = LazyLock::new(|| {
-    let directory = TempDir::new().expect("there is room for temporary files");
+    let directory = TempDir::new().expect("a temporary directory");
     let files = Files { directory };
     let [client, peer] = free_ports();
-    let member = Member::alone((client, peer));
+    let member = Member::single((client, peer));
     let ctl = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let done = run(&real("etcdctl"), &member.endpoint, &words, "");
@@ -46,9 +46,9 @@ pub static FILES: LazyLock<Files> = LazyLock::new(|| {
     files
 });
 
-/// Copies a data directory of a member that does not write.
+/// Copies the data directory of an idle member.
 fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("there is a cp");
+    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("cp runs");
     assert!(copied.success());
 }
 
@@ -56,7 +56,7 @@ pub fn ours() -> PathBuf {
     PathBuf::from(env!("CARGO_BIN_EXE_etcdutl"))
 }
 
-/// Runs an etcdutl to its end in a directory.
+/// Runs an etcdutl in a directory until it exits.
 pub fn utl_in(directory: &Path, program: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(directory).stdin(Stdio::null());
@@ -64,7 +64,7 @@ pub fn utl_in(directory: &Path, program: &Path, arguments: &[&str]) -> Output {
 }
 
 /// Standard output, standard error without log lines, and the exit code.
-pub fn told(output: &Output) -> (String, String, Option<i32>) {
+pub fn outcome(output: &Output) -> (String, String, Option<i32>) {
     let is_log = |line: &&str| line.starts_with("{\"level\"") || line.contains("\tinfo\t") || line.contains("\twarn\t");
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let errors: Vec<&str> = errors.lines().filter(|line| !is_log(line)).collect();

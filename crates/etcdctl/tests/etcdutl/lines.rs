@@ -1,28 +1,28 @@
-//! The same command lines for both: output, errors and exit codes are equal, byte for byte.
+//! Both etcdutls run the same command lines. Output, errors and exit codes must match byte for byte.
 
-use crate::files::{FILES, ours, told, utl_in};
+use crate::files::{FILES, ours, outcome, utl_in};
 use crate::support::real;
 use tempfile::TempDir;
 
-/// Both must say the same. Each runs in a directory of its own.
+/// Asserts that both programs have the same outcome. Each runs in its own directory.
 #[track_caller]
 fn same(line: &str) -> (String, String, Option<i32>) {
     let line = line.replace("BACKUP", &FILES.backup().display().to_string());
     let line = line.replace("DATABASE", &FILES.data().join("member/snap/db").display().to_string());
     let words: Vec<&str> = line.split(' ').filter(|word| !word.is_empty()).collect();
     let run = |program| {
-        let directory = TempDir::new().expect("there is room for temporary files");
-        told(&utl_in(directory.path(), program, &words))
+        let directory = TempDir::new().expect("a temporary directory");
+        outcome(&utl_in(directory.path(), program, &words))
     };
     let (mut ours, theirs) = (run(&ours()), run(&real("etcdutl")));
-    // The one command that etcdutl does not have.
+    // etcd's etcdutl has no `compare`.
     ours.0 = ours.0.split_inclusive('\n').filter(|line| !line.starts_with("  compare  ")).collect();
     assert_eq!(ours, theirs, "etcdutl {line}");
     ours
 }
 
 #[test]
-fn numbers_of_files() {
+fn status_and_hash_match() {
     for format in ["", "-w simple", "-w json", "-w fields", "-w table", "-w protobuf"] {
         for line in ["snapshot status BACKUP", "snapshot status DATABASE", "hashkv DATABASE"] {
             same(&format!("{line} {format}"));

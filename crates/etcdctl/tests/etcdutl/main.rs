@@ -1,12 +1,12 @@
-//! Our etcdutl beside etcd's own, 3.7, on the same files; and what etcdctl does with files, beside that of 3.5.
+//! Compares our etcdutl with that of etcd 3.7, and etcdctl's offline commands with those of 3.5.
 
 #![cfg(feature = "real-etcd")]
 
 #[path = "../support/mod.rs"]
-#[allow(dead_code, reason = "what tests of etcdctl need beside this")]
+#[allow(dead_code, reason = "shared with the etcdctl tests")]
 mod support;
 
 mod files;
-mod former;
+mod legacy;
 mod lines;
 mod restored;

@@ -1,6 +1,6 @@
 //! Backups restored by both programs.
 
-use crate::files::{FILES, ours, told, utl_in};
+use crate::files::{FILES, ours, outcome, utl_in};
 use crate::support::real;
 use serde_json::Value;
 use std::path::Path;
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 fn utl(directory: &Path, program: &Path, line: &str) -> (String, String, Option<i32>) {
     let backup = FILES.backup().display().to_string();
     let words: Vec<&str> = line.split(' ').map(|word| if word == "BACKUP" { &backup } else { word }).collect();
-    told(&utl_in(directory, program, &words))
+    outcome(&utl_in(directory, program, &words))
 }
 
 fn json(text: &str) -> Value {
@@ -18,7 +18,7 @@ fn json(text: &str) -> Value {
 
 #[test]
 fn both_leave_the_same_history() {
-    let [one, other] = [(); 2].map(|()| TempDir::new().expect("there is room for temporary files"));
+    let [one, other] = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
     for (directory, program) in [(&one, ours()), (&other, real("etcdutl"))] {
         let restored = utl(directory.path(), &program, "snapshot restore BACKUP");
         assert_eq!(restored, (String::new(), String::new(), Some(0)));

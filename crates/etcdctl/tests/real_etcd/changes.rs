@@ -1,4 +1,4 @@
-//! Changes of members, defragmentation and downgrades.
+//! Membership changes, defragmentation and downgrades.
 
 use prost::Message;
 use proto::etcdserverpb::{Member, MemberAddResponse, MemberListResponse};
@@ -49,7 +49,7 @@ fn added(endpoint: &str) -> u64 {
 }
 
 #[test]
-fn learners_come_and_go() {
+fn learners_are_added_updated_and_removed() {
     let twins = Twins::new();
     let ports: [u16; 2] = free_ports();
     let both = [(ours(), &twins.for_ours.endpoint), (real("etcdctl"), &twins.for_real.endpoint)];
@@ -174,14 +174,14 @@ fn downgrades() {
 #[test]
 fn defragmentation() {
     let twins = Twins::new();
-    let [nobody] = free_ports();
-    let nobody = format!("127.0.0.1:{nobody}");
-    // Only how long it took differs.
+    let [closed] = free_ports();
+    let closed = format!("127.0.0.1:{closed}");
+    // Mask the duration.
     let untimed = |text: &str| {
         let lines = text.lines().map(|line| match line.split_once(". took ") {
             Some((before, after)) => {
-                let behind = after.split_once(' ').map_or("", |(_, behind)| behind);
-                format!("{before} {behind}\n")
+                let rest = after.split_once(' ').map_or("", |(_, rest)| rest);
+                format!("{before} {rest}\n")
             }
             None => format!("{line}\n"),
         });
@@ -191,9 +191,9 @@ fn defragmentation() {
         let words: Vec<&str> = line.split(' ').collect();
         [(ours(), &twins.for_ours), (real("etcdctl"), &twins.for_real)].map(|(binary, member)| {
             let endpoints = format!("{}{more}", member.endpoint);
-            let ended = run(&binary, &endpoints, &words, "");
+            let outcome = run(&binary, &endpoints, &words, "");
             let at = |text: &str| untimed(text).replace(&member.endpoint, "MEMBER");
-            (at(&ended.text()), at(&ended.stderr), ended.exit)
+            (at(&outcome.text()), at(&outcome.stderr), outcome.exit)
         })
     };
     for line in ["defrag", "defrag -w json", "defrag ignored"] {
@@ -201,12 +201,12 @@ fn defragmentation() {
         assert_eq!(ours, theirs, "{line}");
         assert_eq!(ours.0, "Finished defragmenting etcd member[MEMBER] \n", "{line}");
     }
-    // The client URLs of the members lead nowhere.
+    // Nothing listens at the advertised client URLs.
     let [ours, theirs] = of("defrag --cluster --command-timeout 1s", "");
     assert_eq!(ours, theirs);
     assert_eq!(ours.2, Some(1));
-    let [ours, theirs] = of("defrag --command-timeout 5s", &format!(",{nobody}"));
+    let [ours, theirs] = of("defrag --command-timeout 5s", &format!(",{closed}"));
     assert_eq!(ours, theirs);
     assert_eq!(ours.2, Some(1));
-    assert!(ours.1.starts_with(&format!("Failed to defragment etcd member[{nobody}]")), "{ours:?}");
+    assert!(ours.1.starts_with(&format!("Failed to defragment etcd member[{closed}]")), "{ours:?}");
 }

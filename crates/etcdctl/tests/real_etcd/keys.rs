@@ -19,7 +19,7 @@ fn keys_in_every_format() {
         twins.same(&format!("del a --prev-kv -w {format}"));
         twins.same(&format!("del b --prefix -w {format}"));
     }
-    // Bytes that are no text, a space, an empty value, and what HTML reads.
+    // Control characters, a space, an empty value and HTML characters.
     twins.same_with(&["put", "odd <&> é\u{1}", "x\ty\"\\\u{2028}"], "");
     twins.same_with(&["put", "empty", "--", ""], "");
     twins.same_with(&["put", "typed"], "from\nstandard input\n");
@@ -37,7 +37,7 @@ fn keys_in_every_format() {
     twins.same("put typed --ignore-value --prev-kv");
     twins.same("get typed --rev 20 -w json");
     twins.same("get --from-key a --max-mod-rev -1 --min-create-rev 3 --max-create-rev 9");
-    // Three arguments are one too many, which `get` and `put` do not mind.
+    // `get` and `put` ignore a third argument.
     twins.same("put a b c");
     twins.same("get a b c");
 }

@@ -2,7 +2,7 @@
 
 use crate::support::{Member, free_ports, ours, real, run, run_until};
 
-/// Seconds left of 500 are not the same twice.
+/// Masks the remaining TTL of a 500 s lease.
 fn without_seconds(text: String) -> String {
     (480..500).fold(text, |text, left| text.replace(&left.to_string(), "500"))
 }
@@ -10,7 +10,7 @@ fn without_seconds(text: String) -> String {
 #[test]
 fn leases() {
     let [client, peer] = free_ports();
-    let member = Member::alone((client, peer));
+    let member = Member::single((client, peer));
     let both = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let ours = run(&ours(), &member.endpoint, &words, "");
@@ -22,7 +22,7 @@ fn leases() {
         assert_eq!(ours, theirs, "{line}");
         ours.text()
     };
-    // Ids differ, because time goes on; and remaining seconds may.
+    // Each grant returns a different id, so only ours is checked.
     let granted = run(&ours(), &member.endpoint, &["lease", "grant", "500"], "");
     let text = granted.text();
     let id = text.split(' ').nth(1).expect("an id").to_owned();

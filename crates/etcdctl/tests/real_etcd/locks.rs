@@ -1,9 +1,9 @@
-//! Locks and elections around programs, and until they are told to stop.
+//! Locks and elections.
 
 use crate::support::{Member, Running, free_ports, ours, real, run, until_keys};
 use crate::twins::Twins;
 
-/// Lease ids, which nobody chooses, as `LEASE`.
+/// Replaces server-assigned lease ids with `LEASE`.
 fn without_leases(text: &str) -> String {
     let is_hex = |character: char| character.is_ascii_hexdigit();
     let line = |line: &str| match line.split_once('/') {
@@ -27,7 +27,7 @@ fn locks_around_programs() {
     };
     let shown = same(&["lock", "a", "--", "sh", "-c", "echo $ETCD_LOCK_KEY $ETCD_LOCK_REV"]);
     assert_eq!(shown.text(), "a/LEASE 2\n");
-    // What was left behind: nothing.
+    // No key remains.
     assert_eq!(same(&["get", "", "--prefix"]).text(), "");
     assert_eq!(same(&["lock", "a", "--", "sh", "-c", "exit 7"]).exit, Some(7));
     same(&["lock", "a", "true"]);
@@ -39,7 +39,7 @@ fn locks_around_programs() {
         same(&["lock", "a", "--", "sh", "-c", &format!("kill -{signal} $$")]);
     }
     same(&["lock", "a", "--", "sh", "-c", "cat; echo done"]);
-    // A signal to the one that holds the lock leaves the program alone, and the lock is given back.
+    // A signal to the lock holder does not affect the program, and the lock is released.
     same(&["lock", "a", "--", "sh", "-c", "kill -TERM $PPID; echo done"]);
     assert_eq!(same(&["get", "", "--prefix"]).text(), "");
     for line in ["lock", "elect", "elect a", "elect a b c", "elect -l a b"] {
@@ -48,30 +48,30 @@ fn locks_around_programs() {
 }
 
 #[test]
-fn locks_and_elections_until_told_to_stop() {
+fn locks_and_elections_until_interrupted() {
     let twins = Twins::new();
     let sides = [(ours(), &twins.for_ours), (real("etcdctl"), &twins.for_real)];
     let [ours, theirs] = sides.map(|(binary, member)| {
         let start = |line: &str| Running::start(&binary, &member.endpoint, line);
         let keys = |prefix: &str, count: usize| until_keys(&member.endpoint, prefix, count);
-        let only = |prefix: &str| keys(prefix, 1).pop_first().expect("there is one");
+        let only = |prefix: &str| keys(prefix, 1).pop_first().expect("one key");
         let revoke = |key: &str| {
             let lease = key.rsplit('/').next().expect("a lease");
             assert_eq!(run(&binary, &member.endpoint, &["lease", "revoke", lease], "").exit, Some(0));
         };
-        let mut told = Vec::new();
+        let mut outcomes = Vec::new();
         let mut holder = start("lock s");
         holder.line();
-        let given_up = start("lock s");
+        let cancelled = start("lock s");
         keys("s/", 2);
-        told.push(given_up.stop());
+        outcomes.push(cancelled.stop());
         keys("s/", 1);
         let mut next = start("lock s --ttl 6");
         keys("s/", 2);
-        told.push(holder.stop());
+        outcomes.push(holder.stop());
         next.line();
         revoke(&only("s/"));
-        told.push(next.end());
+        outcomes.push(next.end());
 
         let mut observer = start("elect -l e");
         let mut leader = start("elect e one");
@@ -84,43 +84,43 @@ fn locks_and_elections_until_told_to_stop() {
         keys("e/", 2);
         assert_eq!(run(&binary, &member.endpoint, &["put", key, "again"], "").exit, Some(0));
         assert_eq!([observer.line(), observer.line()], [key, "again"]);
-        told.push(leader.stop());
+        outcomes.push(leader.stop());
         assert_eq!([second.line(), second.line()], [&only("e/"), "two"]);
         assert_eq!([observer.line(), observer.line()], [&only("e/"), "two"]);
-        told.push(second.stop());
-        told.push(observer.stop());
-        told.into_iter().map(|outcome| outcome.map(|text| without_leases(&text))).collect::<Vec<_>>()
+        outcomes.push(second.stop());
+        outcomes.push(observer.stop());
+        outcomes.into_iter().map(|outcome| outcome.map(|text| without_leases(&text))).collect::<Vec<_>>()
     });
     assert_eq!(ours, theirs);
 }
 
-/// Nobody holds a lock longer than its lease, whatever has become of the cluster.
+/// A lock is not held longer than its lease, even if the cluster is down.
 #[test]
-fn locks_end_with_their_member() {
+fn locks_expire_when_the_member_is_down() {
     let start = |line: &str| {
         let [client, peer] = free_ports();
-        let member = Member::alone((client, peer));
+        let member = Member::single((client, peer));
         let mut running = Running::start(&ours(), &member.endpoint, line);
         running.line();
         (member, running)
     };
     let (member, holder) = start("lock s --ttl 6");
     drop(member);
-    let ended = holder.end();
-    assert_eq!((ended.exit, ended.stderr.as_str()), (Some(1), "Error: session expired"));
+    let outcome = holder.end();
+    assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: session expired"));
 
     let (member, first) = start("lock s --ttl 60");
     let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 6");
     until_keys(&member.endpoint, "s/", 2);
     drop(member);
-    let ended = second.end();
-    assert_eq!((ended.exit, ended.stderr.as_str()), (Some(1), "Error: mutex: session is expired"));
+    let outcome = second.end();
+    assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: mutex: session is expired"));
 
-    // Whoever is told to stop gives the lock back, but does not try for ever.
+    // After a signal, the attempt to release the lock times out.
     let (member, mut leader) = start("elect e one");
     drop(member);
     leader.interrupt();
-    for ended in [first.stop(), leader.end()] {
-        assert_eq!((ended.exit, ended.stderr.as_str()), (Some(1), "Error: context deadline exceeded"));
+    for outcome in [first.stop(), leader.end()] {
+        assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: context deadline exceeded"));
     }
 }

@@ -1,9 +1,7 @@
-//! Our etcdctl beside etcd's own, against the real etcd 3.7.
+//! Compares our etcdctl with etcd's, against the real etcd 3.7.
 //!
-//! Two members are made that agree in everything, ids included. What is done to
-//! one with our etcdctl is done to the other with etcd's, and both must say the
-//! same, byte for byte, and end the same. Where ours differs on purpose, the test
-//! says why.
+//! Each etcdctl runs the same commands against one of two identical members, which even share their ids. Output and
+//! exit codes must match byte for byte. Tests explain intentional differences.
 
 #![cfg(feature = "real-etcd")]
 
@@ -12,6 +10,7 @@ mod support;
 mod twins;
 
 mod changes;
+mod failures;
 mod keys;
 mod leases;
 mod locks;
@@ -20,6 +19,5 @@ mod misuse;
 mod replacing;
 mod secure;
 mod snapshots;
-mod troubles;
 mod utilities;
 mod watches;

@@ -5,7 +5,7 @@ use crate::support::{Member, free_ports, on_same_state, ours, real, run};
 #[test]
 fn members_endpoints_and_alarms() {
     let [client, peer] = free_ports();
-    let member = Member::alone((client, peer));
+    let member = Member::single((client, peer));
     let ours_of = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         run(&ours(), &member.endpoint, &words, "")
@@ -31,7 +31,7 @@ fn members_endpoints_and_alarms() {
             assert_eq!(ours, theirs, "{line}");
         }
     }
-    // Only how long it took differs.
+    // Mask the duration.
     let untimed = |text: String| {
         let digit = |letter: char| letter.is_ascii_digit() || letter == '.';
         let words = text.split_inclusive([' ', '"']).map(|word| match word.trim_start_matches(digit) {
@@ -51,10 +51,10 @@ fn members_endpoints_and_alarms() {
 #[test]
 fn endpoints_that_do_not_answer() {
     let [client, peer, dead] = free_ports();
-    let member = Member::alone((client, peer));
+    let member = Member::single((client, peer));
     let dead = format!("127.0.0.1:{dead}");
     let with_dead = format!("{dead},{}", member.endpoint);
-    // Whoever comes first, a write arrives, once.
+    // A write is applied exactly once, in either order of the endpoints.
     for endpoints in [&with_dead, &format!("http://{},{dead}", member.endpoint)] {
         for _ in 0..2 {
             let put = run(&ours(), endpoints, &["put", "a", "1"], "");
@@ -66,11 +66,11 @@ fn endpoints_that_do_not_answer() {
 
     let line = "endpoint health --command-timeout 3s";
     let words: Vec<&str> = line.split(' ').collect();
-    let ours_said = run(&ours(), &with_dead, &words, "");
-    let theirs_said = run(&real("etcdctl"), &with_dead, &words, "");
-    assert_eq!(ours_said.stderr, theirs_said.stderr);
+    let our_outcome = run(&ours(), &with_dead, &words, "");
+    let their_outcome = run(&real("etcdctl"), &with_dead, &words, "");
+    assert_eq!(our_outcome.stderr, their_outcome.stderr);
     assert_eq!(
-        ours_said.stderr,
+        our_outcome.stderr,
         format!(
             "{dead} is unhealthy: failed to commit proposal: context deadline exceeded\n\
              Error: unhealthy cluster"
@@ -87,22 +87,22 @@ fn endpoints_that_do_not_answer() {
     ] {
         let words: Vec<&str> = line.split(' ').collect();
         if line.starts_with("move-leader") {
-            // 3.5 takes its own environment for a conflict here.
-            let said = run(&ours(), &dead, &words, "");
-            assert_eq!(said.stderr, "Error: context deadline exceeded");
+            // etcdctl 3.5 reports a spurious conflict with its environment here.
+            let outcome = run(&ours(), &dead, &words, "");
+            assert_eq!(outcome.stderr, "Error: context deadline exceeded");
             continue;
         }
-        let ours_said = run(&ours(), &dead, &words, "");
-        let theirs_said = run(&real("etcdctl"), &dead, &words, "");
-        assert_eq!(ours_said, theirs_said, "{line}");
-        assert_eq!(ours_said.exit, Some(1), "{line}");
+        let our_outcome = run(&ours(), &dead, &words, "");
+        let their_outcome = run(&real("etcdctl"), &dead, &words, "");
+        assert_eq!(our_outcome, their_outcome, "{line}");
+        assert_eq!(our_outcome.exit, Some(1), "{line}");
     }
 }
 
 #[test]
 fn authentication() {
     let [client, peer] = free_ports();
-    let member = Member::alone((client, peer));
+    let member = Member::single((client, peer));
     let set_up = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let outcome = run(&real("etcdctl"), &member.endpoint, &words, "");
@@ -124,10 +124,10 @@ fn authentication() {
     ] {
         // The dial timeout also limits the login, and bcrypt is slow on a busy machine.
         let words: Vec<&str> = line.split(' ').chain(["--dial-timeout=30s"]).collect();
-        let ours_said = run(&ours(), &member.endpoint, &words, "");
-        let theirs_said = run(&real("etcdctl"), &member.endpoint, &words, "");
-        // A put of a key that was there differs in nothing but its revision, which is not shown.
-        assert_eq!(ours_said, theirs_said, "{line}");
+        let our_outcome = run(&ours(), &member.endpoint, &words, "");
+        let their_outcome = run(&real("etcdctl"), &member.endpoint, &words, "");
+        // The second put differs only in its revision, which is not printed.
+        assert_eq!(our_outcome, their_outcome, "{line}");
     }
 }
 
@@ -157,7 +157,7 @@ fn moving_the_leader() {
     let follower = rows.iter().find(|row| row[8] == "false").expect("a follower");
     let moved = ours_of(&format!("move-leader {}", follower[1]));
     assert_eq!(moved.text(), format!("Leadership transferred from {} to {}\n", leader[1], follower[1]));
-    // The old leader alone is no leader now.
+    // The command fails if its only endpoint is the former leader.
     let words = ["move-leader", follower[1]];
     let refused = run(&ours(), leader[0], &words, "");
     assert_eq!(refused.exit, Some(128));

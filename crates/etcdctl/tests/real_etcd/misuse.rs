@@ -1,10 +1,10 @@
-//! What is refused, by the member or by the command line, and what the environment says.
+//! Invalid requests, usage errors and environment variables.
 
 use crate::support::{Member, Outcome, free_ports, ours, real, run_with};
 use crate::twins::Twins;
 
 #[test]
-fn refusals_in_the_same_words() {
+fn error_messages_match() {
     let twins = Twins::new();
     twins.same("put a 1");
     twins.same("put a 2");
@@ -74,9 +74,9 @@ fn refusals_in_the_same_words() {
     }
     let empty_key = twins.same_with(&["put", "", "x"], "");
     assert_eq!(empty_key.stderr, "Error: etcdserver: key is not provided");
-    // Nothing was written in no time.
+    // The puts with an expired timeout wrote nothing.
     twins.same("get a");
-    // Compacting twice is refused the second time, and so is the past.
+    // A repeated compaction and a read of a compacted revision fail.
     twins.same("compaction 3");
     twins.same("compaction 3");
     twins.same("get a --rev 1");
@@ -115,14 +115,14 @@ fn misuse_of_the_command_line() {
     ] {
         let words: Vec<&str> = line.split(' ').collect();
         let (ours, theirs) = twins.both(&words, "");
-        // How the command is used comes behind it; ours says some things better.
+        // Ignore the usage text, which differs intentionally.
         let refusal = |outcome: &Outcome| outcome.stderr.split("\nUsage:\n").next().map(str::to_owned);
         assert_eq!(refusal(&ours), refusal(&theirs), "{line}");
         assert_eq!((ours.stdout, ours.exit), (theirs.stdout, Some(1)), "{line}");
     }
 }
 
-/// Cobra finds a command behind its flags.
+/// Cobra accepts flags before their command.
 #[test]
 fn flags_in_front_of_their_command() {
     let twins = Twins::new();
@@ -142,7 +142,7 @@ fn flags_in_front_of_their_command() {
 #[test]
 fn environment_and_flags() {
     let [client, peer] = free_ports();
-    let member = Member::alone((client, peer));
+    let member = Member::single((client, peer));
     let raw = |binary, words: &[&str], environment: &[(&str, &str)]| {
         run_with(binary, &member.endpoint, words, "", environment)
     };
@@ -162,7 +162,7 @@ fn environment_and_flags() {
         }
         assert_eq!(ours, theirs, "{words:?} {environment:?}");
     }
-    // Lists are read as CSV, and what stands around an endpoint is passed over.
+    // Lists are parsed as CSV. Whitespace, paths and user info are ignored.
     let at = &member.endpoint;
     for endpoints in [
         format!(" {at} "),
@@ -183,7 +183,7 @@ fn environment_and_flags() {
         let (ours, theirs) = (raw(&mine, &["get", "a"], &[variable]), raw(&theirs, &["get", "a"], &[variable]));
         assert_eq!((ours.exit, &ours), (Some(0), &theirs), "{variable:?}");
     }
-    // A name in the environment and on the command line is nobody's wish.
+    // Setting both a variable and its flag is an error.
     let words = ["get", "a", "--endpoints", &member.endpoint];
     let ours = raw(&mine, &words, &[]);
     assert_eq!(ours, raw(&theirs, &words, &[]));

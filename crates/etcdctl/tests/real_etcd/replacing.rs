@@ -1,4 +1,4 @@
-//! `member replace`: from each state in which an earlier run may have ended.
+//! `member replace`, including resuming from each intermediate state.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -21,17 +21,17 @@ struct Cluster {
 
 impl Cluster {
     fn new(count: usize) -> Cluster {
-        Cluster::announcing(count, |port| port)
+        Cluster::advertising(count, |port| port)
     }
 
-    /// Members that tell clients another port than that at which they listen.
-    fn announcing(count: usize, announced: fn(u16) -> u16) -> Cluster {
+    /// A cluster whose members advertise the client port that `advertised` returns.
+    fn advertising(count: usize, advertised: fn(u16) -> u16) -> Cluster {
         let ports: [u16; 8] = free_ports();
         let ports = std::array::from_fn(|at| [ports[at * 2], ports[at * 2 + 1]]);
         let urls: Vec<String> = (0..count).map(|at| format!("m{}=http://127.0.0.1:{}", at + 1, ports[at][1])).collect();
         let start = |at: usize| {
             let [client, peer] = ports[at];
-            Member::start(&format!("m{}", at + 1), client, peer, (announced(client), peer), &urls.join(","))
+            Member::start(&format!("m{}", at + 1), client, peer, (advertised(client), peer), &urls.join(","))
         };
         let mut members: Vec<Member> = (0..count).map(start).collect();
         members.iter_mut().for_each(Member::wait);
@@ -43,7 +43,7 @@ impl Cluster {
         format!("http://127.0.0.1:{}", self.ports[number - 1][1])
     }
 
-    /// The endpoint of the first member, which always stays.
+    /// The endpoint of the first member.
     fn endpoint(&self) -> &str {
         &self.members[0].endpoint
     }
@@ -56,7 +56,7 @@ impl Cluster {
         Running::start(&ours(), self.endpoint(), line)
     }
 
-    /// Each member as `name:learner`, sorted.
+    /// The sorted member names. Learners have a trailing `+`.
     fn members(&self) -> Vec<String> {
         let list = member_list(self.endpoint());
         let member = |row: &str| {
@@ -86,27 +86,27 @@ impl Cluster {
         row.split(", ").next().expect("an id").to_owned()
     }
 
-    /// Gives a learner its vote as soon as it has caught up, which nobody tells.
+    /// Promotes a learner, retrying until it has caught up.
     fn promote(&self, id: &str) {
         poll(|| self.run(&format!("member promote {id}")), |promoted| promoted.exit == Some(0));
     }
 
-    /// Raises the alarm that the data of this member differs.
+    /// Raises a CORRUPT alarm for this member id.
     fn raise_corrupt(&self, id: &str) {
         let id = u64::from_str_radix(id, 16).expect("an id");
         let body = format!(r#"{{"action":"ACTIVATE","memberID":"{id}","alarm":"CORRUPT"}}"#);
         let head = format!("POST /v3/maintenance/alarm HTTP/1.0\r\nContent-Length: {}\r\n\r\n", body.len());
         let mut stream = TcpStream::connect(self.endpoint()).expect("a member listens");
         stream.set_read_timeout(Some(Duration::from_secs(10))).expect("timeouts work");
-        stream.write_all((head + &body).as_bytes()).expect("it reads");
+        stream.write_all((head + &body).as_bytes()).expect("the write succeeds");
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("it answers");
+        stream.read_to_string(&mut answer).expect("a response");
         assert!(answer.contains(r#""alarm":"CORRUPT""#), "{answer}");
     }
 
-    /// Starts a member at the place with this number, with the settings that the command prints.
-    fn join(&mut self, number: usize, printing: &mut Running) {
-        self.join_with(number, &settings(printing));
+    /// Starts a member on the ports with this number, with the settings that the command prints.
+    fn join(&mut self, number: usize, command: &mut Running) {
+        self.join_with(number, &settings(command));
     }
 
     fn join_with(&mut self, number: usize, settings: &[String]) {
@@ -124,54 +124,54 @@ fn settings(command: &mut Running) -> [String; 4] {
     [command.line_with("ETCD_NAME="), command.line(), command.line(), command.line()]
 }
 
-/// Lines that tell of a step, without ids and reasons.
+/// The steps that the output reports.
 fn steps(outcome: &Outcome) -> Vec<&'static str> {
     const STEPS: [&str; 5] = ["added as learner", "promoted in", "removed from", "is replaced by", "is complete"];
     outcome.text().lines().filter_map(|line| STEPS.into_iter().find(|step| line.contains(step))).collect()
 }
 
 #[test]
-fn a_live_member_goes_last() {
+fn a_live_member_is_removed_last() {
     let mut cluster = Cluster::new(3);
     let line = format!("member replace m3 {}", cluster.url(4));
     let mut first = cluster.start(&line);
     cluster.join(4, &mut first);
-    let ended = first.end();
+    let outcome = first.end();
     assert_eq!(
-        (steps(&ended), ended.exit),
+        (steps(&outcome), outcome.exit),
         (vec!["added as learner", "promoted in", "removed from", "is replaced by"], Some(0)),
-        "{ended:?}"
+        "{outcome:?}"
     );
     cluster.assert_members(&["m1", "m2", "m3-2"]);
-    // Again, there is nothing to do.
+    // A second run changes nothing.
     let again = cluster.run(&line);
     assert_eq!((steps(&again), again.exit), (vec!["is complete"], Some(0)), "{again:?}");
 }
 
 #[test]
-fn a_member_out_of_reach_is_not_taken_for_dead() {
-    // Nobody listens at port 1.
-    let mut cluster = Cluster::announcing(3, |_| 1);
+fn a_member_that_only_the_client_cannot_reach_is_removed_last() {
+    // Port 1 is closed.
+    let mut cluster = Cluster::advertising(3, |_| 1);
     let mut replacing = cluster.start(&format!("member replace m3 {}", cluster.url(4)));
     cluster.join(4, &mut replacing);
-    let ended = replacing.end();
+    let outcome = replacing.end();
     let expected = ["added as learner", "promoted in", "removed from", "is replaced by"];
-    assert_eq!((steps(&ended), ended.exit), (expected.to_vec(), Some(0)), "{ended:?}");
+    assert_eq!((steps(&outcome), outcome.exit), (expected.to_vec(), Some(0)), "{outcome:?}");
 }
 
 #[test]
-fn interrupted_everywhere_while_the_old_one_lives() {
+fn replacing_a_live_member_resumes_at_every_step() {
     let mut cluster = Cluster::new(3);
     let line = format!("member replace {} {} --name new", cluster.id(&cluster.url(2)), cluster.url(4));
 
     let mut added = cluster.start(&line);
     added.line_with("Waiting: the new member has not started.");
     let added = added.stop();
-    assert_eq!((added.exit, added.stderr.as_str()), (Some(130), "Interrupted. The same command goes on from here."));
+    assert_eq!((added.exit, added.stderr.as_str()), (Some(130), "Interrupted. Run the same command again to resume."));
     cluster.assert_members(&["+", "m1", "m2", "m3"]);
 
     let late = cluster.run(&format!("{line} --timeout 5500ms"));
-    assert_eq!(late.stderr, "Error: the new member has not started after 5.5s. The same command goes on from here");
+    assert_eq!(late.stderr, "Error: the new member has not started after 5.5s. Run the same command again to resume");
     assert_eq!((steps(&late), late.exit), (vec![], Some(1)));
 
     // The settings are shown again.
@@ -184,26 +184,26 @@ fn interrupted_everywhere_while_the_old_one_lives() {
     cluster.promote(&new);
     cluster.assert_members(&["m1", "m2", "m3", "new"]);
 
-    let ended = cluster.run(&line);
-    assert_eq!((steps(&ended), ended.exit), (vec!["removed from", "is replaced by"], Some(0)), "{ended:?}");
+    let outcome = cluster.run(&line);
+    assert_eq!((steps(&outcome), outcome.exit), (vec!["removed from", "is replaced by"], Some(0)), "{outcome:?}");
     cluster.assert_members(&["m1", "m3", "new"]);
     let again = cluster.run(&line);
     assert_eq!((steps(&again), again.exit), (vec!["is complete"], Some(0)), "{again:?}");
 }
 
 #[test]
-fn a_dead_member_goes_first() {
+fn a_dead_member_is_removed_first() {
     let mut cluster = Cluster::new(3);
     cluster.kill(3);
     let line = format!("member replace m3 {}", cluster.url(4));
     let mut first = cluster.start(&line);
     first.line_with("removed from");
     drop(first);
-    // It has ended before or after it has added the new one.
+    // The first run may or may not have added the new member.
     let mut second = cluster.start(&line);
     cluster.join(4, &mut second);
-    let ended = second.end();
-    assert_eq!(steps(&ended).last(), Some(&"is complete"), "{ended:?}");
+    let outcome = second.end();
+    assert_eq!(steps(&outcome).last(), Some(&"is complete"), "{outcome:?}");
     cluster.assert_members(&["m1", "m2", "m3"]);
 }
 
@@ -211,22 +211,22 @@ fn a_dead_member_goes_first() {
 fn a_member_whose_disk_is_lost_comes_back_at_its_urls() {
     let mut cluster = Cluster::new(3);
     cluster.kill(3);
-    // It could also be the new member, out of reach: only its id says which one is meant.
+    // The name could also mean an unreachable new member, so the id is required.
     let (url, id) = (cluster.url(3), cluster.id(&cluster.url(3)));
-    let doubted = cluster.run(&format!("member replace m3 {url}"));
+    let ambiguous = cluster.run(&format!("member replace m3 {url}"));
     let advice = format!("etcdctl member replace {id} {url}");
-    assert!(doubted.exit == Some(128) && doubted.stderr.contains(&advice), "{doubted:?}");
+    assert!(ambiguous.exit == Some(128) && ambiguous.stderr.contains(&advice), "{ambiguous:?}");
     let line = format!("member replace {id} {url}");
     let mut first = cluster.start(&line);
     cluster.join(3, &mut first);
-    let ended = first.end();
+    let outcome = first.end();
     assert_eq!(
-        (steps(&ended), ended.exit),
+        (steps(&outcome), outcome.exit),
         (vec!["removed from", "added as learner", "promoted in", "is replaced by"], Some(0)),
-        "{ended:?}"
+        "{outcome:?}"
     );
     cluster.assert_members(&["m1", "m2", "m3"]);
-    // It answers, so there is nothing to replace.
+    // A second run changes nothing.
     let again = cluster.run(&line);
     assert_eq!((steps(&again), again.exit), (vec!["is complete"], Some(0)), "{again:?}");
 }
@@ -237,8 +237,8 @@ fn the_only_member_moves() {
     let line = format!("member replace m1 {}", cluster.url(2));
     let mut moving = cluster.start(&line);
     cluster.join(2, &mut moving);
-    let ended = moving.end();
-    assert_eq!((steps(&ended).last(), ended.exit), (Some(&"is replaced by"), Some(0)), "{ended:?}");
+    let outcome = moving.end();
+    assert_eq!((steps(&outcome).last(), outcome.exit), (Some(&"is replaced by"), Some(0)), "{outcome:?}");
     let left = member_list(&cluster.members[1].endpoint);
     assert!(left.lines().count() == 1 && left.contains("m1-2"), "{left}");
 }
@@ -264,7 +264,7 @@ fn mistakes_change_nothing() {
     cluster.assert_members(&["m1", "m2", "m3"]);
 }
 
-/// After an interruption the number of voters may be even as well.
+/// An even number of voters must not be mistaken for an interrupted replacement.
 #[test]
 fn mistakes_in_a_cluster_of_four_change_nothing() {
     let cluster = Cluster::new(4);
@@ -293,19 +293,19 @@ fn the_learner_of_a_wrong_url_is_named() {
 }
 
 #[test]
-fn a_member_is_replaced_while_its_data_differs() {
+fn a_member_is_replaced_during_a_corrupt_alarm() {
     let mut cluster = Cluster::new(3);
     let (id, url) = (cluster.id(&cluster.url(3)), cluster.url(3));
     cluster.raise_corrupt(&id);
     cluster.kill(3);
 
-    // The alarm allows no note, so a run that is interrupted is completed by hand.
+    // The alarm prevents markers, so an interrupted run is completed manually.
     let line = format!("member replace {id} {url}");
     let mut first = cluster.start(&line);
     let settings = settings(&mut first);
     let stopped = first.stop();
     cluster.join_with(3, &settings);
-    let how = "Interrupted. The same command goes on from here, or says how to complete the replacement.";
+    let how = "Interrupted. Run the same command again to resume, or to see how to complete the replacement.";
     assert_eq!((stopped.exit, &*stopped.stderr), (Some(130), how));
     let (again, new) = (cluster.run(&line), cluster.id(&url));
     let advice = format!("use `etcdctl member promote {new}`");
@@ -313,10 +313,10 @@ fn a_member_is_replaced_while_its_data_differs() {
     cluster.promote(&new);
     cluster.assert_members(&["m1", "m2", "m3"]);
 
-    let mut whole = cluster.start(&format!("member replace m2 {}", cluster.url(4)));
-    cluster.join(4, &mut whole);
-    let ended = whole.end();
-    assert_eq!((steps(&ended).last(), ended.exit), (Some(&"is replaced by"), Some(0)), "{ended:?}");
+    let mut uninterrupted = cluster.start(&format!("member replace m2 {}", cluster.url(4)));
+    cluster.join(4, &mut uninterrupted);
+    let outcome = uninterrupted.end();
+    assert_eq!((steps(&outcome).last(), outcome.exit), (Some(&"is replaced by"), Some(0)), "{outcome:?}");
     cluster.assert_members(&["m1", "m2-2", "m3"]);
 }
 
@@ -344,8 +344,8 @@ fn a_mistake_that_is_repeated_removes_nothing() {
 
     let mut second = cluster.start(&format!("member replace m2 {url}"));
     cluster.join(4, &mut second);
-    let ended = second.end();
-    assert_eq!((steps(&ended).last(), ended.exit), (Some(&"is replaced by"), Some(0)), "{ended:?}");
+    let outcome = second.end();
+    assert_eq!((steps(&outcome).last(), outcome.exit), (Some(&"is replaced by"), Some(0)), "{outcome:?}");
 
     let repeated = cluster.run(&format!("{mistaken} --timeout 10s"));
     assert_eq!(cluster.members(), ["m1", "m2-2", "m3"], "{repeated:?}");

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::support::{Member, Outcome, on_same_state, ours, real, run_with};
 
-/// A directory with an authority, what it has signed, and files that are of no use.
+/// A directory with a CA, certificates signed by it, and invalid files.
 fn files() -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     let authority = tls::Authority::new(directory.path(), "an authority").expect("an authority");
@@ -14,14 +14,14 @@ fn files() -> tempfile::TempDir {
     {
         authority.sign(name, &hosts.map(str::to_owned)).expect("a certificate");
     }
-    let below = directory.path().join("stranger");
+    let below = directory.path().join("untrusted");
     fs::create_dir(&below).expect("a directory");
-    tls::Authority::new(&below, "a stranger").expect("an authority").sign("client", &[]).expect("a certificate");
+    tls::Authority::new(&below, "an untrusted CA").expect("an authority").sign("client", &[]).expect("a certificate");
     fs::write(directory.path().join("garbage"), "garbage").expect("a file");
     directory
 }
 
-/// What ours and the real one do at this endpoint. Words that begin with `@` are files of the directory.
+/// Runs both etcdctls against this endpoint. `@name` expands to a file in `directory`.
 fn both(directory: &Path, endpoint: &str, line: &str, environment: &[(&str, &str)]) -> [Outcome; 2] {
     let file = |word: &str| match word.strip_prefix('@') {
         Some(name) => directory.join(name).display().to_string(),
@@ -67,8 +67,8 @@ fn each_form_of_endpoint() {
         (format!("unix://{at}/localhost:1"), unverified, 0),
         (format!("unix://{at}/localhost:1"), "get a", 1),
         (format!("https://localhost:{port}"), "--cacert @ca.pem endpoint status --cluster", 0),
-        (format!("https://localhost:{port}"), "--cacert @stranger/ca.pem endpoint status", 1),
-        (format!("https://localhost:{port}"), "--cacert @stranger/ca.pem endpoint health", 1),
+        (format!("https://localhost:{port}"), "--cacert @untrusted/ca.pem endpoint status", 1),
+        (format!("https://localhost:{port}"), "--cacert @untrusted/ca.pem endpoint health", 1),
     ] {
         let [ours, theirs] = both(directory, &endpoint, &with_timeout(line, exit), &[]);
         assert_eq!((ours.exit, &ours), (Some(exit), &theirs), "{endpoint} {line}");
@@ -81,7 +81,7 @@ fn metrics_are_read_over_tls() {
     let (member, port) = Member::secure(files.path(), "server.pem", "server-key.pem", &[]);
     let check = |endpoint: &str, line: &str| both(files.path(), endpoint, line, &[]);
     let [ours, theirs] = check(&format!("https://127.0.0.1:{port}"), "--cacert @ca.pem check datascale");
-    // The real one cannot do without a certificate of its own.
+    // The real etcdctl requires a client certificate here.
     assert_eq!((ours.exit, theirs.exit), (Some(0), Some(1)), "{ours:?}");
     assert!(ours.text().contains("\nPASS: Approximate system memory used : "), "{ours:?}");
     drop(member);
@@ -101,7 +101,7 @@ fn certificates_of_clients() {
         ("get a", &[cert, key, ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")], 0),
         ("get a", &[cert, key, ("ETCDCTL_CACERT", "")], 1),
         ("--cacert @ca.pem get a", &[], 1),
-        ("--cacert @ca.pem --cert @stranger/client.pem --key @stranger/client-key.pem get a", &[], 1),
+        ("--cacert @ca.pem --cert @untrusted/client.pem --key @untrusted/client-key.pem get a", &[], 1),
         ("--cacert @ca.pem get a", &[cert], 128),
         ("--cacert @ca.pem get a", &[key], 128),
         ("--cacert @ca.pem get a", &[("ETCDCTL_CACERT", "@ca.pem")], 1),
@@ -122,7 +122,7 @@ fn files_that_cannot_be_used() {
         "--cert @client.pem get a",
         "--key @client-key.pem get a",
         "--cacert @missing get a",
-        "--cacert @stranger get a",
+        "--cacert @untrusted get a",
         "--cert @client.pem --key @missing get a",
         "--cert @missing --key @missing2 --cacert @missing3 endpoint health",
     ] {

@@ -1,8 +1,8 @@
-//! Two members that agree in everything, one for each etcdctl.
+//! Two identical members, one for each etcdctl.
 
 use crate::support::{Member, Outcome, free_ports, ours, real, run, run_until};
 
-/// Two members alike: one for each etcdctl.
+/// Two single-member clusters with the same ids.
 pub struct Twins {
     pub for_ours: Member,
     pub for_real: Member,
@@ -11,7 +11,7 @@ pub struct Twins {
 impl Twins {
     pub fn new() -> Self {
         let [client, peer] = free_ports();
-        Self { for_ours: Member::alone((client, peer)), for_real: Member::alone((client, peer)) }
+        Self { for_ours: Member::single((client, peer)), for_real: Member::single((client, peer)) }
     }
 
     pub fn both(&self, arguments: &[&str], input: &str) -> (Outcome, Outcome) {
@@ -21,7 +21,7 @@ impl Twins {
         )
     }
 
-    /// Both must do the same.
+    /// Asserts that both etcdctls have the same outcome.
     pub fn same(&self, line: &str) -> Outcome {
         let words: Vec<&str> = line.split(' ').collect();
         self.same_with(&words, "")

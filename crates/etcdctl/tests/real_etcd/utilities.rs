@@ -7,24 +7,24 @@ use crate::twins::Twins;
 
 fn member() -> Member {
     let [client, peer] = free_ports();
-    Member::alone((client, peer))
+    Member::single((client, peer))
 }
 
-fn must(member: &Member, line: &str) -> String {
+fn run_ok(member: &Member, line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
-    let ended = run(&ours(), &member.endpoint, &words, "");
-    assert_eq!(ended.exit, Some(0), "{line}: {ended:?}");
-    ended.text()
+    let outcome = run(&ours(), &member.endpoint, &words, "");
+    assert_eq!(outcome.exit, Some(0), "{line}: {outcome:?}");
+    outcome.text()
 }
 
-/// What a mirror contains after changes that began before it did and went on behind that.
+/// The contents of a mirror, after changes made before and after its start.
 fn mirrored(binary: &PathBuf, flags: &str) -> String {
     let (source, destination) = (member(), member());
     for line in ["put a/1 one", "put a/2 two", "put b/1 other", "put a/3 three", "del a/2"] {
-        must(&source, line);
+        run_ok(&source, line);
     }
     let mut mirror = Running::start(binary, &source.endpoint, &format!("make-mirror{flags} {}", destination.endpoint));
-    // Something of the base has come, or there is none.
+    // Wait until the initial copy has begun. With `--rev` there is none.
     if !flags.contains("--rev") {
         let first = run_until(&ours(), &destination.endpoint, &["watch", "", "--prefix", "--rev", "2"], "", 3);
         assert!(first.starts_with("PUT\n"), "{first}");
@@ -32,18 +32,18 @@ fn mirrored(binary: &PathBuf, flags: &str) -> String {
     let changes = "\nput a/4 four\nput a/5 five\ndel a/1\nput b/2 other\n\n\n";
     let changed = run(&ours(), &source.endpoint, &["txn"], changes);
     assert_eq!(changed.exit, Some(0), "{changed:?}");
-    must(&source, "put a/end end");
-    // Without its prefix it comes as `end`.
+    run_ok(&source, "put a/end end");
+    // The name of the last key at the destination depends on the flags.
     let last = if flags.contains("--no-dest-prefix") { "end" } else { "x/end" };
     let last = if flags.contains("--dest-prefix") || flags.contains("--no-dest-prefix") { last } else { "a/end" };
     until_keys(&destination.endpoint, last, 1);
     mirror.interrupt();
     drop(mirror);
-    must(&destination, "get  --prefix")
+    run_ok(&destination, "get  --prefix")
 }
 
 #[test]
-fn mirrors_are_alike() {
+fn mirrors_match() {
     for (flags, keys) in [
         ("", "a/3 a/4 a/5 a/end b/1 b/2"),
         (" --prefix a/", "a/3 a/4 a/5 a/end"),
@@ -61,12 +61,12 @@ fn mirrors_are_alike() {
 }
 
 #[test]
-fn mirrors_that_cannot_be() {
+fn invalid_mirrors() {
     let (source, destination) = (member(), member());
     for key in 0..4 {
-        must(&source, &format!("put a {key}"));
+        run_ok(&source, &format!("put a {key}"));
     }
-    must(&source, "compaction 4");
+    run_ok(&source, "compaction 4");
     for line in [
         "make-mirror".to_owned(),
         "make-mirror a b".to_owned(),
@@ -81,7 +81,7 @@ fn mirrors_that_cannot_be() {
 }
 
 #[test]
-fn a_check_of_the_performance() {
+fn check_perf() {
     const PREFIX: &str = "/etcdctl-check-perf/";
     let member = member();
     let check = || {
@@ -92,16 +92,16 @@ fn a_check_of_the_performance() {
         checking.stop()
     };
     // One stall of a busy machine can spoil the throughput of such a short run.
-    let ended = poll(check, |ended| !ended.text().contains("Throughput too low"));
-    let lines: Vec<String> = ended.text().lines().map(str::to_owned).collect();
+    let outcome = poll(check, |outcome| !outcome.text().contains("Throughput too low"));
+    let lines: Vec<String> = outcome.text().lines().map(str::to_owned).collect();
     let begins = ["Compacting with", "Compacted with", "Defragmenting \"", "Defragmented \"", "PASS: Throughput is "];
     for (line, begin) in lines.iter().zip(begins) {
         assert!(line.starts_with(begin), "{line}");
     }
-    assert_eq!((lines.len(), ended.stderr.as_str()), (8, ""), "{ended:?}");
-    assert_eq!(must(&member, &format!("get {PREFIX} --prefix")), "");
+    assert_eq!((lines.len(), outcome.stderr.as_str()), (8, ""), "{outcome:?}");
+    assert_eq!(run_ok(&member, &format!("get {PREFIX} --prefix")), "");
 
-    must(&member, &format!("put {PREFIX}a b"));
+    run_ok(&member, &format!("put {PREFIX}a b"));
     for line in ["check perf", "check perf --load x"] {
         let words: Vec<&str> = line.split(' ').collect();
         let [ours, theirs] = [ours(), real("etcdctl")].map(|binary| run(&binary, &member.endpoint, &words, ""));
@@ -111,7 +111,7 @@ fn a_check_of_the_performance() {
 }
 
 #[test]
-fn a_check_of_the_memory() {
+fn check_datascale() {
     const PREFIX: &str = "/etcdctl-check-datascale/";
     let twins = Twins::new();
     let (ours, theirs) = twins.both(&["check", "datascale", "--auto-compact", "--auto-defrag"], "");
@@ -122,15 +122,15 @@ fn a_check_of_the_memory() {
     };
     let ours = ours.map(|text| without_result(text, &twins.for_ours));
     let theirs = theirs.map(|text| without_result(text, &twins.for_real));
-    // The real one shows a bar on standard error also where that is no terminal.
+    // The real etcdctl prints a progress bar even if standard error is not a terminal.
     assert_eq!((ours.text(), ours.exit, ours.stderr.as_str()), (theirs.text(), Some(0), ""));
     assert!(ours.text().contains("\nCompacting with revision 10002\n"), "10,000 puts, and a deletion: {ours:?}");
-    assert_eq!(must(&twins.for_ours, &format!("get {PREFIX} --prefix --keys-only")), "");
+    assert_eq!(run_ok(&twins.for_ours, &format!("get {PREFIX} --prefix --keys-only")), "");
 
     let interrupted = Running::start(&crate::support::ours(), &twins.for_ours.endpoint, "check datascale --load m");
     run_until(&crate::support::ours(), &twins.for_ours.endpoint, &["watch", PREFIX, "--prefix", "-w", "json"], "", 100);
     assert_eq!(interrupted.stop().exit, Some(130));
-    assert_eq!(must(&twins.for_ours, &format!("get {PREFIX} --prefix --keys-only")), "");
+    assert_eq!(run_ok(&twins.for_ours, &format!("get {PREFIX} --prefix --keys-only")), "");
 
     twins.same(&format!("put {PREFIX}a b"));
     for (line, exit) in [("check datascale", 3), ("check datascale --load x", 4)] {

@@ -40,7 +40,7 @@ fn watches() {
     }
 }
 
-/// A member that sees no leader ends a watch, and whoever runs the command learns it.
+/// A member without a leader cancels the watch, and the command reports it.
 #[test]
 fn a_watch_without_a_leader_ends() {
     let [client, peer, other_client, other_peer] = free_ports();
@@ -51,10 +51,10 @@ fn a_watch_without_a_leader_ends() {
     other.wait();
     let watching = Running::start(&ours(), &member.endpoint, "watch a --progress-notify");
     drop(other);
-    let ended = watching.end();
-    assert_eq!((ended.exit, ended.text().as_str()), (Some(5), ""));
-    let said = "watch was canceled (etcdserver: no leader)\nError: watch is canceled by the server";
-    assert_eq!(ended.stderr, said);
+    let outcome = watching.end();
+    assert_eq!((outcome.exit, outcome.text().as_str()), (Some(5), ""));
+    let expected = "watch was canceled (etcdserver: no leader)\nError: watch is canceled by the server";
+    assert_eq!(outcome.stderr, expected);
     for format in ["simple", "json", "fields", "protobuf", "table"] {
         let words = ["watch", "a", "-w", format];
         let theirs = run(&real("etcdctl"), &member.endpoint, &words, "");

@@ -1,8 +1,7 @@
 //! Real etcd members, and the two etcdctls to compare.
 //!
-//! A member is a process on free loopback ports with its data in a directory of
-//! its own; both go when the value does. Binaries come from the directory that
-//! `QUORATE_ETCD_37_BIN` names.
+//! A member is a process with free loopback ports and its own data directory. Dropping it removes both. The binaries
+//! are in `QUORATE_ETCD_37_BIN`.
 
 #[path = "../../../etcd/tests/cluster/ports.rs"]
 mod ports;
@@ -17,15 +16,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// Tries until a member must be ready, and the time between them.
+/// The number of health checks before a start fails, and the polling interval.
 const READY_TRIES_MAX: usize = 1200;
-const READY_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a line of output may take.
-const LINE_PATIENCE: Duration = Duration::from_secs(60);
+const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a command may take that ends by itself.
-const END_PATIENCE: Duration = Duration::from_secs(120);
+/// The timeout for a command to exit, and of [`poll`].
+const EXIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A binary of the real etcd.
 pub fn real(name: &str) -> PathBuf {
@@ -47,14 +46,14 @@ pub fn free_ports<const N: usize>() -> [u16; N] {
 /// Repeats `attempt` until its result is accepted. Panics with the last result after a timeout.
 #[track_caller]
 pub fn poll<T: std::fmt::Debug>(mut attempt: impl FnMut() -> T, accept: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + END_PATIENCE;
+    let deadline = Instant::now() + EXIT_TIMEOUT;
     loop {
         let result = attempt();
         if accept(&result) {
             return result;
         }
         assert!(Instant::now() < deadline, "timed out; last result: {result:?}");
-        std::thread::sleep(READY_PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -76,33 +75,33 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts a member without waiting for it. `announced` are the ports it
-    /// tells others about, which may be someone else's: its ids follow from them.
-    pub fn start(name: &str, client: u16, peer: u16, announced: (u16, u16), cluster: &str) -> Self {
+    /// Starts a member without waiting for it. `advertised` are its advertised client and peer ports. They determine its
+    /// ids and need not be the ports it listens on.
+    pub fn start(name: &str, client: u16, peer: u16, advertised: (u16, u16), cluster: &str) -> Self {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let mut etcd = Command::new(real("etcd"));
         etcd.args(["--name", name, "--initial-cluster", cluster])
             .args(["--listen-client-urls", &url(client)])
-            .args(["--advertise-client-urls", &url(announced.0)])
+            .args(["--advertise-client-urls", &url(advertised.0)])
             .args(["--listen-peer-urls", &url(peer)])
-            .args(["--initial-advertise-peer-urls", &url(announced.1)]);
+            .args(["--initial-advertise-peer-urls", &url(advertised.1)]);
         Self::spawn(etcd, client)
     }
 
-    /// Gives its data a directory of its own.
+    /// Spawns etcd with a new data directory.
     fn spawn(mut etcd: Command, client: u16) -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
         let unique = format!("quorate-etcdctl-{}-{count}", std::process::id());
         let directory = std::env::temp_dir().join(unique);
-        // Commands have seconds, and a sync may take longer on a disk with much to write.
+        // On a busy disk, an fsync can exceed the command timeout.
         etcd.arg("--data-dir").arg(&directory).args(["--log-level", "error", "--unsafe-no-fsync"]);
         let child = etcd.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("etcd starts");
         Self { child, directory, endpoint: format!("127.0.0.1:{client}") }
     }
 
-    /// A cluster of one that also speaks TLS, at the port that is returned and at the file `localhost:1` in `directory`.
-    /// The files are named as that directory knows them; `more` are further flags.
+    /// Starts a single member that also serves TLS, on the returned port and on the socket `localhost:1` in
+    /// `directory`. File names are relative to `directory`; `more` are additional flags.
     pub fn secure(directory: &Path, certificate: &str, key: &str, more: &[&str]) -> (Self, u16) {
         let [client, secure, peer] = free_ports();
         let peer = format!("http://127.0.0.1:{peer}");
@@ -120,7 +119,7 @@ impl Member {
         (member, secure)
     }
 
-    /// Joins a cluster with the settings that an etcdctl has printed for it, a line each like `ETCD_NAME="m4"`.
+    /// Starts a member with the settings that etcdctl printed, such as `ETCD_NAME="m4"`.
     pub fn join(client: u16, peer: u16, settings: &[String]) -> Self {
         let mut etcd = Command::new(real("etcd"));
         let client_url = format!("http://127.0.0.1:{client}");
@@ -135,11 +134,11 @@ impl Member {
         Self::spawn(etcd, client)
     }
 
-    /// A cluster of one.
-    pub fn alone(announced: (u16, u16)) -> Self {
+    /// Starts a single-member cluster.
+    pub fn single(advertised: (u16, u16)) -> Self {
         let [client, peer] = free_ports();
-        let cluster = format!("m1=http://127.0.0.1:{}", announced.1);
-        let mut member = Self::start("m1", client, peer, announced, &cluster);
+        let cluster = format!("m1=http://127.0.0.1:{}", advertised.1);
+        let mut member = Self::start("m1", client, peer, advertised, &cluster);
         member.wait();
         member
     }
@@ -150,17 +149,17 @@ impl Member {
         &self.directory
     }
 
-    /// Waits until it serves.
+    /// Waits until the member is healthy.
     pub fn wait(&mut self) {
         for _ in 0..READY_TRIES_MAX {
             if let Some(status) = self.child.try_wait().expect("etcd is our child") {
-                panic!("etcd ended early: {status}");
+                panic!("etcd exited early: {status}");
             }
             if self.is_healthy() {
                 return;
             }
-            // Nobody tells when another process has its port.
-            std::thread::sleep(READY_PAUSE);
+            // There is no notification when another process starts listening.
+            std::thread::sleep(POLL_INTERVAL);
         }
         panic!("etcd at {} did not become healthy", self.endpoint);
     }
@@ -171,9 +170,9 @@ impl Member {
         };
         let timeout = Some(Duration::from_secs(2));
         stream.set_read_timeout(timeout).expect("timeouts work");
-        let asked = stream.write_all(b"GET /health HTTP/1.0\r\n\r\n");
-        let mut answer = String::new();
-        asked.is_ok() && stream.read_to_string(&mut answer).is_ok() && answer.contains("\"health\":\"true\"")
+        let sent = stream.write_all(b"GET /health HTTP/1.0\r\n\r\n");
+        let mut response = String::new();
+        sent.is_ok() && stream.read_to_string(&mut response).is_ok() && response.contains("\"health\":\"true\"")
     }
 }
 
@@ -185,7 +184,7 @@ impl Drop for Member {
     }
 }
 
-/// What a command did.
+/// The output and exit code of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub stdout: Vec<u8>,
@@ -200,7 +199,7 @@ impl Outcome {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
-    /// With standard output changed, to leave out what must differ.
+    /// Transforms standard output, to mask parts that vary.
     pub fn map(mut self, change: impl Fn(String) -> String) -> Self {
         self.stdout = change(self.text()).into_bytes();
         self
@@ -228,12 +227,12 @@ fn command(binary: &PathBuf, endpoint: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs an etcdctl to its end.
+/// Runs an etcdctl until it exits.
 pub fn run(binary: &PathBuf, endpoint: &str, arguments: &[&str], input: &str) -> Outcome {
     run_with(binary, endpoint, arguments, input, &[])
 }
 
-/// The same, with more in the environment; an empty endpoint is not set.
+/// Like [`run`], with additional environment variables. An empty endpoint is not set.
 pub fn run_with(
     binary: &PathBuf,
     endpoint: &str,
@@ -247,77 +246,77 @@ pub fn run_with(
     }
     command.envs(environment.iter().copied());
     let mut child = command.spawn().expect("etcdctl starts");
-    let mut stdin = child.stdin.take().expect("it is piped");
-    let [stdout, stderr] = [whole(child.stdout.take()), whole(child.stderr.take())];
-    // Who does not read its input has ended already, and that is seen below.
+    let mut stdin = child.stdin.take().expect("a pipe");
+    let [stdout, stderr] = [read_all(child.stdout.take()), read_all(child.stderr.take())];
+    // The write fails if the command exits without reading its input.
     drop(stdin.write_all(input.as_bytes()));
     drop(stdin);
     let title = arguments.join(" ");
-    let stdout = in_time(&stdout, &title, &mut child);
-    let stderr = in_time(&stderr, &title, &mut child);
+    let stdout = receive_or_kill(&stdout, &title, &mut child);
+    let stderr = receive_or_kill(&stderr, &title, &mut child);
     Outcome { stdout, stderr: without_log(&stderr), exit: exit(&mut child) }
 }
 
-/// All that comes out of a pipe, once it has closed.
-fn whole(pipe: Option<impl Read + Send + 'static>) -> Receiver<Vec<u8>> {
-    let mut pipe = pipe.expect("it is piped");
-    let (tell, told) = mpsc::channel();
-    // Ends when the child does.
+/// Reads a pipe to EOF on a thread.
+fn read_all(pipe: Option<impl Read + Send + 'static>) -> Receiver<Vec<u8>> {
+    let mut pipe = pipe.expect("a pipe");
+    let (sender, receiver) = mpsc::channel();
+    // The thread exits with the child.
     std::thread::spawn(move || {
         let mut bytes = Vec::new();
         drop(pipe.read_to_end(&mut bytes));
-        drop(tell.send(bytes));
+        drop(sender.send(bytes));
     });
-    told
+    receiver
 }
 
-/// What comes of a command, which is ended if it takes too long.
-fn in_time<T>(told: &Receiver<T>, title: &str, child: &mut Child) -> T {
-    told.recv_timeout(END_PATIENCE).unwrap_or_else(|_| {
+/// Receives a command's output. Kills the command and panics on a timeout.
+fn receive_or_kill<T>(receiver: &Receiver<T>, title: &str, child: &mut Child) -> T {
+    receiver.recv_timeout(EXIT_TIMEOUT).unwrap_or_else(|_| {
         drop(child.kill());
         drop(child.wait());
-        panic!("etcdctl {title} has not ended after {END_PATIENCE:?}");
+        panic!("etcdctl {title} has not exited after {EXIT_TIMEOUT:?}");
     })
 }
 
-/// How a command has ended that has closed its output: it ends, or is ended here, and then it has no code.
+/// The exit code of a command that has closed its output. If it is still running, it is killed and has no code.
 fn exit(child: &mut Child) -> Option<i32> {
     drop(child.kill());
-    child.wait().expect("it is our child").code()
+    child.wait().expect("an exit status").code()
 }
 
-/// What was said on standard error, save what is logged.
+/// Standard error without the log lines.
 fn without_log(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
-    let said: Vec<&str> = text.lines().filter(|line| !line.starts_with("{\"level\"")).collect();
-    said.join("\n")
+    let output: Vec<&str> = text.lines().filter(|line| !line.starts_with("{\"level\"")).collect();
+    output.join("\n")
 }
 
-/// What an etcdctl logs on standard error until its end, a line each.
+/// Runs an etcdctl and returns its log lines.
 pub fn logged(binary: &PathBuf, endpoint: &str, arguments: &[&str]) -> Vec<String> {
     let mut child = command(binary, endpoint, arguments).stdin(Stdio::null()).spawn().expect("etcdctl starts");
-    let said = in_time(&whole(child.stderr.take()), &arguments.join(" "), &mut child);
+    let output = receive_or_kill(&read_all(child.stderr.take()), &arguments.join(" "), &mut child);
     exit(&mut child);
-    let lines = String::from_utf8_lossy(&said);
+    let lines = String::from_utf8_lossy(&output);
     lines.lines().filter(|line| line.starts_with("{\"level\"")).map(str::to_owned).collect()
 }
 
-/// Each line that comes out of a pipe.
+/// Reads the lines of a pipe on a thread.
 fn lines(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
-    let pipe = BufReader::new(pipe.expect("it is piped"));
-    let (tell, told) = mpsc::channel();
-    // Ends when the child does.
-    std::thread::spawn(move || pipe.lines().map_while(Result::ok).try_for_each(|line| tell.send(line)));
-    told
+    let pipe = BufReader::new(pipe.expect("a pipe"));
+    let (sender, receiver) = mpsc::channel();
+    // The thread exits with the child.
+    std::thread::spawn(move || pipe.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    receiver
 }
 
-/// Runs an etcdctl that does not end by itself, until it has written so many lines.
+/// Runs an etcdctl until it has printed `count` lines, then kills it.
 pub fn run_until(binary: &PathBuf, endpoint: &str, arguments: &[&str], input: &str, count: usize) -> String {
     let mut child = command(binary, endpoint, arguments).stderr(Stdio::null()).spawn().expect("etcdctl starts");
-    let mut stdin = child.stdin.take().expect("it is piped");
-    stdin.write_all(input.as_bytes()).expect("it reads");
+    let mut stdin = child.stdin.take().expect("a pipe");
+    stdin.write_all(input.as_bytes()).expect("the write succeeds");
     let read = lines(child.stdout.take());
-    let next = |_| read.recv_timeout(LINE_PATIENCE).ok();
+    let next = |_| read.recv_timeout(LINE_TIMEOUT).ok();
     let text: Vec<String> = (0..count).map_while(next).collect();
     drop(child.kill());
     drop(child.wait());
@@ -325,7 +324,7 @@ pub fn run_until(binary: &PathBuf, endpoint: &str, arguments: &[&str], input: &s
     text.join("\n")
 }
 
-/// An etcdctl that does not end by itself.
+/// An etcdctl that runs in the background.
 pub struct Running {
     title: String,
     child: Child,
@@ -339,14 +338,14 @@ impl Running {
     pub fn start(binary: &PathBuf, endpoint: &str, line: &str) -> Running {
         let arguments: Vec<&str> = line.split(' ').collect();
         let mut child = command(binary, endpoint, &arguments).stdin(Stdio::null()).spawn().expect("etcdctl starts");
-        let (written, errors) = (lines(child.stdout.take()), whole(child.stderr.take()));
+        let (written, errors) = (lines(child.stdout.take()), read_all(child.stderr.take()));
         Running { title: line.to_owned(), child, written, errors, seen: Vec::new() }
     }
 
     /// Waits for the next line of output.
     pub fn line(&mut self) -> String {
-        let line = self.written.recv_timeout(LINE_PATIENCE);
-        let line = line.unwrap_or_else(|why| panic!("no line more from etcdctl {}: {why}", self.title));
+        let line = self.written.recv_timeout(LINE_TIMEOUT);
+        let line = line.unwrap_or_else(|why| panic!("no further line from etcdctl {}: {why}", self.title));
         self.seen.push(line.clone());
         line
     }
@@ -361,28 +360,28 @@ impl Running {
         }
     }
 
-    /// Its process.
+    /// The process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Tells it to stop, as Ctrl-C does.
+    /// Sends SIGINT.
     pub fn interrupt(&mut self) {
         let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-INT", &pid]).status().expect("there is a kill").success());
+        assert!(Command::new("kill").args(["-INT", &pid]).status().expect("kill runs").success());
     }
 
-    /// Tells it to stop, and waits for its end.
+    /// Sends SIGINT and waits for the exit.
     pub fn stop(mut self) -> Outcome {
         self.interrupt();
         self.end()
     }
 
-    /// Waits for its end; all that it has written.
+    /// Waits for the exit, and returns all output.
     pub fn end(mut self) -> Outcome {
-        let stderr = in_time(&self.errors, &self.title, &mut self.child);
+        let stderr = receive_or_kill(&self.errors, &self.title, &mut self.child);
         let seen = loop {
-            match self.written.recv_timeout(END_PATIENCE) {
+            match self.written.recv_timeout(EXIT_TIMEOUT) {
                 Ok(line) => self.seen.push(line),
                 Err(RecvTimeoutError::Disconnected) => break self.seen.join("\n"),
                 Err(RecvTimeoutError::Timeout) => panic!("etcdctl {} keeps its output open", self.title),
@@ -394,13 +393,13 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to end.
+        // The process may already have exited.
         drop(self.child.kill());
         drop(self.child.wait());
     }
 }
 
-/// Waits until there are so many keys below a prefix; which. They are read once, and what changes is watched from there.
+/// Waits until exactly `count` keys have the prefix, and returns them. Reads once, then watches.
 pub fn until_keys(endpoint: &str, prefix: &str, count: usize) -> BTreeSet<String> {
     let found = run(&ours(), endpoint, &["get", prefix, "--prefix", "-w", "fields"], "").text();
     let field = |name: &str| {
@@ -415,8 +414,8 @@ pub fn until_keys(endpoint: &str, prefix: &str, count: usize) -> BTreeSet<String
         let [kind, key, _] = [watching.line(), watching.line(), watching.line()];
         match kind.as_str() {
             "PUT" => drop(keys.insert(key)),
-            "DELETE" => assert!(keys.remove(&key), "it was there"),
-            other => panic!("{other} is no event"),
+            "DELETE" => assert!(keys.remove(&key), "a deleted key existed"),
+            other => panic!("unknown event type {other}"),
         }
     }
     keys

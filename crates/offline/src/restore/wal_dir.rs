@@ -1,12 +1,12 @@
 //! The directory of `--wal-dir` while a restore is not finished.
 //!
 //! ```text
-//!   WAL-DIR/restore.partial   the data directory that the log is for, until the log counts
+//!   WAL-DIR/restore.partial   marker with the path of the data directory, removed at commit
 //!   WAL-DIR/log
 //! ```
 //!
-//! The file says that a restore has made the directory and was killed: the next one into the same data directory removes both.
-//! A directory without it is never removed, except by the process that has made it.
+//! A leftover marker means that a restore was killed. The next restore into the same data directory then removes the
+//! directory. Without a marker, only the process that created the directory removes it.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -19,7 +19,7 @@ use crate::Error;
 /// The file that marks the directory as part of an unfinished restore.
 const MARKER: &str = "restore.partial";
 
-/// See the module. Removed when dropped.
+/// The log directory of an unfinished restore. Removed when dropped.
 pub(super) struct WalDir {
     dir: PathBuf,
     is_kept: bool,
@@ -31,7 +31,7 @@ pub(super) fn check_free(dir: &Path, data_dir: &Path) -> Result<(), Error> {
 }
 
 impl WalDir {
-    /// Makes the directory, which must be missing or left over. The caller holds the lock of `data_dir`.
+    /// Creates the directory, which must be missing or left over. The caller holds the lock of `data_dir`.
     pub(super) fn create(dir: PathBuf, data_dir: &Path) -> Result<WalDir, Error> {
         if is_left_over(&dir, data_dir) {
             remove(&dir).map_err(Error::file("remove", &dir))?;
@@ -59,18 +59,18 @@ impl WalDir {
         self.dir.parent().map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
     }
 
-    /// Where the log goes.
+    /// The path of the log.
     pub(super) fn log(&self) -> PathBuf {
         self.dir.join("log")
     }
 
-    /// Comes before the log counts, so that no log that counts is ever taken for one that is left over.
+    /// Removes the marker. Must precede the commit, so that a committed log is never mistaken for a leftover.
     pub(super) fn unmark(&self) -> Result<(), Error> {
         let disk = OsDisk::new(&self.dir).map_err(Error::file("open", &self.dir))?;
         disk.remove(MARKER).and_then(|()| disk.sync_dir("")).map_err(Error::file("remove", &self.dir.join(MARKER)))
     }
 
-    /// The log counts now.
+    /// Keeps the directory after the commit.
     pub(super) fn keep(mut self) {
         self.is_kept = true;
     }
@@ -79,13 +79,13 @@ impl WalDir {
 impl Drop for WalDir {
     fn drop(&mut self) {
         if !self.is_kept {
-            // What cannot be removed goes with the next restore.
+            // If this fails, the next restore cleans up.
             let _ = remove(&self.dir);
         }
     }
 }
 
-/// The log goes first: until it is gone, the directory has to say what it is.
+/// Removes the log before the marker, so that an interrupted removal is still recognized.
 fn remove(dir: &Path) -> std::io::Result<()> {
     match fs::remove_dir_all(dir.join("log")) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),

@@ -1,4 +1,4 @@
-//! `check datascale`: how much memory a member needs for so many keys.
+//! `check datascale`: measures the memory that a member needs for a number of keys.
 
 use clap::ArgMatches;
 use client::Client;
@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use super::load::{self, random_put};
 use super::progress::Progress;
 use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
-use crate::cmd::limit::Limit;
+use crate::cmd::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -35,14 +35,14 @@ pub const VERB: Verb = Verb {
 
 /// Keys and clients of each load.
 const LOADS: [(usize, usize); 4] = [(10_000, 50), (100_000, 200), (1_000_000, 500), (3_000_000, 1000)];
-/// Lengths of what stands behind the prefix, and of the value.
+/// The lengths of the key after the prefix, and of the value.
 const KEY_BYTES: usize = 512;
 const VALUE_BYTES: usize = 512;
 
-/// What a member calls the memory it has.
+/// The metric for a member's resident memory.
 const MEMORY: &str = "process_resident_memory_bytes";
 
-/// Runs it. An interrupt ends it earlier; what was written is deleted.
+/// Runs the command. The written keys are deleted even after an interrupt.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let (keys, count) = load_of(&LOAD.value(matches), LOADS)?;
     let prefix = PREFIX.value(matches);
@@ -56,14 +56,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         "Start data scale check for work load [{keys} key-value pairs, {bytes} bytes per key-value, {count} concurrent clients]."
     ))?;
 
-    let mut limit = Limit::new(None)?;
-    let (give, puts) = mpsc::channel(count);
+    let mut cancellation = Cancellation::new(None)?;
+    let (sender, puts) = mpsc::channel(count);
     let writing = tokio::spawn(load::write(clients, puts));
-    let produced = limit.or(produce(give, &prefix, keys)).await;
+    let produced = cancellation.or(produce(sender, &prefix, keys)).await;
     let outcome = writing.await.map_err(|error| Failure::new(Exit::Error, error))?;
     let after = memory(&session.client, "after").await;
-    let revision = limit.or(delete(&session.client, &prefix)).await.map_err(|cut| cut.failure(""))??;
-    produced.map_err(|cut| cut.failure(""))?;
+    let revision =
+        cancellation.or(delete(&session.client, &prefix)).await.map_err(|cancelled| cancelled.failure(""))??;
+    produced.map_err(|cancelled| cancelled.failure(""))?;
     if AUTO_COMPACT.is_on(matches) {
         compact(&session.client, revision).await?;
     }
@@ -74,11 +75,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     if outcome.errors.is_empty() {
         return out::line(&format!("PASS: Approximate system memory used : {used:.2} MB."));
     }
-    out::write(outcome.complaints().as_bytes())?;
+    out::write(outcome.error_lines().as_bytes())?;
     Err(Failure::silent(Exit::Error))
 }
 
-/// Gives so many puts.
+/// Queues one put per key.
 async fn produce(puts: mpsc::Sender<proto::etcdserverpb::PutRequest>, prefix: &str, keys: usize) {
     let mut progress = Progress::new();
     for done in 0..keys {
@@ -89,7 +90,7 @@ async fn produce(puts: mpsc::Sender<proto::etcdserverpb::PutRequest>, prefix: &s
     }
 }
 
-/// The memory of the member at the first endpoint, in bytes. `when` is for the refusal.
+/// The memory of the member at the first endpoint, in bytes. `when` appears in the error message.
 async fn memory(client: &Client, when: &str) -> Result<f64> {
     let metrics = client.clone().with_timeout(Some(CLEANUP_TIMEOUT)).metrics().await;
     let found = metrics.map_err(|error| format!("fetch error: {error}")).and_then(|metrics| resident(&metrics));
@@ -113,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_memory_stands_among_the_metrics() {
+    fn resident_memory_is_parsed_from_metrics() {
         let metrics = "# TYPE process_resident_memory_bytes gauge\nprocess_resident_memory_bytes 2.5165824e+07\nup 1\n";
         assert_eq!(resident(metrics), Ok(25_165_824.0));
         assert_eq!(resident("up 1\n"), Err("could not find: process_resident_memory_bytes".to_owned()));

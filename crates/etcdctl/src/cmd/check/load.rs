@@ -1,4 +1,4 @@
-//! Writing as fast as wished, with many connections.
+//! A write load over many connections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use proto::etcdserverpb::PutRequest;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
-/// What became of the writes.
+/// The results of the writes.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// How long each took that went well, in seconds.
+    /// The latency of each successful write, in seconds.
     pub latencies: Vec<f64>,
-    /// How often each error came.
+    /// The count of each error.
     pub errors: BTreeMap<String, u64>,
-    /// From the first write to the last answer.
+    /// The time from the first write to the last response.
     pub total: Duration,
 }
 
 impl Outcome {
-    /// Writes in a second.
+    /// Writes per second.
     pub fn rate(&self) -> f64 {
         self.latencies.len() as f64 / self.total.as_secs_f64().max(f64::EPSILON)
     }
@@ -39,8 +39,8 @@ impl Outcome {
         (squares / count).sqrt()
     }
 
-    /// What is said about the errors, a line each; nothing without errors.
-    pub fn complaints(&self) -> String {
+    /// The error report, one line per distinct error. Empty if there were none.
+    pub fn error_lines(&self) -> String {
         let each = self.errors.iter().map(|(error, count)| format!("FAIL: ERROR({error}) -> {count}\n"));
         if self.errors.is_empty() {
             String::new()
@@ -57,16 +57,16 @@ impl Outcome {
     }
 }
 
-/// A put of zeros to a key of so many bytes behind the prefix, which no other put has.
+/// A put of a zero-filled value, with a random key of `key_bytes` after the prefix.
 pub fn random_put(prefix: &str, key_bytes: usize, value_bytes: usize) -> PutRequest {
     let mut key = [prefix.as_bytes(), &fastrand::u64(..).to_be_bytes()].concat();
     key.resize(prefix.len() + key_bytes, 0);
     PutRequest { key: key.into(), value: vec![0; value_bytes].into(), ..PutRequest::default() }
 }
 
-/// Carries out the puts that come in, one at a time on each client, until there are no more.
+/// Executes queued puts, one at a time per client, until the queue closes.
 pub async fn write(clients: Vec<Client>, puts: mpsc::Receiver<PutRequest>) -> Outcome {
-    let begun = Instant::now();
+    let started = Instant::now();
     let puts = Arc::new(Mutex::new(puts));
     let mut workers = JoinSet::new();
     for client in clients {
@@ -76,7 +76,7 @@ pub async fn write(clients: Vec<Client>, puts: mpsc::Receiver<PutRequest>) -> Ou
     for worker in workers.join_all().await {
         outcome.add(worker);
     }
-    outcome.total = begun.elapsed();
+    outcome.total = started.elapsed();
     outcome
 }
 
@@ -85,9 +85,9 @@ async fn work(client: Client, puts: Arc<Mutex<mpsc::Receiver<PutRequest>>>) -> O
     loop {
         let next = puts.lock().await.recv().await;
         let Some(put) = next else { return outcome };
-        let begun = Instant::now();
+        let started = Instant::now();
         match client.put(put).await {
-            Ok(_) => outcome.latencies.push(begun.elapsed().as_secs_f64()),
+            Ok(_) => outcome.latencies.push(started.elapsed().as_secs_f64()),
             Err(error) => *outcome.errors.entry(error.to_string()).or_default() += 1,
         }
     }
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_of_an_outcome() {
+    fn statistics_of_an_outcome() {
         let outcome =
             Outcome { latencies: vec![0.1, 0.3, 0.1, 0.3], total: Duration::from_secs(2), ..Outcome::default() };
         assert_eq!((outcome.rate(), outcome.slowest()), (2.0, 0.3));

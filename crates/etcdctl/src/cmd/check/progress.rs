@@ -4,7 +4,7 @@ use std::io::{IsTerminal, stderr};
 
 use crate::out;
 
-/// A line on a terminal that says how far a check is. It is removed in the end.
+/// A progress line, shown only on a terminal and erased on drop.
 pub struct Progress {
     is_terminal: bool,
     shown: Option<usize>,
@@ -15,7 +15,7 @@ impl Progress {
         Progress { is_terminal: stderr().is_terminal(), shown: None }
     }
 
-    /// Shows a number and what it counts, if it is another one than before.
+    /// Shows a count followed by `what`, if the count has changed.
     pub fn show(&mut self, done: usize, what: &str) {
         if self.is_terminal && self.shown != Some(done) {
             self.shown = Some(done);

@@ -14,10 +14,10 @@ pub const AUTO_COMPACT: Flag =
     Flag::switch("auto-compact", "Compact storage with last revision after test is finished.");
 pub const AUTO_DEFRAG: Flag = Flag::switch("auto-defrag", "Defragment storage after test is finished.");
 
-/// How long removing what was written may take.
+/// The timeout of each cleanup request.
 pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a load means to a command that has four of them, from the smallest to the largest.
+/// Selects one of four workloads, ordered from small to large, by name.
 pub fn load_of<T: Copy>(name: &str, loads: [T; 4]) -> Result<T> {
     match name {
         "s" | "small" => Ok(loads[0]),
@@ -28,7 +28,8 @@ pub fn load_of<T: Copy>(name: &str, loads: [T; 4]) -> Result<T> {
     }
 }
 
-/// Refuses a prefix below which there are keys: they would be deleted. `quote` stands around the command that does it.
+/// Refuses a prefix that has keys, because the cleanup would delete them. `quote` encloses the suggested command in the
+/// error.
 pub async fn must_be_empty(client: &Client, prefix: &str, quote: &str) -> Result<()> {
     let request = RangeRequest {
         key: prefix.to_owned().into(),
@@ -44,7 +45,7 @@ pub async fn must_be_empty(client: &Client, prefix: &str, quote: &str) -> Result
     Err(Failure::new(Exit::InvalidInput, text))
 }
 
-/// Deletes what was written. Returns the revision of that.
+/// Deletes the keys of the check. Returns the revision of the deletion.
 pub async fn delete(client: &Client, prefix: &str) -> client::Result<i64> {
     let all = DeleteRangeRequest {
         key: prefix.to_owned().into(),

@@ -7,7 +7,7 @@ use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::print::Answer;
-use crate::print::joining::Joining;
+use crate::print::joining::JoinSettings;
 use crate::verb::{Verb, arguments};
 
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the new member.");
@@ -17,7 +17,7 @@ const LEARNER: Flag = Flag::switch("learner", "indicates if the new member is ra
 pub const VERB: Verb =
     Verb::new("add <memberName> [options]", "Adds a member into the cluster").flags(&[PEER_URLS, LEARNER]);
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let name = match arguments(matches).as_slice() {
         [] => return Err(Failure::arguments("member name not provided")),
@@ -33,7 +33,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         false => client.member_add(urls).await?,
     };
     let id = response.member.as_ref().map_or(0, |member| member.id);
-    let joining = Joining::new(id, &name, &typed, &response.members);
+    let joining = JoinSettings::new(id, &name, &typed, &response.members);
     session.style.show(&Answer::MemberAdd(response, joining))
 }
 

@@ -2,7 +2,7 @@
 
 use crate::fail::{Failure, Result};
 
-/// Peer URLs with commas between them.
+/// Splits comma-separated peer URLs.
 pub fn split(urls: &str) -> Result<Vec<String>> {
     match urls {
         "" => Err(Failure::arguments("member peer urls not provided")),

@@ -1,11 +1,11 @@
-//! `member replace`: a new member in place of an old one. etcd has no such command.
+//! `member replace`: replaces a member with a new one. etcd has no such command.
 //!
-//! Every round lists the members, and `plan` finds the next step from them and from notes in the cluster about what has
-//! begun. So the command can be ended and started again at any point, also on another machine.
+//! Each round lists the members. `plan` derives the next step from that list and from progress markers stored in the
+//! cluster. The command can therefore be interrupted at any point and resumed, even from another machine.
 
-mod life;
-mod mistakes;
-mod note;
+mod errors;
+mod liveness;
+mod marker;
 mod plan;
 mod waiting;
 
@@ -16,18 +16,18 @@ use client::Client;
 use proto::etcdserverpb::{Member, MemberListRequest};
 use tokio::time::sleep;
 
-use self::life::Life;
-use self::mistakes::{doubtful, in_the_way, taken, unknown_learner};
-use self::plan::{Meant, Step, called};
-use self::waiting::{Told, Waiting};
+use self::errors::{already_claimed, ambiguous_name, learner_limit, unknown_learner};
+use self::liveness::Liveness;
+use self::plan::{Lookup, Step, describe};
+use self::waiting::{WaitReporter, Waiting};
 use super::peer_urls::split;
-use crate::cmd::limit::{Cut, Limit};
+use crate::cmd::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::go;
 use crate::out;
-use crate::print::joining::Joining;
+use crate::print::joining::JoinSettings;
 use crate::print::{Answer, Format};
 use crate::verb::{Verb, arguments};
 
@@ -44,16 +44,16 @@ The old member is given by its id or name, the peer URLs of the new one with com
 the settings to start the new member with, and waits until it has all data. An old member that answers is removed last.
 One that does not answer, or whose URLs the new one needs, is removed first.
 
-The command can be interrupted at any point. Started again within 30 days, it goes on from there.
+The command can be interrupted at any point. Run it again within 30 days to resume.
 ",
     ..Verb::new("replace <memberID or name> <peerURLs> [options]", "Replaces a member by a new one")
         .flags(&[NAME, TIMEOUT])
 };
 
-/// Time between two looks at the cluster: it does not tell when a member has started or caught up.
+/// The polling interval. The cluster sends no notification when a member starts or catches up.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [old, urls] = arguments.as_slice() else {
@@ -66,67 +66,69 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::new(Exit::BadFeature, "member replace supports only simple as output format"));
     }
     let timeout = Some(TIMEOUT.duration(matches).to_std()).filter(|timeout| !timeout.is_zero());
-    let mut limit = Limit::new(timeout)?;
+    let mut cancellation = Cancellation::new(timeout)?;
     let name = NAME.value(matches);
     let client = session.timed();
-    let mut work = Work {
+    let mut replacement = Replacement {
         session,
         client,
         typed,
         urls,
         name,
         old: None,
-        is_noted: false,
+        is_marked: false,
         added: None,
         new: None,
         can_resume: true,
         has_promoted: false,
-        told: Told::default(),
+        reporter: WaitReporter::default(),
     };
-    let ended = limit.or(work.run(&old)).await;
-    ended.unwrap_or_else(|cut| Err(work.unfinished(cut, timeout.unwrap_or_default())))
+    let ended = cancellation.or(replacement.run(&old)).await;
+    ended.unwrap_or_else(|cancelled| Err(replacement.unfinished(cancelled, timeout.unwrap_or_default())))
 }
 
-/// A replacement.
-struct Work {
+/// The state of one run.
+struct Replacement {
     session: Session,
     client: Client,
-    /// The URLs of the new member as they were typed, and each of them.
+    /// The peer URLs of the new member, as typed and as a list.
     typed: String,
     urls: Vec<String>,
-    /// The wished name of the new member; empty if it does not matter.
+    /// The preferred name of the new member, or empty.
     name: String,
-    /// The old member as it was found.
+    /// The old member, if it existed at the start of this run.
     old: Option<Member>,
-    /// Whether this replacement has begun, in this run or by a note in the cluster.
-    is_noted: bool,
+    /// Whether this replacement has begun, in this run or according to a marker.
+    is_marked: bool,
     /// The id of the learner that this run has added.
     added: Option<u64>,
-    /// The id of the new member, once it is known to be there for the old one.
+    /// The id of the new member, once it is confirmed as the replacement of the old one.
     new: Option<u64>,
-    /// Whether the cluster has taken all notes. An alarm can keep it from that.
+    /// Whether all markers were written. An alarm can prevent that.
     can_resume: bool,
-    /// Whether this run has given the new member its vote.
+    /// Whether this run has promoted the new member.
     has_promoted: bool,
-    told: Told,
+    reporter: WaitReporter,
 }
 
-impl Work {
+impl Replacement {
     async fn run(&mut self, old: &str) -> Result<()> {
         let members = self.members().await?;
         match plan::find(&members, old, &self.urls).map_err(Failure::arguments)? {
-            Meant::Old(member) => {
-                self.is_noted = self.is_begun(&format!("{:x}", member.id)).await?;
+            Lookup::Old(member) => {
+                self.is_marked = self.is_begun(&format!("{:x}", member.id)).await?;
                 self.old = Some(member.clone());
             }
-            Meant::Nobody => self.is_noted = self.is_begun(old).await?,
+            Lookup::NotFound => self.is_marked = self.is_begun(old).await?,
             // Interrupted before the old member was removed.
-            Meant::Either(either) if self.is_begun(&format!("{:x}", either.id)).await? => {
-                (self.old, self.is_noted) = (Some(either.clone()), true);
+            Lookup::Ambiguous(candidate) if self.is_begun(&format!("{:x}", candidate.id)).await? => {
+                (self.old, self.is_marked) = (Some(candidate.clone()), true);
             }
-            // The new member. One that does not answer may have been lost again.
-            Meant::Either(either) if self.is_begun(old).await? && !self.is_lost(either).await => self.is_noted = true,
-            Meant::Either(either) => return Err(Failure::arguments(doubtful(either, &self.typed))),
+            // This is the new member, unless it is unreachable: then it may need replacing again.
+            Lookup::Ambiguous(candidate) if self.is_begun(old).await? && !self.is_lost(candidate).await => {
+                self.is_marked = true
+            }
+            Lookup::Ambiguous(candidate) => return Err(Failure::arguments(ambiguous_name(candidate, &self.typed))),
         }
         if self.name.is_empty() {
             let is_id = go::number::parse_uint(old.as_bytes(), 16).is_ok();
@@ -141,10 +143,10 @@ impl Work {
             };
             match done {
                 Ok(true) => return Ok(()),
-                Ok(false) => self.told.forget(),
-                Err(Obstacle::Failure(failure)) => return Err(failure),
-                Err(Obstacle::Waiting(waiting)) => {
-                    self.told.tell(waiting)?;
+                Ok(false) => self.reporter.reset(),
+                Err(StepError::Failure(failure)) => return Err(failure),
+                Err(StepError::Waiting(waiting)) => {
+                    self.reporter.report(waiting)?;
                     sleep(PAUSE).await;
                 }
             }
@@ -152,33 +154,34 @@ impl Work {
     }
 
     async fn is_begun(&self, old: &str) -> client::Result<bool> {
-        note::has_begun(&self.client, old, &self.urls).await
+        marker::has_begun(&self.client, old, &self.urls).await
     }
 
-    /// Whether the new member, where it is there beside the old one, was added to take its place.
+    /// Whether the current membership belongs to this replacement. If both members exist, the new one must have been
+    /// added for the old one.
     ///
-    /// A learner that was added for no other member counts as such. A voter needs the note: if the URL is wrong, or another
-    /// replacement has used it since, a healthy member would be removed.
-    async fn is_own(&mut self, members: &[Member]) -> std::result::Result<bool, Obstacle> {
+    /// A learner that no other replacement has claimed is adopted, if the marker can be written. A voter must already
+    /// have the marker. Otherwise a wrong or reused URL would remove a healthy member.
+    async fn owns_state(&mut self, members: &[Member]) -> std::result::Result<bool, StepError> {
         let id = self.old.as_ref().map(|old| old.id);
         let old = members.iter().find(|member| Some(member.id) == id);
-        let (Some(old), Some(new)) = (old, plan::newcomer(members, id, &self.urls)) else {
-            return Ok(self.is_noted);
+        let (Some(old), Some(new)) = (old, plan::new_member(members, id, &self.urls)) else {
+            return Ok(self.is_marked);
         };
         if self.new == Some(new.id) {
             return Ok(true);
         }
-        if !note::is_pair(&self.client, old.id, new.id).await? {
+        if !marker::is_pair(&self.client, old.id, new.id).await? {
             for other in members.iter().filter(|other| ![old.id, new.id].contains(&other.id)) {
-                if note::is_pair(&self.client, other.id, new.id).await? {
-                    return Err(Failure::arguments(taken(new, other)).into());
+                if marker::is_pair(&self.client, other.id, new.id).await? {
+                    return Err(Failure::arguments(already_claimed(new, other)).into());
                 }
             }
             if !new.is_learner {
                 return Ok(false);
             }
-            let is_written = note::write_pair(&self.client, old.id, new.id).await?;
-            // During an alarm the note of another replacement may be missing or unreadable. If both replacements used
+            let is_written = marker::write_pair(&self.client, old.id, new.id).await?;
+            // During an alarm the marker of another replacement may be missing or unreadable. If both replacements used
             // this learner, two members would be removed for it.
             if !is_written && self.added != Some(new.id) {
                 return Err(Failure::arguments(unknown_learner(new, old)).into());
@@ -191,28 +194,32 @@ impl Work {
 
     /// Whether a voter does not answer. A learner may not have started yet.
     async fn is_lost(&self, member: &Member) -> bool {
-        !member.is_learner && matches!(life::ask(&self.client, member).await, Life::Silent(_))
+        !member.is_learner && matches!(liveness::probe(&self.client, member).await, Liveness::Unreachable(_))
     }
 
     async fn members(&self) -> client::Result<Vec<Member>> {
         Ok(self.client.member_list(MemberListRequest { linearizable: true }).await?.members)
     }
 
-    /// Does what comes next; whether that was all.
-    async fn step(&mut self, members: &[Member], has_shown_settings: &mut bool) -> std::result::Result<bool, Obstacle> {
+    /// Executes the next step. Returns whether the replacement is complete.
+    async fn step(
+        &mut self,
+        members: &[Member],
+        has_shown_settings: &mut bool,
+    ) -> std::result::Result<bool, StepError> {
         let old = self.old.as_ref().map(|old| old.id);
-        let has_begun = self.is_own(members).await?;
+        let has_begun = self.owns_state(members).await?;
         let step = plan::next(members, old, &self.urls, has_begun).map_err(Failure::arguments)?;
         if let Some(old) = &self.old
-            && !self.is_noted
+            && !self.is_marked
         {
-            self.can_resume &= note::write_begun(&self.client, old, &self.urls).await?;
-            self.is_noted = true;
+            self.can_resume &= marker::write_begun(&self.client, old, &self.urls).await?;
+            self.is_marked = true;
         }
         match step {
             Step::Begin(old) => self.begin(old, members).await?,
-            Step::MakeRoom(old) => {
-                out::line(&format!("Member {} is removed first: the new one needs its URLs.", called(old)))?;
+            Step::FreeUrls(old) => {
+                out::line(&format!("Member {} is removed first: the new one needs its URLs.", describe(old)))?;
                 self.remove(old, members).await?;
             }
             Step::Add => self.add(members).await?,
@@ -225,20 +232,20 @@ impl Work {
             }
             Step::Retire { new, .. } if new.name.is_empty() => return Err(Waiting::NotStarted.into()),
             Step::Retire { old, new } => {
-                // One that was promoted just now has shown that it is there.
+                // A successful promotion already proves that the member is running.
                 if !self.has_promoted
-                    && let Life::Silent(why) = life::ask(&self.client, new).await
+                    && let Liveness::Unreachable(why) = liveness::probe(&self.client, new).await
                 {
                     return Err(Waiting::Unreachable(why, old.id).into());
                 }
-                self.hand_over(old, new).await;
+                self.transfer_leadership(old, new).await;
                 self.remove(old, members).await?;
             }
             Step::Done(new) => {
                 let urls = new.peer_urls.join(",");
                 let text = match &self.old {
-                    Some(old) => format!("Member {} is replaced by member {} at {urls}.", called(old), called(new)),
-                    None => format!("Member {} at {urls} has its vote: the replacement is complete.", called(new)),
+                    Some(old) => format!("Member {} is replaced by member {} at {urls}.", describe(old), describe(new)),
+                    None => format!("Member {} at {urls} has its vote: the replacement is complete.", describe(new)),
                 };
                 out::line(&text)?;
                 return Ok(true);
@@ -247,22 +254,23 @@ impl Work {
         Ok(false)
     }
 
-    /// Adds the new member beside the old one, or removes that first if it is dead.
+    /// Adds the new member, or first removes the old one if it is down.
     ///
-    /// It may only be out of reach from here. The cluster knows: it takes no member in while one is missing that it needs.
-    async fn begin(&mut self, old: &Member, members: &[Member]) -> std::result::Result<(), Obstacle> {
-        let life = life::ask(&self.client, old).await;
-        match (self.add(members).await, life) {
-            // etcd before 3.7 takes no member in while any voter is missing, and this one may only be out of reach from here.
-            (Err(Obstacle::Waiting(Waiting::Unhealthy)), Life::Silent(why))
+    /// The old member may be unreachable only from this machine. It counts as down only if the cluster also refuses the
+    /// addition as unhealthy.
+    async fn begin(&mut self, old: &Member, members: &[Member]) -> std::result::Result<(), StepError> {
+        let liveness = liveness::probe(&self.client, old).await;
+        match (self.add(members).await, liveness) {
+            // etcd before 3.7 refuses additions while any voter is down, so rule out the other voters.
+            (Err(StepError::Waiting(Waiting::Unhealthy)), Liveness::Unreachable(why))
                 if self.others_answer(old, members).await =>
             {
-                out::line(&format!("Member {} does not answer ({why}): it is removed first.", called(old)))?;
+                out::line(&format!("Member {} does not answer ({why}): it is removed first.", describe(old)))?;
                 self.remove(old, members).await
             }
             (added, _) => {
                 added?;
-                Ok(out::line(&format!("Member {} stays until the new one has its data.", called(old)))?)
+                Ok(out::line(&format!("Member {} stays until the new one has its data.", describe(old)))?)
             }
         }
     }
@@ -270,19 +278,19 @@ impl Work {
     /// Whether all other voters can be reached.
     async fn others_answer(&self, old: &Member, members: &[Member]) -> bool {
         for other in members.iter().filter(|member| member.id != old.id && !member.is_learner) {
-            if matches!(life::ask(&self.client, other).await, Life::Silent(_)) {
+            if matches!(liveness::probe(&self.client, other).await, Liveness::Unreachable(_)) {
                 return false;
             }
         }
         true
     }
 
-    async fn add(&mut self, members: &[Member]) -> std::result::Result<(), Obstacle> {
+    async fn add(&mut self, members: &[Member]) -> std::result::Result<(), StepError> {
         const TOO_MANY: &str = "etcdserver: too many learner members in cluster";
         let learner = members.iter().find(|member| member.is_learner);
         let response = match (self.client.member_add_as_learner(self.urls.clone()).await, learner) {
             (Err(error), Some(learner)) if error.says(TOO_MANY) => {
-                return Err(Failure::new(Exit::Error, in_the_way(learner)).into());
+                return Err(Failure::new(Exit::Error, learner_limit(learner)).into());
             }
             (response, _) => response?,
         };
@@ -292,61 +300,61 @@ impl Work {
         Ok(out::line(&format!("Member {id:16x} added as learner to cluster {cluster:16x}"))?)
     }
 
-    /// Shows what to start the new member with, as `member add` does.
+    /// Prints the settings for the new member, as `member add` does.
     fn show_settings(&self, new: &Member, members: &[Member]) -> Result<()> {
         let own = format!("{:x}", new.id);
-        let wished = if self.name.is_empty() { &own } else { &self.name };
-        let name = plan::name(members, new.id, wished);
-        let joining = Joining::new(new.id, &name, &self.typed, members);
+        let preferred = if self.name.is_empty() { &own } else { &self.name };
+        let name = plan::name(members, new.id, preferred);
+        let joining = JoinSettings::new(new.id, &name, &self.typed, members);
         let other = if self.name.is_empty() { " Any other name that is free will do, too." } else { "" };
         out::line(&format!("\n{joining}\nStart the new member with these settings and an empty data directory.{other}"))
     }
 
-    async fn promote(&mut self, new: &Member) -> std::result::Result<(), Obstacle> {
+    async fn promote(&mut self, new: &Member) -> std::result::Result<(), StepError> {
         const BEHIND: &str = "etcdserver: can only promote a learner member which is in sync with leader";
         let response = match self.client.member_promote(new.id).await {
-            Err(error) if error.says(BEHIND) => return Err(self.behind(new).await.into()),
+            Err(error) if error.says(BEHIND) => return Err(self.lag_reason(new).await.into()),
             other => other?,
         };
         self.has_promoted = true;
         Ok(self.session.style.show(&Answer::MemberPromote(new.id, response))?)
     }
 
-    /// Why the new member cannot have its vote yet.
-    async fn behind(&self, new: &Member) -> Waiting {
+    /// Why the new member cannot be promoted yet.
+    async fn lag_reason(&self, new: &Member) -> Waiting {
         if new.name.is_empty() {
             return Waiting::NotStarted;
         }
-        match (life::ask(&self.client, new).await, self.client.status().await) {
-            (Life::Silent(why), _) => Waiting::Silent(why),
-            (Life::Answers(_, own), Ok(other)) => {
-                Waiting::Lacks(other.raft_index.saturating_sub(own.raft_applied_index))
+        match (liveness::probe(&self.client, new).await, self.client.status().await) {
+            (Liveness::Unreachable(why), _) => Waiting::Silent(why),
+            (Liveness::Reachable(_, own), Ok(other)) => {
+                Waiting::Behind(other.raft_index.saturating_sub(own.raft_applied_index))
             }
-            _ => Waiting::Lacks(0),
+            _ => Waiting::Behind(0),
         }
     }
 
-    /// Makes the new member lead if the old one does, so that clients need not wait for an election.
-    async fn hand_over(&self, old: &Member, new: &Member) {
-        if let Life::Answers(url, status) = life::ask(&self.client, old).await
+    /// Transfers leadership to the new member if the old one leads, so that clients need not wait for an election.
+    async fn transfer_leadership(&self, old: &Member, new: &Member) {
+        if let Liveness::Reachable(url, status) = liveness::probe(&self.client, old).await
             && status.leader == old.id
             && let Ok(leader) = self.client.at(&url)
         {
-            // Without it there is an election.
+            // If the transfer fails, an election follows the removal.
             drop(leader.move_leader(new.id).await);
         }
     }
 
-    async fn remove(&mut self, old: &Member, members: &[Member]) -> std::result::Result<(), Obstacle> {
-        self.client = self.without(old, members).await?;
+    async fn remove(&mut self, old: &Member, members: &[Member]) -> std::result::Result<(), StepError> {
+        self.client = self.client_with_fallback(old, members).await?;
         let response = self.client.member_remove(old.id).await?;
         Ok(self.session.style.show(&Answer::MemberRemove(old.id, response))?)
     }
 
-    /// A client that also knows another member: the old one, which is about to end, may be the only one that was given.
-    async fn without(&self, old: &Member, members: &[Member]) -> Result<Client> {
+    /// A client with another member as an additional endpoint, because the old member may be the only one given.
+    async fn client_with_fallback(&self, old: &Member, members: &[Member]) -> Result<Client> {
         for other in members.iter().filter(|other| other.id != old.id && !other.is_learner) {
-            if let Life::Answers(url, _) = life::ask(&self.client, other).await {
+            if let Liveness::Reachable(url, _) = liveness::probe(&self.client, other).await {
                 let given = self.session.client.endpoints().iter().cloned();
                 return Ok(self.client.to(given.chain([url]))?);
             }
@@ -354,49 +362,49 @@ impl Work {
         Ok(self.client.clone())
     }
 
-    /// How the command ends that was interrupted, or took too long.
-    fn unfinished(&self, cut: Cut, timeout: Duration) -> Failure {
-        let again = if self.can_resume {
-            "The same command goes on from here"
+    /// The failure for an interrupt or a timeout.
+    fn unfinished(&self, cancelled: Cancelled, timeout: Duration) -> Failure {
+        let advice = if self.can_resume {
+            "Run the same command again to resume"
         } else {
-            "The same command goes on from here, or says how to complete the replacement"
+            "Run the same command again to resume, or to see how to complete the replacement"
         };
-        let why = self.told.last().map_or_else(|| "it is not complete".to_owned(), Waiting::to_string);
-        match cut {
-            Cut::Signal(number) => {
-                out::complain(format_args!("Interrupted. {again}."));
+        let why = self.reporter.last().map_or_else(|| "the replacement is not complete".to_owned(), Waiting::to_string);
+        match cancelled {
+            Cancelled::Signal(number) => {
+                out::error_line(format_args!("Interrupted. {advice}."));
                 Failure::silent(Exit::Stopped(number))
             }
-            Cut::Late => {
+            Cancelled::Timeout => {
                 let timeout = go::Duration::from(timeout);
-                Failure::new(Exit::Error, format!("{why} after {timeout}. {again}"))
+                Failure::new(Exit::Error, format!("{why} after {timeout}. {advice}"))
             }
         }
     }
 }
 
-/// Why a step was not done.
-enum Obstacle {
-    /// It may be done later.
+/// Why a step failed.
+enum StepError {
+    /// A temporary condition; the step is retried.
     Waiting(Waiting),
-    /// It cannot be done.
+    /// A permanent error.
     Failure(Failure),
 }
 
-impl From<Waiting> for Obstacle {
+impl From<Waiting> for StepError {
     fn from(waiting: Waiting) -> Self {
-        Obstacle::Waiting(waiting)
+        StepError::Waiting(waiting)
     }
 }
 
-impl From<Failure> for Obstacle {
+impl From<Failure> for StepError {
     fn from(failure: Failure) -> Self {
-        Obstacle::Failure(failure)
+        StepError::Failure(failure)
     }
 }
 
-impl From<client::Error> for Obstacle {
+impl From<client::Error> for StepError {
     fn from(error: client::Error) -> Self {
-        Waiting::of(&error).map_or_else(|| Obstacle::Failure(error.into()), Obstacle::Waiting)
+        Waiting::of(&error).map_or_else(|| StepError::Failure(error.into()), StepError::Waiting)
     }
 }

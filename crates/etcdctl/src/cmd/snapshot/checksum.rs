@@ -1,13 +1,13 @@
-//! The end of a snapshot: the SHA-256 of all that comes before it.
+//! Verification of a snapshot's trailing SHA-256.
 
 use aws_lc_rs::digest::{Context, SHA256};
 
 /// Length of the checksum.
 const CHECKSUM_BYTES: usize = 32;
-/// The length of a database is a multiple of this, the least size of a disk's sector.
+/// The database size is a multiple of this, the smallest disk sector size.
 const SECTOR_BYTES: u64 = 512;
 
-/// Compares a snapshot with its checksum, however it is cut into pieces.
+/// Verifies a snapshot that arrives in chunks of any size.
 pub struct Checksum {
     hash: Context,
     /// The last bytes so far, which may be the checksum.
@@ -19,13 +19,13 @@ pub struct Checksum {
 /// Why a snapshot cannot be trusted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Mismatch {
-    /// By its length, a snapshot of so many bytes does not end with a checksum.
+    /// A snapshot of this size cannot end with a checksum.
     Absent(u64),
-    /// It ends with another checksum than its data has.
-    Other {
-        /// At its end, in hexadecimal.
-        told: String,
-        /// Of its data, in hexadecimal.
+    /// The checksum does not match the data.
+    Different {
+        /// The trailing checksum, in hexadecimal.
+        expected: String,
+        /// The computed checksum, in hexadecimal.
         found: String,
     },
 }
@@ -37,16 +37,16 @@ impl Default for Checksum {
 }
 
 impl Checksum {
-    /// Takes the next piece.
-    pub fn update(&mut self, piece: &[u8]) {
-        self.size += piece.len() as u64;
-        let before = (self.last.len() + piece.len()).saturating_sub(CHECKSUM_BYTES);
-        let of_last = before.min(self.last.len());
-        let of_piece = before - of_last;
-        self.hash.update(&self.last[..of_last]);
-        self.hash.update(&piece[..of_piece]);
-        self.last.drain(..of_last);
-        self.last.extend_from_slice(&piece[of_piece..]);
+    /// Adds the next chunk.
+    pub fn update(&mut self, chunk: &[u8]) {
+        self.size += chunk.len() as u64;
+        let before = (self.last.len() + chunk.len()).saturating_sub(CHECKSUM_BYTES);
+        let from_last = before.min(self.last.len());
+        let from_chunk = before - from_last;
+        self.hash.update(&self.last[..from_last]);
+        self.hash.update(&chunk[..from_chunk]);
+        self.last.drain(..from_last);
+        self.last.extend_from_slice(&chunk[from_chunk..]);
     }
 
     /// Bytes so far, with the checksum.
@@ -54,7 +54,7 @@ impl Checksum {
         self.size
     }
 
-    /// Whether all was as it must be.
+    /// Verifies the checksum.
     pub fn check(self) -> Result<(), Mismatch> {
         if self.size % SECTOR_BYTES != CHECKSUM_BYTES as u64 {
             return Err(Mismatch::Absent(self.size));
@@ -64,7 +64,7 @@ impl Checksum {
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         match found == self.last {
             true => Ok(()),
-            false => Err(Mismatch::Other { told: hex(&self.last), found: hex(found) }),
+            false => Err(Mismatch::Different { expected: hex(&self.last), found: hex(found) }),
         }
     }
 }
@@ -80,31 +80,31 @@ mod tests {
         [&data[..], checksum.as_ref()].concat()
     }
 
-    fn check(snapshot: &[u8], piece: usize) -> Result<(), Mismatch> {
+    fn check(snapshot: &[u8], chunk: usize) -> Result<(), Mismatch> {
         let mut checksum = Checksum::default();
-        snapshot.chunks(piece).for_each(|piece| checksum.update(piece));
+        snapshot.chunks(chunk).for_each(|chunk| checksum.update(chunk));
         assert_eq!(checksum.size(), snapshot.len() as u64);
         checksum.check()
     }
 
     #[test]
-    fn pieces_may_have_any_length() {
-        for piece in [1, 31, 32, 33, 500, 512, 600] {
-            assert_eq!(check(&snapshot(), piece), Ok(()), "{piece}");
+    fn chunks_may_have_any_length() {
+        for chunk in [1, 31, 32, 33, 500, 512, 600] {
+            assert_eq!(check(&snapshot(), chunk), Ok(()), "{chunk}");
         }
     }
 
     #[test]
-    fn a_changed_bit_is_seen_wherever_it_is() {
+    fn a_flipped_bit_is_detected_anywhere() {
         for at in [0, 300, 511, 512, 543] {
             let mut damaged = snapshot();
             damaged[at] ^= 1;
-            assert!(matches!(check(&damaged, 100), Err(Mismatch::Other { .. })), "{at}");
+            assert!(matches!(check(&damaged, 100), Err(Mismatch::Different { .. })), "{at}");
         }
     }
 
     #[test]
-    fn a_cut_snapshot_has_no_checksum() {
+    fn a_truncated_snapshot_has_no_checksum() {
         let whole = snapshot();
         for size in [0, 31, 512, 543] {
             assert_eq!(check(&whole[..size], 100), Err(Mismatch::Absent(size as u64)));

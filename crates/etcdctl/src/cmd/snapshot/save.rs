@@ -1,7 +1,7 @@
-//! `snapshot save`: from one member to a file.
+//! `snapshot save`: downloads a member's snapshot to a file.
 //!
-//! The file gets its name when it is complete, compared with its checksum and on the disk. Until then it has `.part`
-//! behind its name, and is removed when anything goes wrong.
+//! The download goes to a `.part` file, which is renamed once it is complete, verified and synced. It is removed on any
+//! failure.
 
 mod part;
 mod progress;
@@ -15,7 +15,7 @@ use clap::ArgMatches;
 use self::part::Part;
 use self::progress::Progress;
 use super::checksum::{Checksum, Mismatch};
-use crate::cmd::limit::Limit;
+use crate::cmd::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
 use crate::go::{self, size::si};
@@ -40,7 +40,7 @@ Examples:
     ..Verb::new("save <filename>", "Stores an etcd node backend snapshot to a given file")
 };
 
-/// Runs it. Has no time limit unless one is given.
+/// Runs the command. There is no timeout by default.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [path] = arguments.as_slice() else {
@@ -55,10 +55,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let all = session.client.endpoints().join(" ");
         return Err(failed(format!("snapshot must be requested to one selected node, not multiple [{all}]")));
     };
-    let mut limit = Limit::new(session.given_timeout(matches))?;
+    let mut cancellation = Cancellation::new(session.given_timeout(matches))?;
     let part = Part::create(OsString::from_vec(path.clone()).into()).await?;
     log::line("info", "created temporary db file", &[("path", &part.shown())]);
-    let version = download(&session, endpoint, part, &mut limit).await?;
+    let version = download(&session, endpoint, part, &mut cancellation).await?;
     log::line("info", "saved", &[("path", &shown)]);
     out::line(&format!("Snapshot saved at {shown}"))?;
     match version.as_str() {
@@ -67,11 +67,17 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
 }
 
-/// Fills the file and gives it its name; the version of the data.
-async fn download(session: &Session, endpoint: &str, mut part: Part, limit: &mut Limit) -> Result<String> {
-    let begun = Instant::now();
-    let opened = limit.or(session.client.snapshot()).await;
-    let opened = opened.map_err(|cut| Failure { troubles: session.client.troubles(), ..cut.failure("") })?;
+/// Downloads into the file and renames it. Returns the storage version.
+async fn download(
+    session: &Session,
+    endpoint: &str,
+    mut part: Part,
+    cancellation: &mut Cancellation,
+) -> Result<String> {
+    let started = Instant::now();
+    let opened = cancellation.or(session.client.snapshot()).await;
+    let opened =
+        opened.map_err(|cancelled| Failure { troubles: session.client.troubles(), ..cancelled.failure("") })?;
     let mut snapshot = opened.map_err(failed)?;
     log::line("info", "opened snapshot stream; downloading", &[]);
     log::line("info", "fetching snapshot", &[("endpoint", endpoint)]);
@@ -80,23 +86,23 @@ async fn download(session: &Session, endpoint: &str, mut part: Part, limit: &mut
     let mut checksum = Checksum::default();
     let mut progress = Progress::new();
     let copied = async {
-        while let Some(piece) = snapshot.next().await.map_err(not_written)? {
-            part.write(&piece.blob).await.map_err(not_written)?;
-            checksum.update(&piece.blob);
-            progress.show(checksum.size(), piece.remaining_bytes);
-            version = piece.version;
+        while let Some(chunk) = snapshot.next().await.map_err(not_written)? {
+            part.write(&chunk.blob).await.map_err(not_written)?;
+            checksum.update(&chunk.blob);
+            progress.show(checksum.size(), chunk.remaining_bytes);
+            version = chunk.version;
         }
         Ok::<(), Failure>(())
     };
-    let copied = limit.or(copied).await;
+    let copied = cancellation.or(copied).await;
     progress.end();
-    copied.map_err(|cut| cut.failure("could not write snapshot: "))??;
+    copied.map_err(|cancelled| cancelled.failure("could not write snapshot: "))??;
     log::line("info", "completed snapshot read; closing", &[]);
 
     let size = checksum.size();
     checksum.check().map_err(|mismatch| failed(explain(&mismatch)))?;
-    limit.or(part.sync()).await.map_err(|cut| cut.failure("could not fsync snapshot: "))??;
-    let took = go::Duration::from(begun.elapsed()).to_string();
+    cancellation.or(part.sync()).await.map_err(|cancelled| cancelled.failure("could not fsync snapshot: "))??;
+    let took = go::Duration::from(started.elapsed()).to_string();
     let fields = [("endpoint", endpoint), ("size", &si(size)), ("took", &took), ("etcd-version", &version)];
     log::line("info", "fetched snapshot", &fields);
     part.finish()?;
@@ -106,9 +112,9 @@ async fn download(session: &Session, endpoint: &str, mut part: Part, limit: &mut
 fn explain(mismatch: &Mismatch) -> String {
     match mismatch {
         Mismatch::Absent(size) => format!("sha256 checksum not found [bytes: {size}]"),
-        Mismatch::Other { told, found } => format!(
-            "the snapshot was damaged on its way and is not saved: its sha256 checksum is {told}, that of its data is \
-             {found}; try again, or at another endpoint"
+        Mismatch::Different { expected, found } => format!(
+            "the snapshot was corrupted in transit and was not saved: its sha256 checksum is {expected}, but its data hashes to \
+             {found}; try again, or use another endpoint"
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! Why a replacement does not go on yet.
+//! The reasons for which a replacement waits, and their reporting.
 
 use std::fmt;
 use std::mem::discriminant;
@@ -12,24 +12,24 @@ use crate::out;
 /// A reason to wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// The new member has never told its name.
+    /// The new member has not published its name.
     NotStarted,
-    /// It lacks so many entries of the leader's log.
-    Lacks(u64),
-    /// It cannot be reached, for this reason.
+    /// The new member is this many entries behind.
+    Behind(u64),
+    /// The new member is an unreachable learner, with the reason.
     Silent(String),
-    /// It has its vote and cannot be reached, for this reason. The old member has this id.
+    /// The new member is an unreachable voter, with the reason and the id of the old member.
     Unreachable(String, u64),
     /// Too many voters were added and have not started.
     TooFewVoters,
     /// Too few voters are connected.
     Unhealthy,
-    /// The cluster gives this answer, or none.
+    /// A request failed with this temporary error.
     Cluster(String),
 }
 
 impl Waiting {
-    /// What an error says about when to try again; None if trying again is of no use.
+    /// The reason to wait after an error, or `None` if the error is permanent.
     pub fn of(error: &Error) -> Option<Waiting> {
         const TOO_FEW: &str = "etcdserver: re-configuration failed due to not enough started members";
         // Another command has changed the members since they were listed.
@@ -54,9 +54,9 @@ impl fmt::Display for Waiting {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Waiting::NotStarted => out.write_str("the new member has not started"),
-            Waiting::Lacks(0) => out.write_str("the leader has yet to see that the new member has all entries"),
-            Waiting::Lacks(1) => out.write_str("the new member lacks 1 entry"),
-            Waiting::Lacks(count) => write!(out, "the new member lacks {count} entries"),
+            Waiting::Behind(0) => out.write_str("the leader has yet to see that the new member has all entries"),
+            Waiting::Behind(1) => out.write_str("the new member lacks 1 entry"),
+            Waiting::Behind(count) => write!(out, "the new member lacks {count} entries"),
             Waiting::Silent(why) => write!(out, "the new member does not answer: {why}"),
             Waiting::Unreachable(why, old) => write!(
                 out,
@@ -70,32 +70,32 @@ impl fmt::Display for Waiting {
     }
 }
 
-/// Least time between two lines that differ only in a number.
+/// The minimum interval between two lines with the same kind of reason.
 const SAME_KIND_PAUSE: Duration = Duration::from_secs(10);
 
-/// The last reason that was shown.
+/// Prints reasons without repeating them.
 #[derive(Debug, Default)]
-pub struct Told(Option<(Waiting, Instant)>);
+pub struct WaitReporter(Option<(Waiting, Instant)>);
 
-impl Told {
-    /// Shows a reason if it is news.
-    pub fn tell(&mut self, waiting: Waiting) -> Result<()> {
-        let is_news = self.0.as_ref().is_none_or(|(last, at)| {
+impl WaitReporter {
+    /// Prints the reason if it has changed.
+    pub fn report(&mut self, waiting: Waiting) -> Result<()> {
+        let has_changed = self.0.as_ref().is_none_or(|(last, at)| {
             discriminant(last) != discriminant(&waiting) || (*last != waiting && at.elapsed() >= SAME_KIND_PAUSE)
         });
-        if is_news {
+        if has_changed {
             out::line(&format!("Waiting: {waiting}."))?;
             self.0 = Some((waiting, Instant::now()));
         }
         Ok(())
     }
 
-    /// It goes on: the next reason is news.
-    pub fn forget(&mut self) {
+    /// Called after progress, so that the next reason is printed.
+    pub fn reset(&mut self) {
         self.0 = None;
     }
 
-    /// The reason at present.
+    /// The last reason printed.
     pub fn last(&self) -> Option<&Waiting> {
         self.0.as_ref().map(|(waiting, _)| waiting)
     }
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_that_pass_are_waited_for() {
+    fn transient_errors_are_retried() {
         let status = |code, text: &str| Error::Status(Status::new(code, text));
         let few = "etcdserver: re-configuration failed due to not enough started members";
         assert_eq!(Waiting::of(&status(Code::FailedPrecondition, few)), Some(Waiting::TooFewVoters));

@@ -10,10 +10,10 @@ use tokio::io::AsyncWriteExt;
 use crate::fail::{Exit, Failure, Result};
 use crate::go::process::system_error;
 
-/// Only the owner may read all the keys there are.
+/// A snapshot contains all keys, so only the owner may read it.
 const MODE: u32 = 0o600;
 
-/// A file with `.part` behind its name. Removed when this is dropped, unless it got its name.
+/// A file with the suffix `.part`. Removed on drop, unless it was renamed.
 pub struct Part {
     file: File,
     path: PathBuf,
@@ -21,7 +21,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// Creates the file, or empties what an earlier attempt has left.
+    /// Creates the file, or truncates one from an earlier attempt.
     pub async fn create(target: PathBuf) -> Result<Part> {
         if target.is_dir() {
             return Err(failed(format!("could not save to {}: it is a directory", target.display())));
@@ -37,27 +37,27 @@ impl Part {
         Ok(Part { file, path, target })
     }
 
-    /// Its name for now.
+    /// The temporary path, for messages.
     pub fn shown(&self) -> String {
         self.path.display().to_string()
     }
 
-    /// Appends bytes. An error may be about those before.
+    /// Appends bytes. An error may come from an earlier write.
     pub async fn write(&mut self, bytes: &[u8]) -> std::result::Result<(), String> {
         let written = self.file.write_all(bytes).await;
         written.map_err(|error| self.error("write", &error))
     }
 
-    /// Waits until all is on the disk.
+    /// Makes the data durable.
     pub async fn sync(&mut self) -> Result<()> {
-        // Only this tells of an error of the last write.
+        // Only a flush reports an error of the last write.
         let flushed = self.file.flush().await;
         flushed.map_err(|error| failed(format!("could not write snapshot: {}", self.error("write", &error))))?;
         let synced = self.file.sync_all().await;
         synced.map_err(|error| failed(format!("could not fsync snapshot: {}", self.error("sync", &error))))
     }
 
-    /// Gives the file its name, in place of another one that had it.
+    /// Renames the file to its target, replacing an existing file.
     pub fn finish(self) -> Result<()> {
         let renamed = fs::rename(&self.path, &self.target);
         renamed.map_err(|error| {
@@ -76,12 +76,12 @@ impl Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        // After `finish` there is none.
+        // After `finish`, the file no longer exists.
         drop(fs::remove_file(&self.path));
     }
 }
 
-/// Makes a new name last.
+/// Makes a rename durable.
 fn sync_directory(file: &Path) -> io::Result<()> {
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty());
     fs::File::open(directory.unwrap_or(Path::new(".")))?.sync_all()

@@ -1,4 +1,4 @@
-//! How far a download is, on a line of the terminal.
+//! The progress line of a download.
 
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
@@ -6,33 +6,33 @@ use std::time::{Duration, Instant};
 use crate::go::{self, size::si};
 use crate::out;
 
-/// Time between two texts.
+/// The interval between updates.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Shows nothing where standard error is no terminal.
+/// Prints nothing unless standard error is a terminal.
 pub struct Progress {
-    begun: Instant,
-    /// When to show the next text.
+    started: Instant,
+    /// The time of the next update.
     next: Option<Instant>,
 }
 
 impl Progress {
-    /// Begins now.
+    /// Starts the clock.
     pub fn new() -> Progress {
-        let begun = Instant::now();
-        Progress { begun, next: stderr().is_terminal().then_some(begun + PAUSE) }
+        let started = Instant::now();
+        Progress { started, next: stderr().is_terminal().then_some(started + PAUSE) }
     }
 
-    /// So many bytes are here, and so many are to come.
+    /// Updates the line with the bytes received and remaining.
     pub fn show(&mut self, done: u64, remaining: u64) {
         let now = Instant::now();
         if self.next.is_some_and(|next| now >= next) {
             self.next = Some(now + PAUSE);
-            out::replace_line(&text(done, remaining, now - self.begun));
+            out::replace_line(&text(done, remaining, now - self.started));
         }
     }
 
-    /// Removes the text.
+    /// Erases the line.
     pub fn end(&mut self) {
         if self.next.take().is_some() {
             out::replace_line("");

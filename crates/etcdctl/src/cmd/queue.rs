@@ -1,8 +1,8 @@
-//! Taking turns, for `lock` and `elect`: a key for each who wants, the oldest in front, each waiting for the one before
-//! it. It is done from here, as Go's concurrency package does it, so that everybody stands in the same queue.
+//! The wait queue behind `lock` and `elect`. Each waiter has a key and watches its predecessor; the oldest key is
+//! first. The queue is implemented on the client, like Go's concurrency package, and is compatible with it.
 //!
-//! A place lasts as long as its lease. Nothing here waits longer than that for a cluster that does not answer, and a signal
-//! ends every wait.
+//! A waiter's key expires with its lease. No wait for an unresponsive cluster is longer than the lease, and a signal
+//! cancels every wait.
 
 use std::future::Future;
 use std::time::Duration;
@@ -23,37 +23,37 @@ use tokio::time::timeout;
 
 use crate::fail::{Exit, Failure, Result};
 
-/// How long giving a place back may take after a signal. Who asks to stop does not wait for a lease to end.
+/// The timeout for leaving the queue after a signal, so that the user need not wait for the whole TTL.
 const LEAVE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
 
-/// A place in a queue, kept as long as its lease is.
+/// An entry in the queue, attached to a lease.
 #[derive(Debug)]
-pub struct Place {
+pub struct Waiter {
     client: Client,
     prefix: Vec<u8>,
     /// `name/lease`
     pub key: Vec<u8>,
-    /// The revision in which it was taken.
+    /// The create revision of the key.
     pub created: i64,
     lease: i64,
     /// How long the lease lasts without a renewal.
     ttl: Duration,
-    /// Ends when the lease has.
-    keeping: JoinHandle<()>,
+    /// The renewal task. It exits when the lease is lost.
+    renewal_task: JoinHandle<()>,
 }
 
-impl Place {
-    /// Grants a lease of so many seconds and takes the last place.
-    pub async fn take(client: &Client, name: &[u8], ttl: i64, value: &[u8]) -> Result<Place> {
+impl Waiter {
+    /// Grants a lease of `ttl` seconds and joins the end of the queue.
+    pub async fn enqueue(client: &Client, name: &[u8], ttl: i64, value: &[u8]) -> Result<Waiter> {
         let granted = client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
         let (lease, ttl) = (granted.id, Duration::from_secs(granted.ttl.unsigned_abs()));
         let mut renewals = client.lease_keep_alive(lease);
-        let keeping = tokio::spawn(async move {
-            // Renewals know how long the lease lasts from the first answer on.
+        let renewal_task = tokio::spawn(async move {
+            // `KeepAlive` learns the TTL only from the first response.
             let first = timeout(ttl, renewals.next()).await;
-            let mut is_kept = matches!(first, Ok(Ok(Some(_))));
-            while is_kept {
-                is_kept = matches!(renewals.next().await, Ok(Some(_)));
+            let mut is_alive = matches!(first, Ok(Ok(Some(_))));
+            while is_alive {
+                is_alive = matches!(renewals.next().await, Ok(Some(_)));
             }
         });
         let prefix = prefix_of(name);
@@ -61,13 +61,13 @@ impl Place {
         let put = PutRequest { key: key.clone().into(), value: value.to_vec().into(), lease, ..PutRequest::default() };
         let taken = client.txn(if_created(&key, 0, Request::RequestPut(put))).await?;
         let created = taken.header.map_or(0, |header| header.revision);
-        // The lease was made just now, so nobody else can have a key of its name.
-        Ok(Place { client: client.clone(), prefix, key, created, lease, ttl, keeping })
+        // The lease is new, so the key cannot have existed.
+        Ok(Waiter { client: client.clone(), prefix, key, created, lease, ttl, renewal_task })
     }
 
-    /// Waits until nobody is in front. None if the place was lost.
+    /// Waits until this entry is first. Returns `None` if it was lost.
     pub async fn turn(&mut self) -> Result<Option<Turn>> {
-        let Place { client, prefix, key, created, keeping, .. } = self;
+        let Waiter { client, prefix, key, created, renewal_task, .. } = self;
         let turn = async {
             let waited = wait(client, prefix, *created).await?;
             let own = RangeRequest { key: key.clone().into(), ..RangeRequest::default() };
@@ -76,54 +76,54 @@ impl Place {
         };
         tokio::select! {
             turn = turn => turn,
-            _ = keeping => Ok(None),
+            _ = renewal_task => Ok(None),
         }
     }
 
     /// Waits until the lease is lost.
     pub async fn lost(&mut self) {
-        // It ends with the lease, and does not panic.
-        drop((&mut self.keeping).await);
+        // The task does not panic.
+        drop((&mut self.renewal_task).await);
     }
 
-    /// Gives the place back, unless it was lost. It goes by itself when the lease ends, so nobody waits longer for it. After a
-    /// signal there is less time, and after another one there is none.
+    /// Leaves the queue, unless the lease is lost. The timeout is the TTL, after which the key expires anyway. A signal
+    /// shortens the timeout, and a second signal cancels the attempt.
     pub async fn leave(self, signals: &mut Signals) -> Result<()> {
-        if self.keeping.is_finished() {
+        if self.renewal_task.is_finished() {
             return Ok(());
         }
-        self.keeping.abort();
-        // A signal that comes with the end of a program is not the second one.
-        if !signals.came {
+        self.renewal_task.abort();
+        // A signal that arrives just as the program exits counts as the first one.
+        if !signals.received {
             tokio::select! {
                 biased;
-                given_back = self.give_back(self.ttl) => return given_back,
+                released = self.release(self.ttl) => return released,
                 () = signals.next() => {}
             }
         }
-        signals.or(self.give_back(self.ttl.min(LEAVE_AFTER_SIGNAL))).await
+        signals.or(self.release(self.ttl.min(LEAVE_AFTER_SIGNAL))).await
     }
 
-    async fn give_back(&self, patience: Duration) -> Result<()> {
-        let client = self.client.clone().with_timeout(Some(patience));
+    async fn release(&self, timeout: Duration) -> Result<()> {
+        let client = self.client.clone().with_timeout(Some(timeout));
         let delete = DeleteRangeRequest { key: self.key.clone().into(), ..DeleteRangeRequest::default() };
         client.txn(if_created(&self.key, self.created, Request::RequestDeleteRange(delete))).await?;
-        // A lease that has ended is as good as revoked.
+        // The lease may already have expired.
         drop(client.lease_revoke(self.lease).await);
         Ok(())
     }
 }
 
-/// A place that is in front.
+/// The result of reaching the front of the queue.
 #[derive(Debug)]
 pub struct Turn {
-    /// Somebody was in front before.
+    /// Whether there was a predecessor.
     pub waited: bool,
-    /// The own key.
+    /// The waiter's own key.
     pub own: RangeResponse,
 }
 
-/// Waits until no key of the queue is older than `created`; whether there was one.
+/// Waits until no key in the queue is older than `created`. Returns whether there was one.
 async fn wait(client: &Client, prefix: &[u8], created: i64) -> Result<bool> {
     let mut waited = false;
     loop {
@@ -139,7 +139,7 @@ async fn wait(client: &Client, prefix: &[u8], created: i64) -> Result<bool> {
             filters: vec![FilterType::Noput.into()],
             ..WatchCreateRequest::default()
         });
-        // A watch that a compaction has ended says no more than that it is time to look again.
+        // If a compaction cancels the watch, read the queue again.
         while let Some(response) = watcher.next().await? {
             if response.canceled || !response.events.is_empty() {
                 break;
@@ -148,7 +148,7 @@ async fn wait(client: &Client, prefix: &[u8], created: i64) -> Result<bool> {
     }
 }
 
-/// Does one thing if the key is what it was: created at this revision, 0 if it must not exist.
+/// A transaction that runs `then` if the key has this create revision (0: the key does not exist).
 fn if_created(key: &[u8], created: i64, then: Request) -> TxnRequest {
     let compare = Compare {
         key: key.to_vec().into(),
@@ -160,13 +160,13 @@ fn if_created(key: &[u8], created: i64, then: Request) -> TxnRequest {
     TxnRequest { compare: vec![compare], success: vec![RequestOp { request: Some(then) }], failure: Vec::new() }
 }
 
-/// Who is in front.
+/// Reads the first key of the queue.
 pub async fn first(client: &Client, name: &[u8]) -> Result<RangeResponse> {
     let oldest = RangeRequest { sort_order: SortOrder::Ascend.into(), ..by_age(&prefix_of(name)) };
     Ok(client.range(oldest).await?)
 }
 
-/// What the keys of a queue begin with.
+/// The key prefix of a queue.
 pub fn prefix_of(name: &[u8]) -> Vec<u8> {
     [name, b"/"].concat()
 }
@@ -181,34 +181,34 @@ fn by_age(prefix: &[u8]) -> RangeRequest {
     }
 }
 
-/// The signals that end such a command in order.
+/// The signals that stop these commands gracefully.
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// One has come.
-    came: bool,
+    /// Whether a signal has arrived.
+    received: bool,
 }
 
 impl Signals {
-    /// From now on the process does not end by itself when it gets one.
+    /// Installs the handlers. The signals no longer terminate the process.
     pub fn listen() -> Result<Signals> {
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
-            came: false,
+            received: false,
         })
     }
 
-    /// Waits for one.
+    /// Waits for a signal.
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
         }
-        self.came = true;
+        self.received = true;
     }
 
-    /// What comes of `work`, or etcdctl's words for having been told to stop.
+    /// Runs `work`. On a signal, fails with etcdctl's message.
     pub async fn or<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             biased;

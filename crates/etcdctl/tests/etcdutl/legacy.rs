@@ -1,34 +1,34 @@
-//! What etcdctl does with files, beside the last one that has these commands: 3.5.
+//! Compares etcdctl's offline commands with 3.5, the last version that has them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::files::{self, FILES, told, utl_in};
+use crate::files::{self, FILES, outcome, utl_in};
 use crate::support;
 
-type Told = (String, String, Option<i32>);
+type Outcome = (String, String, Option<i32>);
 
-fn former() -> PathBuf {
+fn etcdctl_35() -> PathBuf {
     let directory = std::env::var_os("QUORATE_ETCD_BIN");
     PathBuf::from(directory.expect("QUORATE_ETCD_BIN names the directory with etcdctl 3.5; it is not set"))
         .join("etcdctl")
 }
 
 fn directory() -> TempDir {
-    TempDir::new().expect("there is room for temporary files")
+    TempDir::new().expect("a temporary directory")
 }
 
-fn run(directory: &Path, program: &Path, line: &str) -> Told {
+fn run(directory: &Path, program: &Path, line: &str) -> Outcome {
     let line = line.replace("BACKUP", &FILES.backup().display().to_string());
-    told(&utl_in(directory, program, &line.split(' ').collect::<Vec<_>>()))
+    outcome(&utl_in(directory, program, &line.split(' ').collect::<Vec<_>>()))
 }
 
-/// Both must say the same. Each runs in a directory of its own.
+/// Asserts that both programs have the same outcome. Each runs in its own directory.
 #[track_caller]
-fn same(line: &str) -> Told {
-    let [ours, theirs] = [support::ours(), former()].map(|program| run(directory().path(), &program, line));
+fn same(line: &str) -> Outcome {
+    let [ours, theirs] = [support::ours(), etcdctl_35()].map(|program| run(directory().path(), &program, line));
     assert_eq!(ours, theirs, "etcdctl {line}");
     ours
 }
@@ -69,13 +69,13 @@ fn misuse() {
 
 #[test]
 fn both_restore_the_same_history() {
-    let hashes = [support::ours(), former()].map(|program| {
+    let hashes = [support::ours(), etcdctl_35()].map(|program| {
         let directory = directory();
         let line = "snapshot restore BACKUP --name m1 --data-dir m1 --initial-cluster m1=http://127.0.0.1:1 \
                     --initial-advertise-peer-urls http://127.0.0.1:1 --initial-cluster-token anew \
                     --wal-dir wal";
         let restored = run(directory.path(), &program, line);
-        assert_eq!(restored, hinted("snapshot restore"), "{program:?}");
+        assert_eq!(restored, deprecation_notice("snapshot restore"), "{program:?}");
         assert!(directory.path().join("wal").is_dir(), "{program:?}");
         let again = run(directory.path(), &program, line);
         assert!(again.1.ends_with("Error: data-dir \"m1\" not empty or could not be read"), "{again:?}");
@@ -85,7 +85,7 @@ fn both_restore_the_same_history() {
     assert_eq!(hashes[0].2, Some(0));
 }
 
-fn hinted(command: &str) -> Told {
+fn deprecation_notice(command: &str) -> Outcome {
     (String::new(), format!("Deprecated: Use `etcdutl {command}` instead.\n"), Some(0))
 }
 
@@ -93,8 +93,8 @@ fn hinted(command: &str) -> Told {
 fn a_data_directory_is_defragmented() {
     let directory = directory();
     let ctl = |line: &str| run(directory.path(), &support::ours(), line);
-    assert_eq!(ctl("snapshot restore BACKUP"), hinted("snapshot restore"));
-    assert_eq!(ctl("defrag --data-dir default.etcd"), hinted("defrag"));
+    assert_eq!(ctl("snapshot restore BACKUP"), deprecation_notice("snapshot restore"));
+    assert_eq!(ctl("defrag --data-dir default.etcd"), deprecation_notice("defrag"));
     let missing = ctl("defrag --data-dir nowhere");
     assert!(
         missing.2 == Some(1) && missing.1.contains("\nError: Failed to defragment etcd data[nowhere] ("),

@@ -3,9 +3,9 @@
 use crate::support::{Member, free_ports, logged, ours, real, run};
 use crate::twins::Twins;
 
-/// Where no member is: the same last words and codes. In the log, both name the endpoint (`target`) and the reason (`error`).
+/// Errors and exit codes match, and both log the endpoint (`target`) and the reason (`error`).
 #[test]
-fn nobody_at_the_endpoint() {
+fn a_closed_endpoint() {
     let [port] = free_ports();
     let endpoint = format!("127.0.0.1:{port}");
     for line in [
@@ -35,35 +35,36 @@ fn nobody_at_the_endpoint() {
     }
 }
 
-/// One of two endpoints is enough, and no word is said of the other while a command runs.
+/// One of two endpoints is enough, and the other is not logged.
 #[test]
-fn nobody_at_one_of_two_endpoints() {
-    let member = Member::alone((1, 2));
-    let [nobody] = free_ports();
-    let endpoints = format!("127.0.0.1:{nobody},{}", member.endpoint);
-    // Longer than etcdctl waits before it says who does not answer.
+fn one_of_two_endpoints_is_closed() {
+    let member = Member::single((1, 2));
+    let [closed] = free_ports();
+    let endpoints = format!("127.0.0.1:{closed},{}", member.endpoint);
+    // The program runs longer than the interval at which failing endpoints are logged.
     let line: Vec<&str> = "--command-timeout 100ms lock l -- sh -c".split(' ').chain(["sleep 3"]).collect();
     for binary in [ours(), real("etcdctl")] {
         assert_eq!(logged(&binary, &endpoints, &line), [""; 0], "{binary:?}");
     }
 }
 
-/// An endpoint that takes connections and says nothing, beside one that serves.
+/// One endpoint accepts connections but never responds.
 #[test]
-fn silence_at_one_of_two_endpoints() {
+fn one_of_two_endpoints_is_silent() {
     let twins = Twins::new();
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let silent_at = silent.local_addr().expect("it is bound").to_string();
+    let silent_at = silent.local_addr().expect("a local address").to_string();
     let both = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
-        for turned in [false, true] {
+        for reversed in [false, true] {
             let [ours, theirs] =
                 [(ours(), &twins.for_ours), (real("etcdctl"), &twins.for_real)].map(|(binary, member)| {
-                    let ends = if turned { [&member.endpoint, &silent_at] } else { [&silent_at, &member.endpoint] };
-                    run(&binary, &ends.map(String::as_str).join(","), &words, "")
+                    let endpoints =
+                        if reversed { [&member.endpoint, &silent_at] } else { [&silent_at, &member.endpoint] };
+                    run(&binary, &endpoints.map(String::as_str).join(","), &words, "")
                 });
-            assert_eq!(ours, theirs, "{line}, turned: {turned}");
-            assert_eq!(ours.exit, Some(0), "{line}, turned: {turned}");
+            assert_eq!(ours, theirs, "{line}, reversed: {reversed}");
+            assert_eq!(ours.exit, Some(0), "{line}, reversed: {reversed}");
         }
     };
     for line in
@@ -80,7 +81,7 @@ fn alarms_are_listed_and_disarmed() {
         for member in [&twins.for_ours, &twins.for_real] {
             raise_no_space(&member.endpoint);
         }
-        // Go puts one or two spaces between the fields of a message, as its build happens to be.
+        // Go separates message fields by one or two spaces, depending on the build.
         let same = |line: &str| {
             let (ours, theirs) = twins.both(&line.split(' ').collect::<Vec<_>>(), "");
             let trimmed = |text: String| text.replace("  alarm", " alarm");
@@ -91,14 +92,14 @@ fn alarms_are_listed_and_disarmed() {
         assert_eq!(twins.same("put a 1").stderr, "Error: etcdserver: mvcc: database space exceeded");
         same(&format!("alarm list -w {format}"));
         same(&format!("alarm disarm -w {format}"));
-        assert_eq!(same("alarm list"), "", "all is well again");
+        assert_eq!(same("alarm list"), "", "the alarm is cleared");
         twins.same("put a 1");
         // Nothing to disarm.
         twins.same(&format!("alarm disarm -w {format}"));
     }
 }
 
-/// Raises the alarm that a member raises by itself when its space is exceeded.
+/// Raises a NOSPACE alarm.
 fn raise_no_space(endpoint: &str) {
     use proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");

@@ -1,21 +1,22 @@
-//! Notes in the cluster: that a replacement has begun, and which new member takes the place of which old one.
+//! Progress markers in the cluster. They record that a replacement has begun, and which new member replaces which old
+//! one.
 //!
-//! The members alone do not show it. Where the old one is gone, or the new one votes beside it, a wrong name or URL
-//! leads to the same list of members as an interrupted replacement.
+//! The member list is not enough. Once the old member is removed or the new one promoted, an interrupted replacement
+//! looks the same as a wrong name or URL.
 //!
-//! A note is a lease without keys: no client that reads or watches keys sees it, and it expires by itself. Its id follows
-//! from what it says, so the same command finds it from any machine.
+//! A marker is a lease without keys, so reads and watches do not see it, and it expires automatically. Its id is a hash
+//! of its content, so the same command finds it from any machine.
 
 use client::{Client, Error};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, Member};
 use sha2::{Digest, Sha256};
 
-use super::plan::comparable_all;
+use super::plan::normalize_all;
 use crate::go::number::parse_uint;
 
-/// How long a replacement can be continued, in seconds.
+/// How long a replacement can be resumed, in seconds.
 const TTL: i64 = 30 * 24 * 60 * 60;
-/// The answer about leases while members have different data.
+/// The error of lease requests during a CORRUPT alarm.
 const CORRUPT: &str = "etcdserver: corrupt cluster";
 
 /// Whether the replacement of this member has begun. `old` is its id or name.
@@ -23,17 +24,18 @@ pub async fn has_begun(client: &Client, old: &str, urls: &[String]) -> client::R
     exists(client, begun(old, urls)).await
 }
 
-/// Notes that it has, so that it is found by the id and by the name of the old member. Whether there is a note now.
+/// Marks the replacement as begun, under both the id and the name of the old member. Returns false if an alarm prevents
+/// it.
 pub async fn write_begun(client: &Client, old: &Member, urls: &[String]) -> client::Result<bool> {
     Ok(grant(client, begun(&format!("{:x}", old.id), urls)).await? && grant(client, begun(&old.name, urls)).await?)
 }
 
-/// Whether one member was added to take the place of another. Both are given by their ids, which are never used again.
+/// Whether `new` was added to replace `old`. Member ids are never reused.
 pub async fn is_pair(client: &Client, old: u64, new: u64) -> client::Result<bool> {
     exists(client, pair(old, new)).await
 }
 
-/// Notes that it was. Whether there is a note now.
+/// Records that `new` replaces `old`. Returns false if an alarm prevents it.
 pub async fn write_pair(client: &Client, old: u64, new: u64) -> client::Result<bool> {
     grant(client, pair(old, new)).await
 }
@@ -53,8 +55,8 @@ async fn grant(client: &Client, id: i64) -> client::Result<bool> {
     }
 }
 
-/// Whether an alarm refuses leases. A member can still be replaced, and may have to be to end the alarm. An interrupted
-/// replacement is then taken for a mistake, and the refusal says how to complete it.
+/// Whether an alarm refused the lease. Replacing a member must still work, because it may be the remedy for the alarm.
+/// An interrupted replacement then cannot be resumed, and the error explains how to complete it.
 fn is_alarm(error: &Error) -> bool {
     error.says("etcdserver: mvcc: database space exceeded") || error.says(CORRUPT)
 }
@@ -62,7 +64,7 @@ fn is_alarm(error: &Error) -> bool {
 fn begun(old: &str, urls: &[String]) -> i64 {
     // An id may be typed in several ways.
     let old = parse_uint(old.as_bytes(), 16).map_or_else(|_| old.to_owned(), |id| format!("{id:x}"));
-    lease_id(&format!("etcdctl member replace {old} {}", comparable_all(urls).join(",")))
+    lease_id(&format!("etcdctl member replace {old} {}", normalize_all(urls).join(",")))
 }
 
 fn pair(old: u64, new: u64) -> i64 {
@@ -81,13 +83,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_replacement_has_the_same_note() {
+    fn the_same_replacement_has_the_same_marker() {
         let id = |old: &str, urls: &[&str]| begun(old, &urls.iter().map(|url| (*url).to_owned()).collect::<Vec<_>>());
         let first = id("ab", &["http://a:1", "http://b:1"]);
         assert!(first > 0);
         assert_eq!(id("0AB", &["http://B:1", "http://a:1"]), first);
         assert_ne!(id("ac", &["http://a:1", "http://b:1"]), first);
         assert_ne!(id("ab", &["http://a:1"]), first);
-        assert_ne!(id("m1", &["http://a:1"]), id("M1", &["http://a:1"]), "names are as they are");
+        assert_ne!(id("m1", &["http://a:1"]), id("M1", &["http://a:1"]), "names are case-sensitive");
     }
 }

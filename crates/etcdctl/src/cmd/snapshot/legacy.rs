@@ -1,12 +1,12 @@
-//! `snapshot status` and `snapshot restore`: etcdctl 3.6 has left them to `etcdutl`. Scripts for backups still call them
-//! here, so they work as in 3.5, with a hint.
+//! `snapshot status` and `snapshot restore`, which moved to `etcdutl` in 3.6. Backup scripts still use them, so they
+//! work as in 3.5 and print a deprecation notice.
 
 use clap::ArgMatches;
 
-use crate::cmd::deprecated::{PATIENCE_OF_ETCDCTL, advertise};
+use crate::cmd::deprecated::{LOCK_TIMEOUT, print_deprecation};
 use crate::fail::Result;
 use crate::flag::Flag;
-use crate::utl::show::Found;
+use crate::utl::show::Report;
 use crate::utl::snapshot::{
     DATA_DIR, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, PEER_URLS, SKIP_HASH_CHECK, WAL_DIR, restore_with,
     status_as,
@@ -41,12 +41,12 @@ pub const RESTORE: Verb = Verb {
 
 /// Runs `snapshot status`.
 pub fn status(matches: &ArgMatches) -> Result<()> {
-    advertise("snapshot status");
-    status_as(matches, PATIENCE_OF_ETCDCTL, Found::FormerStatus)
+    print_deprecation("snapshot status");
+    status_as(matches, LOCK_TIMEOUT, Report::LegacyStatus)
 }
 
 /// Runs `snapshot restore`.
 pub fn restore(matches: &ArgMatches) -> Result<()> {
-    advertise("snapshot restore");
-    restore_with(matches, PATIENCE_OF_ETCDCTL, |_| Ok(0))
+    print_deprecation("snapshot restore");
+    restore_with(matches, LOCK_TIMEOUT, |_| Ok(0))
 }

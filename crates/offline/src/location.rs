@@ -1,0 +1,139 @@
+//! Identifying, locking and opening backups and data directories.
+
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use disk::{DirectoryLock, Disk, OsDisk, Overlay};
+use member::boot::dirs;
+use member::limits::LOG_SEGMENT_BYTES;
+use member::log::{Log, Recovered};
+use store::{Settings, Store};
+
+use crate::Error;
+use crate::file::Backup;
+
+/// Where etcd keeps its database, below its data directory.
+pub(crate) const DATABASE: &str = "member/snap/db";
+/// The interval between attempts to take a lock. The OS offers no blocking lock with a timeout.
+const LOCK_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long to wait for a locked file or directory. `None` waits forever.
+pub type LockTimeout = Option<Duration>;
+
+/// The kind of data at a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Location {
+    /// A backup, or etcd's database file.
+    Image(PathBuf),
+    /// A Quorate data directory.
+    Member(PathBuf),
+}
+
+impl Location {
+    /// Identifies the data at `path`. `DIR/member/snap/db` means `DIR` if that is a Quorate data directory.
+    pub fn of(path: &Path) -> Location {
+        let is_ours = |path: &Path| path.join(dirs::STORE).is_dir();
+        if is_ours(path) {
+            return Location::Member(path.to_owned());
+        }
+        let database = path.join(DATABASE);
+        if database.exists() {
+            return Location::Image(database);
+        }
+        // A relative path that starts inside `member` lacks the suffix and is treated as a file name.
+        let above = path.ends_with(DATABASE).then(|| path.ancestors().nth(Path::new(DATABASE).iter().count()));
+        match above.flatten().map(|above| if above.as_os_str().is_empty() { Path::new(".") } else { above }) {
+            Some(above) if !path.exists() && is_ours(above) => Location::Member(above.to_owned()),
+            _ => Location::Image(path.to_owned()),
+        }
+    }
+}
+
+/// Opens an image for reading, and keeps a running etcd from changing it meanwhile.
+pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backup, Error> {
+    let found = std::fs::metadata(path).map_err(Error::file("stat", path))?;
+    if found.is_dir() {
+        return Err(Error::Refused(format!("{} is a directory, but contains no member data", path.display())));
+    }
+    let file = File::open(path).map_err(Error::file("open", path))?;
+    wait(path, lock_timeout, || match file.try_lock_shared() {
+        Ok(()) => Ok(Some(())),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        // A backup may be on a file system without locks.
+        Err(TryLockError::Error(error)) if error.kind() == std::io::ErrorKind::Unsupported => Ok(Some(())),
+        Err(TryLockError::Error(error)) => Err(Error::file("lock", path)(error)),
+    })?;
+    Backup::new(file, path)
+}
+
+/// A Quorate data directory that this process has locked.
+pub(crate) struct Locked<D: Disk> {
+    /// Its store.
+    pub(crate) store: Store<D>,
+    _lock: DirectoryLock,
+}
+
+/// Opens the store of a Quorate data directory without modifying any file.
+pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<Overlay>, Error> {
+    lock_and_open(dir, lock_timeout, Overlay::new)
+}
+
+/// Opens the store of a Quorate data directory for writing.
+pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<OsDisk>, Error> {
+    lock_and_open(dir, lock_timeout, |disk| disk)
+}
+
+fn lock_and_open<D: Disk>(
+    dir: &Path,
+    lock_timeout: LockTimeout,
+    wrap: impl FnOnce(OsDisk) -> D,
+) -> Result<Locked<D>, Error> {
+    let lock = lock(dir, lock_timeout)?;
+    let disk = wrap(OsDisk::new(dir).map_err(Error::file("open", dir))?);
+    let store = Store::open(disk, dirs::STORE, Settings::default())?;
+    Ok(Locked { store, _lock: lock })
+}
+
+/// Reads the write-ahead log of a locked data directory. The log may be a symlink, which copies of the data directory
+/// share. It is then locked separately, to detect a running member.
+pub(crate) fn read_log(dir: &Path, lock_timeout: LockTimeout) -> Result<Recovered, Error> {
+    let log = dir.join(dirs::LOG);
+    let _lock = match std::fs::read_link(&log) {
+        // The directory itself is checked first, because a lock would create it.
+        Ok(target) => {
+            std::fs::metadata(&log).map_err(Error::file("open", &target))?;
+            Some(lock(&log, lock_timeout)?)
+        }
+        Err(_) => None,
+    };
+    let disk = Overlay::new(OsDisk::new(dir).map_err(Error::file("open", dir))?);
+    Ok(Log::open(disk, dirs::LOG, LOG_SEGMENT_BYTES)?.1)
+}
+
+/// Locks a data directory.
+pub(crate) fn lock(dir: &Path, lock_timeout: LockTimeout) -> Result<DirectoryLock, Error> {
+    wait(dir, lock_timeout, || match OsDisk::lock(dir) {
+        Ok(lock) => Ok(Some(lock)),
+        Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => Ok(None),
+        Err(error) => Err(Error::file("lock", dir)(error)),
+    })
+}
+
+/// Repeats `attempt` until it returns a value or the timeout expires.
+fn wait<T>(
+    path: &Path,
+    lock_timeout: LockTimeout,
+    mut attempt: impl FnMut() -> Result<Option<T>, Error>,
+) -> Result<T, Error> {
+    let started = Instant::now();
+    loop {
+        if let Some(taken) = attempt()? {
+            return Ok(taken);
+        }
+        if lock_timeout.is_some_and(|lock_timeout| started.elapsed() >= lock_timeout) {
+            return Err(Error::InUse(path.to_owned()));
+        }
+        std::thread::sleep(LOCK_PAUSE);
+    }
+}
