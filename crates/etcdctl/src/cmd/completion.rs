@@ -1,9 +1,9 @@
-//! `completion`: scripts that complete command lines in a shell.
+//! `completion`: generates shell completion scripts.
 
 use clap::ArgMatches;
 use clap_complete::Shell;
 
-use crate::cli;
+use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 use crate::verb::{Verb, arguments};
@@ -27,8 +27,8 @@ To load completions for each session, write the script to a file that the shell 
     ..Verb::new("completion [bash|zsh|fish|powershell]", "Generate completion script")
 };
 
-/// Runs it.
-pub fn run(matches: &ArgMatches) -> Result<()> {
+/// Runs the command.
+pub fn run(program: &Program, matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let count = arguments.len();
     let [shell] = arguments.as_slice() else {
@@ -46,7 +46,7 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
             return Err(Failure::new(Exit::Error, text));
         }
     };
-    let mut command = cli::tree();
+    let mut command = program.tree();
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "etcdctl", &mut script);
     out::write(&script)

@@ -1,0 +1,49 @@
+//! Output formats and their options.
+
+use crate::fail::{Exit, Failure, Result};
+
+/// Output options.
+#[derive(Clone, Copy, Debug)]
+pub struct Style {
+    /// The format.
+    pub format: Format,
+    /// Print bytes and ids in hexadecimal, if the format supports it.
+    pub hex: bool,
+    /// Values without their keys; simple format only.
+    pub value_only: bool,
+}
+
+/// Values of `--write-out`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// Plain text, with keys and values only.
+    Simple,
+    /// Every field on a line of its own.
+    Fields,
+    /// One line of JSON.
+    Json,
+    /// The encoded protobuf message.
+    Protobuf,
+    /// A table.
+    Table,
+}
+
+impl Format {
+    /// Parses a format name.
+    pub fn parse(name: &str) -> Result<Self> {
+        match name {
+            "simple" => Ok(Format::Simple),
+            "fields" => Ok(Format::Fields),
+            "json" => Ok(Format::Json),
+            "protobuf" => Ok(Format::Protobuf),
+            "table" => Ok(Format::Table),
+            _ => Err(Failure::new(Exit::BadFeature, "unsupported output format")),
+        }
+    }
+}
+
+/// The error for a result that the format does not support.
+pub fn unsupported(format: &str) -> Failure {
+    let text = format!("{format} not supported as output format");
+    Failure::new(Exit::BadFeature, text)
+}
