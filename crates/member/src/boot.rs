@@ -8,6 +8,7 @@
 //! installed; then the snapshot's file lies beside them.
 
 mod alone;
+pub mod dirs;
 pub mod import;
 mod received;
 mod restore;
@@ -27,16 +28,6 @@ use store::Store;
 
 pub use received::{Receipts, begin_snapshot, beside_path, check_image, name_snapshot, snapshot_path};
 pub use restore::restore;
-
-/// Where a member keeps its things, below its data directory.
-pub mod dirs {
-    /// The write-ahead log.
-    pub const LOG: &str = "member/log";
-    /// The revision log.
-    pub const STORE: &str = "member/store";
-    /// Snapshots that have been received and not yet installed.
-    pub const SNAPSHOTS: &str = "member/snap";
-}
 
 /// What a first start makes of an empty directory.
 #[derive(Clone, Debug)]

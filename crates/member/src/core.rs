@@ -13,6 +13,7 @@ mod dispatch;
 pub(crate) mod entry;
 mod proposals;
 mod reads;
+mod rejection;
 mod sent;
 
 use crate::ids::{IdMaker, Index, MemberId, ReadId, RequestId, Term};
@@ -26,6 +27,7 @@ pub use bounds::Bounds;
 pub use dispatch::Executor;
 pub use entry::understood;
 pub use proposals::Proposal;
+pub use rejection::TurnedBack;
 
 /// Ticks, the present one included, in which a new leader shall say whether it keeps to the terms of proposals.
 const BINDS_WITHIN: u64 = 2;
@@ -120,27 +122,6 @@ pub enum Apply {
     Entries(Vec<store::Entry>),
     /// Replace everything by the snapshot file of this position.
     Restore(SnapshotMeta),
-}
-
-/// Why a read or a proposal is turned back by this member, just now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TurnedBack {
-    /// Nobody leads.
-    NoLeader,
-    /// A later leader has taken over, and what was proposed before was never decided: it can be proposed again.
-    Overtaken,
-    /// Too much is committed and not yet applied, or waits to be proposed.
-    TooMany,
-    /// Only the leader may, and this member is not.
-    NotLeader,
-    /// How far a read must wait is known, but Store does not get there.
-    NotApplied,
-    /// No member has this id.
-    NoSuchMember,
-    /// The learner lacks too much of the log.
-    LearnerNotReady,
-    /// Too few voters have started for one more.
-    TooFewStarted,
 }
 
 /// A message that no correct member sends, and why it was not taken.

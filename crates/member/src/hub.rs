@@ -29,6 +29,7 @@ mod matching;
 mod response;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use crate::Fault;
 use crate::limits;
@@ -38,15 +39,11 @@ use matching::Matching;
 use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use store::{Events, View};
+use watch::{End, WatcherId};
 
 pub use response::{Delivered, EventKind, Response};
+pub use watch::{StreamId, WatchId};
 
-/// A watch stream of this member.
-pub type StreamId = u64;
-/// A watch on its stream.
-pub type WatchId = i64;
-/// One watcher of all.
-type WatcherId = (StreamId, WatchId);
 /// Time since an arbitrary moment, milliseconds.
 pub type Millis = u64;
 
@@ -148,35 +145,6 @@ struct Watcher {
     /// When the next progress notice is due, if it wants any.
     notice: Option<Millis>,
     sent_since_notice: bool,
-}
-
-/// Where a watched range ends; greater when it is later.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
-    /// One key.
-    Single,
-    /// Up to this key, exclusive.
-    Before(Bytes),
-    /// No end.
-    Open,
-}
-
-impl End {
-    fn covers(&self, from: &[u8], key: &[u8]) -> bool {
-        match self {
-            End::Single => key == from,
-            _ => key >= from && self.is_beyond(key),
-        }
-    }
-
-    /// Whether a range that starts at or before `key` and ends here holds it.
-    fn is_beyond(&self, key: &[u8]) -> bool {
-        match self {
-            End::Single => false,
-            End::Before(end) => key < &end[..],
-            End::Open => true,
-        }
-    }
 }
 
 impl Watcher {

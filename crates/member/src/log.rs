@@ -11,6 +11,7 @@
 
 mod frame;
 mod recover;
+mod segment;
 mod terms;
 
 use crate::Fault;
@@ -18,6 +19,7 @@ use crate::ids::{Index, Term};
 use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
 use frame::Frame;
 use raft::{Append, AppendMark, HardState};
+use segment::{Segment, path_of};
 use terms::Terms;
 
 pub use frame::Identity;
@@ -48,13 +50,6 @@ pub struct Stats {
     pub written_bytes: u64,
     /// Batches made durable since start.
     pub syncs: u64,
-}
-
-/// A file of the log and the highest entry it may hold.
-#[derive(Clone, Debug)]
-struct Segment {
-    sequence: u64,
-    last_index: Index,
 }
 
 impl<D: Disk> Log<D> {
@@ -108,7 +103,10 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// When the disk refuses or the log is corrupt.
     pub fn open(disk: D, dir: &str, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
-        recover::open(disk, dir, segment_bytes)
+        let recover::Reopened { segments, writer, terms, recovered } = recover::open(&disk, dir, segment_bytes)?;
+        let Recovered { identity, hard_state, .. } = recovered;
+        let (dir, stats) = (dir.to_owned(), Stats::default());
+        Ok((Log { disk, dir, identity, segment_bytes, segments, writer, hard_state, terms, stats }, recovered))
     }
 
     /// Writes a batch and makes it durable. Returns the mark of its last
@@ -269,9 +267,4 @@ fn new_segment<D: Disk>(
     disk.rename(&temporary, &path).map_err(fault)?;
     disk.sync_dir(dir).map_err(fault)?;
     Ok(writer)
-}
-
-/// `wal/0000000000000003.wal`
-fn path_of(dir: &str, sequence: u64) -> String {
-    format!("{dir}/{sequence:016x}.wal")
 }

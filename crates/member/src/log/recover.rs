@@ -1,8 +1,8 @@
 //! Reading the write-ahead log back at start.
 
 use super::frame::{self, Identity, Read};
+use super::segment::{Segment, path_of};
 use super::terms::Terms;
-use super::{Log, Segment, Stats, path_of};
 use crate::Fault;
 use crate::ids::{Index, Term};
 use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
@@ -53,8 +53,16 @@ pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>,
     Err(Fault::Corrupt(format!("{path} does not say which member wrote it")))
 }
 
-pub(super) fn open<D: Disk>(disk: D, dir: &str, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
-    let sequences = sequences(&disk, dir)?;
+/// The contents of a log, and the state that is needed to append to it.
+pub(super) struct Reopened<D: Disk> {
+    pub segments: Vec<Segment>,
+    pub writer: SegmentWriter<D::File>,
+    pub terms: Terms,
+    pub recovered: Recovered,
+}
+
+pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<Reopened<D>, Fault> {
+    let sequences = sequences(disk, dir)?;
     let Some((&newest, older)) = sequences.split_last() else {
         return Err(Fault::Mismatch(format!("{dir} holds no write-ahead log")));
     };
@@ -67,15 +75,15 @@ pub(super) fn open<D: Disk>(disk: D, dir: &str, segment_bytes: u64) -> Result<(L
     let mut replay = Replay::default();
     let mut segments = Vec::new();
     for &sequence in older {
-        let last_index = replay.segment(&disk, dir, sequence, Standing::Sealed)?.last_index;
+        let last_index = replay.segment(disk, dir, sequence, Standing::Sealed)?.last_index;
         segments.push(Segment { sequence, last_index });
     }
-    let end = replay.segment(&disk, dir, newest, Standing::Last)?;
+    let end = replay.segment(disk, dir, newest, Standing::Last)?;
     segments.push(Segment { sequence: newest, last_index: end.last_index });
 
     let path = path_of(dir, newest);
     let fault = |source| Fault::Log { path: path.clone(), source };
-    let mut writer = SegmentWriter::resume(&disk, &path, &end.tail).map_err(fault)?;
+    let mut writer = SegmentWriter::resume(disk, &path, &end.tail).map_err(fault)?;
     writer.allocate(segment_bytes);
 
     let Some(identity) = replay.identity else {
@@ -91,18 +99,7 @@ pub(super) fn open<D: Disk>(disk: D, dir: &str, segment_bytes: u64) -> Result<(L
         entries: replay.entries,
         cut: end.cut.map(|offset| (path, offset)),
     };
-    let log = Log {
-        disk,
-        dir: dir.to_owned(),
-        identity,
-        segment_bytes,
-        segments,
-        writer,
-        hard_state: replay.hard_state,
-        terms,
-        stats: Stats::default(),
-    };
-    Ok((log, recovered))
+    Ok(Reopened { segments, writer, terms, recovered })
 }
 
 /// Where a segment ended.

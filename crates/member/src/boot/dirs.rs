@@ -1,0 +1,8 @@
+//! The subdirectories of a member's data directory.
+
+/// The write-ahead log.
+pub const LOG: &str = "member/log";
+/// The revision log.
+pub const STORE: &str = "member/store";
+/// Snapshots that have been received and not yet installed.
+pub const SNAPSHOTS: &str = "member/snap";

@@ -1,0 +1,39 @@
+//! The id and the key range of a watch.
+
+use bytes::Bytes;
+
+/// A watch stream of this member.
+pub type StreamId = u64;
+/// A watch on its stream.
+pub type WatchId = i64;
+/// One watcher of all.
+pub(super) type WatcherId = (StreamId, WatchId);
+
+/// Where a watched range ends; greater when it is later.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum End {
+    /// One key.
+    Single,
+    /// Up to this key, exclusive.
+    Before(Bytes),
+    /// No end.
+    Open,
+}
+
+impl End {
+    pub fn covers(&self, from: &[u8], key: &[u8]) -> bool {
+        match self {
+            End::Single => key == from,
+            _ => key >= from && self.is_beyond(key),
+        }
+    }
+
+    /// Whether a range that starts at or before `key` and ends here holds it.
+    pub fn is_beyond(&self, key: &[u8]) -> bool {
+        match self {
+            End::Single => false,
+            End::Before(end) => key < &end[..],
+            End::Open => true,
+        }
+    }
+}
