@@ -91,6 +91,6 @@ fn carry_out(record: &Record, model: &mut Model, entry: &Entry) -> Option<(u64, 
     }
     let request = InternalRaftRequest::decode(entry.data.clone()).expect("the load proposes what decodes");
     let id = request.header.as_ref().map_or(0, |header| header.id);
-    ends::check(record, model, id, &request);
+    ends::check(&record.ends, model, id, &request);
     Some((id, model.apply(&request)))
 }

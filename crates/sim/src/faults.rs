@@ -1,7 +1,7 @@
 //! What goes wrong, and when: drawn per run, so that each seed has its own mix.
 
 use crate::chance::between;
-use crate::world::Micros;
+use crate::time::Micros;
 use fastrand::Rng;
 
 /// One thing going wrong.

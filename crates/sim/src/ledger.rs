@@ -5,7 +5,7 @@
 //! told by the place where it bites: [`Ledger::strikes`].
 
 use crate::faults::{HEAL, KINDS};
-use crate::world::Micros;
+use crate::time::Micros;
 
 /// A fault of this run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -34,6 +34,7 @@ pub mod mutant;
 pub mod net;
 pub mod record;
 pub mod scenario;
+pub mod time;
 pub mod trace;
 pub mod world;
 

@@ -1,6 +1,7 @@
 //! One life of one member: the owners of `member` and the queues between them, as `etcd/src/run.rs` has them on threads.
 
 mod broken;
+mod job;
 pub mod leases;
 mod storing;
 
@@ -8,7 +9,7 @@ use crate::check;
 use crate::check::room::{Bounds, Waiting};
 use crate::mutant::Mutant;
 use crate::record::{Met, Record};
-use crate::world::Micros;
+use crate::time::{ELECTION_TICKS, Micros};
 use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;
 use member::Fault;
@@ -25,7 +26,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
 use store::{AppliedEvents, LeaseChange, Settings, View};
 
-pub use storing::{Done, Job};
+pub use job::{Done, Job};
 
 /// How the members of a run keep house. Small numbers, so that members fall
 /// behind the log and need snapshots.
@@ -125,11 +126,6 @@ fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
         changes: [ships.changes, ships.changes, 1][rng.usize(..3)],
     }
 }
-
-/// A tick, in microseconds: the heartbeat interval.
-pub const TICK: Micros = 100_000;
-/// Ticks of an election timeout.
-pub const ELECTION_TICKS: u32 = 10;
 
 /// A member that runs.
 pub struct Member {
@@ -392,9 +388,9 @@ impl Member {
         if self.breaks(Mutant::AcknowledgesBeforeWriting) {
             let mark = batch.last().map(|last| last.mark);
             std::mem::swap(&mut batch, &mut self.unwritten);
-            check::raft::writes(record, id, &batch);
+            check::raft::writes(&mut record.raft, id, &batch);
             self.log.append(&batch)?;
-            check::raft::wrote(record, id, &batch, true);
+            check::raft::wrote(&mut record.raft, id, &batch, true);
             mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark)));
             return Ok(());
         }
@@ -406,10 +402,10 @@ impl Member {
                 append.hard_state = None;
             }
         }
-        check::raft::writes(record, id, &batch);
+        check::raft::writes(&mut record.raft, id, &batch);
         let written = self.log.append(&batch);
         if !written.as_ref().is_err_and(|fault| !fault.is_full()) {
-            check::raft::wrote(record, id, &batch, written.is_ok());
+            check::raft::wrote(&mut record.raft, id, &batch, written.is_ok());
         }
         if written.is_ok() && batch.iter().any(|append| append.must_sync) {
             check::raft::is_durable(id, &self.disk);

@@ -2,7 +2,7 @@
 
 use crate::chance::{between, happens};
 use crate::ledger::{Lasting, Ledger, TroubleId};
-use crate::world::Micros;
+use crate::time::Micros;
 use fastrand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -202,7 +202,7 @@ impl Record {
             );
             return;
         }
-        raft::hands_on(self, member, entry);
+        raft::hands_on(&self.raft, member, entry);
         if entry.kind == EntryKind::Normal
             && !entry.data.is_empty()
             && let Ok(request) = InternalRaftRequest::decode(entry.data.clone())

@@ -54,29 +54,12 @@ pub mod watch_from_minus_one;
 pub mod watches_of_every_kind;
 pub mod zombie_members;
 
-use crate::load::Mix;
-use crate::member::Habits;
-use crate::mutant::Mutant;
-use crate::world::{Micros, Outcome, World};
+mod setup;
+mod variant;
 
-/// In simulated time.
-const SECOND: Micros = 1_000_000;
+use crate::world::Outcome;
 
-/// Which variation of a scenario, and what the driver breaks in it on purpose.
-#[derive(Clone, Copy, Debug)]
-pub struct Story {
-    /// All chance comes from here.
-    pub seed: u64,
-    /// To see that the scenario notices.
-    pub mutant: Option<Mutant>,
-}
-
-impl Story {
-    /// With nothing broken.
-    pub fn of(seed: u64) -> Story {
-        Story { seed, mutant: None }
-    }
-}
+pub use variant::Story;
 
 /// A scenario.
 pub type Scenario = fn(Story) -> Outcome;
@@ -134,42 +117,3 @@ pub const ALL: [(&str, Scenario); 50] = [
     ("watches_of_every_kind", watches_of_every_kind::run),
     ("zombie_members", zombie_members::run),
 ];
-
-/// Lets time pass until somebody leads.
-fn await_leader(world: &mut World) -> usize {
-    for _ in 0..100 {
-        if let Some(leader) = world.leader() {
-            return leader;
-        }
-        world.go_on(SECOND / 10);
-    }
-    panic!("ten seconds of fair weather and nobody leads");
-}
-
-/// A cluster with a leader and clients that write a lot.
-fn busy(story: Story, members: usize) -> (World, usize) {
-    busy_after(story, members, |_| {})
-}
-
-/// The same, and something that comes before all else.
-fn busy_after(story: Story, members: usize, first: impl FnOnce(&mut World)) -> (World, usize) {
-    busy_keeping(4, story, members, first)
-}
-
-/// The same, with another number of entries that are kept for who lags.
-fn busy_keeping(catch_up_entries: u64, story: Story, members: usize, first: impl FnOnce(&mut World)) -> (World, usize) {
-    let mut world = World::directed(story, members);
-    first(&mut world);
-    world.keep_house(Habits {
-        sync_every: 8,
-        catch_up_entries,
-        log_segment_bytes: 4 << 10,
-        fragment_bytes: 1_000,
-        checkpoint_ms: None,
-        ..world.habits().roomy()
-    });
-    world.clients_ask(Mix::default(), SECOND / 100, None);
-    world.go_on(2 * SECOND);
-    let leader = await_leader(&mut world);
-    (world, leader)
-}

@@ -1,6 +1,6 @@
 //! What happened, folded into one number, and told in words when replayed.
 
-use crate::world::Micros;
+use crate::time::Micros;
 
 /// Two runs of one seed have the same trace hash, or the simulator is broken.
 #[derive(Debug)]

@@ -3,13 +3,16 @@
 mod backups;
 mod beyond;
 mod changes;
+mod client_state;
 mod clients;
 mod comparing;
 mod directed;
+mod event;
 mod harms;
 mod keeping;
 mod operator;
 mod parts;
+mod pending_changes;
 mod queue;
 mod rest;
 mod sending;
@@ -24,28 +27,25 @@ use crate::check::room::Waiting;
 use crate::faults::Plan;
 use crate::ledger::{Kinds, Lasting, Ledger, TroubleId};
 use crate::load::Mix;
-use crate::member::{Content, Habits, Image, Member, TICK};
+use crate::member::{Content, Habits, Image, Member};
 use crate::mutant::Mutant;
 use crate::net::{Net, Weather};
 use crate::record::{Counts, Record};
+use crate::time::{Micros, SECOND, TICK};
 use crate::trace::Trace;
-use changes::Changes;
-use clients::Client;
+use client_state::Client;
+use event::Event;
 use harms::Harm;
 use member::hub::Response;
+use pending_changes::Changes;
 use prost::Message as _;
 use proto::raftpb;
 use queue::Queue;
-use raft::Message;
 use slot::Slot;
 use std::collections::BTreeMap;
-use std::rc::{Rc, Weak};
+use std::rc::Weak;
 use watching::Watcher;
 
-/// Simulated time since the beginning, in microseconds.
-pub type Micros = u64;
-
-const SECOND: Micros = 1_000_000;
 /// The cluster's id.
 const CLUSTER: u64 = 77;
 /// Members whose first life begins within this of each other.
@@ -106,37 +106,6 @@ pub fn run(settings: Settings) -> Outcome {
     let mut world = World::new(settings);
     world.storm();
     if settings.beyond { world.end_beyond() } else { world.finish() }
-}
-
-/// What may happen.
-enum Event {
-    Tick(usize, u32),
-    Log(usize, u32),
-    Store(usize, u32),
-    /// The disk has synced what a life of a member's Store has begun to sync.
-    Sync(usize, u32),
-    Deliver(usize, Box<Message>, Option<Rc<Image>>),
-    /// A life of a member hears that its snapshot for another has arrived, and which; or that none was made.
-    SnapshotSent(usize, u32, u64, Option<u64>),
-    Restart(usize),
-    Ask(usize),
-    GiveUp(usize, u64),
-    Connect(usize),
-    /// A client looks at its watches.
-    Look(usize),
-    /// A stream of a life of a member has read a response of so many bytes.
-    Credit(usize, u32, u64, usize),
-    Fault,
-    /// One of this kind goes wrong too.
-    FaultOf(usize),
-    /// The operator looks at who belongs to the cluster.
-    Operate,
-    /// A life of a member compares its hash chain with its neighbours'.
-    Compare(usize, u32),
-    /// A link between two members changes, so many times more.
-    Flap(usize, usize, u32, TroubleId),
-    /// A full disk has room again.
-    Room(usize, u32),
 }
 
 /// A cluster, its clients and what befalls them.
@@ -229,7 +198,7 @@ impl World {
             habits: Habits::draw(&mut chances.faults, settings.mutant),
             mix: Mix::default(),
             client_rest: [5_000, 20_000, 60_000, 250_000][chances.load.usize(..4)],
-            patience: clients::PATIENCE,
+            patience: client_state::PATIENCE,
             clients_at: None,
             leases: Vec::new(),
             watches_at: None,
@@ -258,7 +227,7 @@ impl World {
             alarms_asked: Vec::new(),
             chances,
         };
-        check::raft::begins(&mut world.record, world.first_changes.len());
+        check::raft::begins(&mut world.record.raft, world.first_changes.len());
         for slot in 0..count {
             let at = world.chances.births.u64(1..BOOT_SPREAD);
             world.at(at, Event::Restart(slot));
@@ -332,32 +301,6 @@ impl World {
     fn life(&mut self, slot: usize, life: u32) -> Option<&mut Member> {
         let slot = &mut self.slots[slot];
         if slot.life == life { slot.alive.as_deref_mut() } else { None }
-    }
-}
-
-impl Event {
-    /// Whose process this needs.
-    fn concerns(&self) -> Option<usize> {
-        match self {
-            Event::Tick(slot, _)
-            | Event::Log(slot, _)
-            | Event::Store(slot, _)
-            | Event::Sync(slot, _)
-            | Event::Deliver(slot, ..)
-            | Event::SnapshotSent(slot, ..)
-            | Event::Compare(slot, _)
-            | Event::Credit(slot, ..) => Some(*slot),
-            Event::Restart(_)
-            | Event::Ask(_)
-            | Event::GiveUp(..)
-            | Event::Connect(_)
-            | Event::Look(_)
-            | Event::Fault
-            | Event::FaultOf(_)
-            | Event::Operate
-            | Event::Flap(..)
-            | Event::Room(..) => None,
-        }
     }
 }
 

@@ -1,10 +1,8 @@
 //! Leases end once: not twice in effect, not told twice, and not proposed again while it is not known what came of it. That
 //! each ends at all is looked for at rest (`world/rest.rs`): nobody renews any more, so none may be left.
 
-use crate::member::leases::RETRY;
 use crate::model::Model;
-use crate::record::Record;
-use crate::world::Micros;
+use crate::time::{Micros, RETRY};
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use store::LeaseChange;
@@ -29,8 +27,7 @@ pub struct Ends {
 /// # Panics
 /// When it has proposed that before in this term, and neither was it turned back nor has the time passed after which a proposal
 /// without an outcome is made again.
-pub fn proposed(record: &mut Record, now: Micros, leader: (u64, u64), lease: i64, request: u64) {
-    let ends = &mut record.ends;
+pub fn proposed(ends: &mut Ends, now: Micros, leader: (u64, u64), lease: i64, request: u64) {
     if let Some((before, since)) = ends.undecided.insert((leader, lease), (request, now)) {
         // By a clock that may run a tenth fast.
         assert!(
@@ -44,9 +41,9 @@ pub fn proposed(record: &mut Record, now: Micros, leader: (u64, u64), lease: i64
 }
 
 /// A proposal was turned back: it is not in the log.
-pub fn not_proposed(record: &mut Record, request: u64) {
-    if let Some(place) = record.ends.place_of.remove(&request) {
-        record.ends.undecided.remove(&place);
+pub fn not_proposed(ends: &mut Ends, request: u64) {
+    if let Some(place) = ends.place_of.remove(&request) {
+        ends.undecided.remove(&place);
     }
 }
 
@@ -54,8 +51,7 @@ pub fn not_proposed(record: &mut Record, request: u64) {
 ///
 /// # Panics
 /// When it has ended the lease, and another request has ended it already.
-pub fn decided(record: &mut Record, request: u64, ok: bool) {
-    let ends = &mut record.ends;
+pub fn decided(ends: &mut Ends, request: u64, ok: bool) {
     let Some(place) = ends.place_of.remove(&request) else { return };
     ends.undecided.remove(&place);
     let (_, lease) = place;
@@ -71,13 +67,13 @@ pub fn decided(record: &mut Record, request: u64, ok: bool) {
 ///
 /// # Panics
 /// When it has applied that lease's end before.
-pub fn told(record: &mut Record, life: (usize, u32), change: &LeaseChange) {
+pub fn told(ends: &mut Ends, life: (usize, u32), change: &LeaseChange) {
     match *change {
         LeaseChange::Revoked { id } => {
-            assert!(record.ends.told.insert((life, id)), "m{} is told twice that lease {id} has ended", life.0);
+            assert!(ends.told.insert((life, id)), "m{} is told twice that lease {id} has ended", life.0);
         }
         LeaseChange::Granted { id, .. } => {
-            assert!(!record.ends.told.contains(&(life, id)), "lease {id} was granted after its end");
+            assert!(!ends.told.contains(&(life, id)), "lease {id} was granted after its end");
         }
         LeaseChange::Checkpointed { .. } => {}
     }
@@ -87,13 +83,13 @@ pub fn told(record: &mut Record, life: (usize, u32), change: &LeaseChange) {
 ///
 /// # Panics
 /// When a member has said that a request ended a lease which was not there any more, or that a lease was not there which was.
-pub fn check(record: &Record, model: &Model, id: u64, request: &InternalRaftRequest) {
+pub fn check(ends: &Ends, model: &Model, id: u64, request: &InternalRaftRequest) {
     let Some(revoke) = &request.lease_revoke else { return };
     let lives = model.leases.contains_key(&revoke.id);
-    if record.ends.ended_by.get(&revoke.id) == Some(&id) {
+    if ends.ended_by.get(&revoke.id) == Some(&id) {
         assert!(lives, "lease {} ended twice, by {id:x} the second time", revoke.id);
     }
-    if record.ends.refused.contains(&id) {
+    if ends.refused.contains(&id) {
         assert!(!lives || model.is_corrupt(), "the end of lease {} by {id:x} was refused, and it was there", revoke.id);
     }
 }

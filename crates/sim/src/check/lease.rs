@@ -1,8 +1,7 @@
 //! Leases: none ends before its time, unless a client has ended it.
 
-use crate::member::TICK;
 use crate::record::Record;
-use crate::world::Micros;
+use crate::time::{Micros, TICK};
 use store::LeaseChange;
 
 /// A member has answered a renewal: the lease has its time again from then on, or from an election timeout before the answer

@@ -1,6 +1,5 @@
 //! Each request takes effect once on each member, however often it was forwarded or proposed.
 
-use crate::record::Record;
 use std::collections::BTreeMap;
 
 /// By member and request: the index at which it was applied, and in which life of the member that was last.
@@ -11,8 +10,8 @@ pub type Applied = BTreeMap<(usize, u64), (u64, u32)>;
 ///
 /// # Panics
 /// When the request has taken effect on this member before.
-pub fn applied(record: &mut Record, (member, life): (usize, u32), request: u64, index: u64) {
-    if let Some((before, last)) = record.applied.insert((member, request), (index, life)) {
+pub fn applied(applied: &mut Applied, (member, life): (usize, u32), request: u64, index: u64) {
+    if let Some((before, last)) = applied.insert((member, request), (index, life)) {
         assert!(
             before == index && last != life,
             "m{member} has applied request {request:x} twice: at index {before} and at {index}"

@@ -8,7 +8,6 @@
 //! - Who comes to lead holds every entry that leaders of lower terms have counted.
 //! - Entries of the same index and term are the same.
 
-use crate::record::Record;
 use disk::SimDisk;
 use member::boot;
 use member::core::Core;
@@ -76,17 +75,17 @@ impl Kept {
 }
 
 /// A cluster begins with so many entries that nobody has to agree on.
-pub fn begins(record: &mut Record, entries: usize) {
-    record.raft.decided = vec![(1, 0); entries];
+pub fn begins(logs: &mut Logs, entries: usize) {
+    logs.decided = vec![(1, 0); entries];
 }
 
 /// A write of the log begins.
-pub fn writes(record: &mut Record, member: u64, batch: &[Append]) {
+pub fn writes(logs: &mut Logs, member: u64, batch: &[Append]) {
     let first = |append: &Append| match &append.snapshot {
         Some(_) => Some(0),
         None => append.entries.first().map(|entry| entry.index),
     };
-    let kept = record.raft.kept.entry(member).or_default();
+    let kept = logs.kept.entry(member).or_default();
     kept.torn_from = batch.iter().filter_map(first).min().or(Some(u64::MAX));
 }
 
@@ -94,8 +93,8 @@ pub fn writes(record: &mut Record, member: u64, batch: &[Append]) {
 ///
 /// # Panics
 /// When an entry is another one than elsewhere at the same index and term.
-pub fn wrote(record: &mut Record, member: u64, batch: &[Append], all: bool) {
-    let Logs { kept, entries, .. } = &mut record.raft;
+pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
+    let Logs { kept, entries, .. } = logs;
     let kept = kept.entry(member).or_default();
     kept.torn_from = None;
     // A write that need not be durable says only how far is committed.
@@ -127,9 +126,9 @@ pub fn is_durable(member: u64, disk: &SimDisk) {
 ///
 /// # Panics
 /// When something is gone that was durable.
-pub fn reborn(record: &mut Record, member: u64, core: &Core) {
+pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
     let status = core.raft_status();
-    let before = record.raft.kept.remove(&member).unwrap_or_default();
+    let before = logs.kept.remove(&member).unwrap_or_default();
     let sure = before.last().min(before.torn_from.map_or(u64::MAX, |from| from.saturating_sub(1)));
     for index in status.first.max(before.before + 1)..=sure {
         let (is, was) = (core.term_at(index), before.terms[(index - before.before - 1) as usize]);
@@ -153,15 +152,15 @@ pub fn reborn(record: &mut Record, member: u64, core: &Core) {
         reached: status.last,
         torn_from: None,
     };
-    record.raft.kept.insert(member, kept);
+    logs.kept.insert(member, kept);
 }
 
 /// A message leaves.
 ///
 /// # Panics
 /// When it says what is not durable.
-pub fn says(record: &Record, member: u64, message: &Message) {
-    let Some(kept) = record.raft.kept.get(&member) else { return };
+pub fn says(logs: &Logs, member: u64, message: &Message) {
+    let Some(kept) = logs.kept.get(&member) else { return };
     let voted = match message.kind {
         MessageKind::VoteResp if !message.reject => message.to,
         MessageKind::Vote => member,
@@ -192,8 +191,8 @@ pub fn says(record: &Record, member: u64, message: &Message) {
 ///
 /// # Panics
 /// When it may not.
-pub fn counts(record: &mut Record, core: &Core) {
-    let (status, known) = (core.status(), record.raft.decided.len() as u64);
+pub fn counts(logs: &mut Logs, core: &Core) {
+    let (status, known) = (core.status(), logs.decided.len() as u64);
     let commit = status.commit;
     if commit <= known || status.role != Role::Leader {
         return;
@@ -206,7 +205,7 @@ pub fn counts(record: &mut Record, core: &Core) {
         "{:x} leads term {term} and counts the entry at {commit} as committed, which is of another term",
         status.id
     );
-    let holds = |id: &&u64| record.raft.kept.get(id).is_some_and(|kept| kept.holds(commit, term));
+    let holds = |id: &&u64| logs.kept.get(id).is_some_and(|kept| kept.holds(commit, term));
     let copies = status.voters.iter().filter(holds).count();
     assert!(
         2 * copies > status.voters.len(),
@@ -215,13 +214,13 @@ pub fn counts(record: &mut Record, core: &Core) {
         status.voters.len()
     );
     let terms = (known + 1..=commit).map(|index| (core.term_at(index).expect("it leads and holds it"), term));
-    record.raft.decided.extend(terms);
+    logs.decided.extend(terms);
 }
 
 /// A member that goes on alone counts everything that it holds as committed.
-pub fn decides_alone(record: &mut Record, index: u64, term: u64) {
-    if index > record.raft.decided.len() as u64 {
-        record.raft.decided.push((term, term));
+pub fn decides_alone(logs: &mut Logs, index: u64, term: u64) {
+    if index > logs.decided.len() as u64 {
+        logs.decided.push((term, term));
     }
 }
 
@@ -229,10 +228,10 @@ pub fn decides_alone(record: &mut Record, index: u64, term: u64) {
 ///
 /// # Panics
 /// When it lacks something that a leader of a lower term has counted as committed.
-pub fn leads(record: &Record, core: &Core) {
+pub fn leads(logs: &Logs, core: &Core) {
     let status = core.raft_status();
-    let Some(place) = record.raft.decided.iter().rposition(|(_, by)| *by < status.term) else { return };
-    let (index, (term, _)) = (place as u64 + 1, record.raft.decided[place]);
+    let Some(place) = logs.decided.iter().rposition(|(_, by)| *by < status.term) else { return };
+    let (index, (term, _)) = (place as u64 + 1, logs.decided[place]);
     assert!(
         index < status.first || core.term_at(index) == Some(term),
         "{:x} comes to lead term {} without the entry at {index} of term {term}, which was committed",
@@ -245,8 +244,8 @@ pub fn leads(record: &Record, core: &Core) {
 ///
 /// # Panics
 /// When no leader has counted it as committed.
-pub fn hands_on(record: &Record, member: usize, entry: &Entry) {
-    let counted = record.raft.decided.get(entry.index as usize - 1).map(|(term, _)| *term);
+pub fn hands_on(logs: &Logs, member: usize, entry: &Entry) {
+    let counted = logs.decided.get(entry.index as usize - 1).map(|(term, _)| *term);
     assert_eq!(
         counted,
         Some(entry.term),

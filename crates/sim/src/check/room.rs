@@ -1,6 +1,5 @@
 //! What waits inside a member is bounded, and how much it ever was is remembered; and no snapshot is kept for nothing.
 
-use crate::record::Record;
 use disk::{Disk, SimDisk};
 use member::{boot, limits};
 
@@ -81,7 +80,7 @@ const WATCH_BYTES_MAX: usize = limits::WATCH_BYTES_MAX + limits::WATCH_CATCH_UP_
 ///
 /// # Panics
 /// When more waits than is allowed.
-pub fn settled(record: &mut Record, bounds: &Bounds, waiting: &Waiting) {
+pub fn settled(peak: &mut Waiting, bounds: &Bounds, waiting: &Waiting) {
     let Bounds { backlog_bytes, uncommitted_bytes, in_flight_bytes } = *bounds;
     assert!(waiting.entries <= ENTRIES_MAX, "{} entries wait for Store", waiting.entries);
     assert!(waiting.held <= limits::HELD_PROPOSALS_MAX, "{} proposals are held", waiting.held);
@@ -100,7 +99,7 @@ pub fn settled(record: &mut Record, bounds: &Bounds, waiting: &Waiting) {
     for (bytes, most, what) in bounds {
         assert!(bytes <= most, "{bytes} {what}, {most} are allowed");
     }
-    record.most_waiting.widen(waiting);
+    peak.widen(waiting);
 }
 
 /// The disk of a member of a cluster that is at rest: each snapshot that has come was installed, or was not wanted.

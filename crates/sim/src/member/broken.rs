@@ -1,7 +1,7 @@
 //! What the mutants do to a member: each breaks a rule here, in the driver, and nowhere in what ships.
 
 use super::Member;
-use super::storing::request_id;
+use super::job::request_id;
 use crate::mutant::Mutant;
 use member::core::{Input, Proposal};
 use member::hub::Response;

@@ -1,18 +1,14 @@
 //! The lease driver of a member, as `etcd/src/run/keeper_loop.rs` has it on a thread, and what the mutants do to what it is
 //! told and to what it wants.
 
-use super::{ELECTION_TICKS, TICK};
 use crate::mutant::Mutant;
-use crate::world::Micros;
+use crate::time::{ELECTION_TICKS, Micros, RETRY, TICK};
 use disk::SimDisk;
 use member::ids::Term;
 use member::keeper::driver::{Effect, LeaseDriver, Proposed, leases_of};
 use member::keeper::{Granted, Millis};
 use proto::etcdserverpb::InternalRaftRequest;
 use store::{LeaseChange, LeaseId, View};
-
-/// Time after which a proposal without an outcome is made again.
-pub const RETRY: Micros = 7_000_000;
 
 /// To be proposed in a term.
 pub type Wanted = (Term, Proposed, InternalRaftRequest);

@@ -1,39 +1,20 @@
 //! The store driver of a member, as `etcd/src/run/store_loop.rs` has it on threads: its effects are carried out in the order
 //! that it gives them. The mutants change them on their way.
 
+use super::job::{Done, Job, request_id};
 use super::{Member, broken};
 use crate::mutant::Mutant;
-use crate::world::Micros;
-use disk::{DiskFile as _, SimDisk, SimFile};
+use crate::time::Micros;
+use disk::{DiskFile as _, SimDisk};
 use member::core::{Apply, Input};
-use member::store_driver::{Effect, Sync};
+use member::store_driver::Effect;
 use member::{Fault, boot, limits};
-use prost::Message as _;
-use proto::etcdserverpb::InternalRaftRequest;
-use store::chain::Link;
 use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 
 /// What is staged is written so often, if it is not so much that it is written at once.
 const FLUSH_EVERY: Micros = limits::FLUSH_EVERY_MS * 1_000;
 /// Bytes that a sweep looks at after each sync.
 const SWEEP_BYTES: u64 = 1 << 20;
-
-/// Work for Store.
-pub enum Job {
-    /// From Core.
-    Apply(Apply),
-    /// This much of the revision log is durable.
-    Synced(Sync<SimFile>),
-}
-
-/// What the checkers want to know of one job.
-#[derive(Default)]
-pub struct Done {
-    /// The hash chain after each entry.
-    pub links: Vec<(u64, Link)>,
-    /// Requests that were applied: their ids, and the index of each.
-    pub requests: Vec<(u64, u64)>,
-}
 
 impl Member {
     /// Whether a sync waits for the disk.
@@ -197,9 +178,4 @@ impl Member {
             events.reverse();
         }
     }
-}
-
-/// The id of a request in the log; none in what members or operators have put there.
-pub(super) fn request_id(data: &[u8]) -> Option<u64> {
-    InternalRaftRequest::decode(data).ok()?.header.map(|header| header.id)
 }

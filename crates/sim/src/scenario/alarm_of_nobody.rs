@@ -2,8 +2,10 @@
 //!
 //! Here an alarm names whom it names, and nobody in particular is a name like others.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
 /// The alarm is raised, outlives a loss of power everywhere, and is taken back.

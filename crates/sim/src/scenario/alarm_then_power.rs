@@ -3,8 +3,10 @@
 //!
 //! Here every entry moves it, in the frame that holds its change.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Alarms come and go, and after each all power is lost.

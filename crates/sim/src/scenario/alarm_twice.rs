@@ -2,8 +2,10 @@
 //!
 //! Here alarms are a set.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Every alarm is raised three times and taken back once; puts go on after it.

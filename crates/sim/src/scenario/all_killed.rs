@@ -3,8 +3,10 @@
 //!
 //! Here an answer follows a majority of syncs.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// All power is lost again and again.

@@ -3,8 +3,10 @@
 //!
 //! Here nothing is handed on beyond what is durable, and Core asserts it.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A cluster of one with a slow disk that loses power again and again.

@@ -3,8 +3,10 @@
 //!
 //! Here a client that hears nothing does not know, and says so.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Links to clients break while requests are under way.

@@ -4,8 +4,10 @@
 //! Here both stand in one checksummed frame. The story loses power at every
 //! operation of a disk in turn.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Each member loses power at its next, second next, ... operation.

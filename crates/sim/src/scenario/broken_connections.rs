@@ -3,8 +3,10 @@
 //!
 //! Here acknowledgements are good only for what was sent in their session.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Connections break every half second, in bad order and with clogged links.

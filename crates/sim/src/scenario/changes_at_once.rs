@@ -3,7 +3,9 @@
 //! Raft takes one change at a time. etcd puts an empty entry in the place of a second one, and its client waits until
 //! time is up. Here a leader keeps it until the first one is applied.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// How often they ask.

@@ -3,10 +3,12 @@
 //!
 //! Here a renewal is answered when the checkpoint that says less has been taken back.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::member::Habits;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leadership goes round while leases are granted, renewed and checkpointed.

@@ -5,9 +5,11 @@
 //! comes from frames alone. Members lose power at operation after operation
 //! while they compact and sweep.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Many compactions, and a loss of power at each of many operations.

@@ -3,9 +3,11 @@
 //!
 //! Here who is behind reads a frozen View.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Deletions and compactions only, and watches that come back from members

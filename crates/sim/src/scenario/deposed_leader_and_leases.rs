@@ -3,9 +3,11 @@
 //!
 //! Here a revocation names the term in which it is meant.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The leader stands still while others renew what it believes has ended.

@@ -3,8 +3,10 @@
 //!
 //! Here each watch has one cursor that only moves forward.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Watches that read slowly and lose their connections in the middle of a response.

@@ -3,9 +3,11 @@
 //!
 //! Here the same write is tried again until there is room.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The disks fill up one after the other, under a member that comes back and needs a snapshot too, and all at once.

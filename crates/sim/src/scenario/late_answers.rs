@@ -3,9 +3,11 @@
 //!
 //! An answer confirms what was asked before its heartbeat left, and nothing that came after.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// What the others say to the leader is held up, then nobody hears it any more; another leads before it has noticed, and

@@ -2,9 +2,11 @@
 //!
 //! With etcd such a request is lost with the leader, and its client waits until time is up. Here none fails.
 
-use super::{SECOND, Story, busy_keeping};
+use super::Story;
+use super::setup::busy_keeping;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
 /// Entries for members that lag: the follower needs no snapshot. What was applied elsewhere and comes in a snapshot has no answer.

@@ -3,9 +3,11 @@
 //!
 //! Here a new leader gives every lease its whole time again.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leadership goes round while leases are granted and renewed.

@@ -2,8 +2,10 @@
 //!
 //! Here a lease ends when the millisecond of its end is over.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leases by the thousand at a member alone: it hears of nobody else's clock, and what it proposes is soon applied.

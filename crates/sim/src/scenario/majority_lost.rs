@@ -3,7 +3,9 @@
 //! Nobody can know any more what was acknowledged. What is left must halt: commit nothing, answer nothing but reads that
 //! may be stale, and say nothing false.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Two of three, or three of five, lose everything at once.

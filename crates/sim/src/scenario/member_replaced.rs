@@ -3,8 +3,10 @@
 //!
 //! Here there is one roster, in the same frames as the keys.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A disk is lost, its member replaced, and then all power is lost.

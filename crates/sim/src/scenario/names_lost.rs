@@ -3,9 +3,11 @@
 //!
 //! Here a segment is used only when its name is durable.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::member::Habits;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Short segments, so that every few writes make one, and losses of power.

@@ -2,8 +2,10 @@
 //!
 //! Here an id is a number like any other, in memory, on disk and in snapshots.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leases with ids from end to end, power losses and a snapshot.

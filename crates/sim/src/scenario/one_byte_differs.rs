@@ -2,8 +2,10 @@
 //!
 //! Here the others know within a second, and it is named.
 
-use super::{SECOND, Story, busy_keeping};
+use super::Story;
+use super::setup::busy_keeping;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::World;
 
 /// The time, in microseconds, from the moment one of `members` applies another byte until every member knows its alarm.

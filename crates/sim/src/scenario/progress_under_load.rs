@@ -3,8 +3,10 @@
 //!
 //! Here both leave by the same queue, and one assertion guards it.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Many writes, members whose store is slow by turns, and slow watches.

@@ -5,9 +5,11 @@
 //! speaks for it. The checker demands that each read knows what was known
 //! when it was asked.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The leader is stopped, others lead and write; then clients read from it.

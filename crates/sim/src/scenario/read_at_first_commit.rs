@@ -3,9 +3,11 @@
 //!
 //! Here read rounds wait for that entry.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leaders are killed while clients do little but read.

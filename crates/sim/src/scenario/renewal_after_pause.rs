@@ -3,10 +3,12 @@
 //!
 //! Here an answer is given only with a proof that is no older than an election timeout.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::net::Weather;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leaders are stopped for eight seconds to a minute while renewals are on their way through slow links, and others lead meanwhile.

@@ -2,9 +2,11 @@
 //!
 //! Here a lease that has ended, or is about to be revoked, is not renewed.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Short leases and many renewals, with slow disks in between.

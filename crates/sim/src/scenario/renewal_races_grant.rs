@@ -2,9 +2,11 @@
 //!
 //! Here Keeper learns of a grant before its client does.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Nothing but grants and renewals, while applying is slow by turns.

@@ -3,9 +3,11 @@
 //! A leader whose disk hangs applies nothing, and so answers no renewal. It transfers its leadership, and clients that wait for
 //! it ask the new leader at once.
 
-use super::{SECOND, Story, await_leader};
+use super::Story;
+use super::setup::await_leader;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
 /// Clients that only renew leases, and one write to a leader whose disk stands still from then on.

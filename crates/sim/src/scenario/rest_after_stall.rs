@@ -3,9 +3,10 @@
 //! Until its disk has written what it begins its term with, it does not know any more that the write is committed. It may not
 //! count as lost then, and nobody at rest may be without it.
 
-use super::{SECOND, Story};
+use super::Story;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
 /// Tells it.

@@ -2,9 +2,11 @@
 //!
 //! They are answered from the snapshot or from what comes after it, never from the moment before.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member that needs a snapshot is asked for nothing but reads.

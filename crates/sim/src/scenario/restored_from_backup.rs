@@ -3,8 +3,10 @@
 //! The new members hold what the committed log of the old cluster comes to at that moment, with leases and history, and all
 //! promises hold from there on.
 
-use super::{SECOND, Story, busy, busy_after};
+use super::Story;
+use super::setup::{busy, busy_after};
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// By how much the revision rises in one variation of two.

@@ -3,8 +3,10 @@
 //!
 //! Here every read checks what it reads; the member ends and is replaced.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Bits turn on one member, then writes of another land elsewhere.

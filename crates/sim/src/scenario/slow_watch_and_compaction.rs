@@ -2,9 +2,11 @@
 //!
 //! Here it ends, and says which revision is gone.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Very slow watches and many compactions.

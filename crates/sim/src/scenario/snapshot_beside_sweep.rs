@@ -2,9 +2,11 @@
 //!
 //! Here both are jobs of one owner, one after the other.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member falls behind again and again while everybody compacts.

@@ -3,8 +3,10 @@
 //!
 //! Here a snapshot replaces the whole value, position and all, by one swap.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member that needs a snapshot loses power at operation after operation.

@@ -2,8 +2,10 @@
 //!
 //! Here it hands over after an election timeout.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The disk of each leader stands still for twenty seconds.

@@ -2,10 +2,12 @@
 //!
 //! A follower's Store is slow while the others go on with large values. It takes no more entries then, and catches up later.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::member::Habits;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Tells it.

@@ -2,8 +2,10 @@
 //!
 //! etcd #3710 and others: members that were removed this way were there again after a restart.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The leader survives, or a follower that holds all that was acknowledged. Nothing of that may be lost.

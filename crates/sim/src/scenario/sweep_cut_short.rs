@@ -3,9 +3,11 @@
 //!
 //! Here a sweep writes aside under a new name and swaps once.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Deletions, compactions and leases, and a loss of power at many operations.

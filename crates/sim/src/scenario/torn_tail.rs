@@ -3,8 +3,10 @@
 //!
 //! Here the chain of checksums tells a torn end from damage, and the end is cut.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member alone loses power in the middle of its writes.

@@ -3,9 +3,11 @@
 //!
 //! Here a restore is one job in Store's queue, and replaces the whole value.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member whose store is slow is cut off again right after it was healed.

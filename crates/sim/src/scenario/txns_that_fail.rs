@@ -3,9 +3,11 @@
 //!
 //! Here all doubts come before the first change, wanted or not.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Nearly nothing but transactions, with ranges of past and future revisions.

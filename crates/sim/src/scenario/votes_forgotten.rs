@@ -1,8 +1,10 @@
 //! Raft's oldest rule: a member that has voted in a term never votes for another in it, whatever happens to its machine.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::net::Weather;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leaders go, messages are late, and whoever votes loses power right after it.

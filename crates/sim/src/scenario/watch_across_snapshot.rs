@@ -3,8 +3,10 @@
 //!
 //! Here each watch has a cursor, and one place moves it.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The member with all the watches is cut off until it needs a snapshot.

@@ -2,8 +2,10 @@
 //!
 //! Here a stream has room for so many bytes, and who does not read is caught up from history.
 
-use super::{SECOND, Story, busy_after};
+use super::Story;
+use super::setup::busy_after;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Large values for watches of everything that take up to ten seconds to read a response.

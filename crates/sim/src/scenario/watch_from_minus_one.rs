@@ -2,7 +2,9 @@
 //!
 //! Here it is refused, in etcd's words, and told nothing.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Such a watch at every member, while others are written to.

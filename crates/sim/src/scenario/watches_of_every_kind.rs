@@ -3,9 +3,11 @@
 //!
 //! Here each has a cursor, and what it wants is looked at in one place.
 
-use super::{SECOND, Story, busy};
+use super::Story;
+use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Forty clients watch, while members go and come back, connections break, and compactions pass by.

@@ -3,8 +3,10 @@
 //!
 //! Here a removed id never comes back, and the snapshot says which they are.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Story;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// One member after the other is replaced, with snapshots in between.

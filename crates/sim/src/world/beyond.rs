@@ -6,9 +6,10 @@
 //! disk could have lost the end of its log without a trace (sectors of zeros look like a torn tail, `docs/format.md`),
 //! and a majority of those could forget what was acknowledged. No member can know that by itself.
 
-use super::{Micros, Outcome, SECOND, World};
+use super::{Outcome, World};
 use crate::check;
 use crate::net::{Net, Weather};
+use crate::time::{Micros, SECOND};
 
 /// How long what is on its way may take to arrive, once the faults have ended.
 const SETTLES: Micros = 12 * SECOND;

@@ -9,38 +9,6 @@ use member::core::Input;
 use member::log::{Identity, Log};
 use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType};
-use std::collections::BTreeSet;
-
-/// Changes that operators wait for, and how those before them ended.
-#[derive(Debug, Default)]
-pub(super) struct Changes {
-    /// The member that was asked, and the request.
-    open: BTreeSet<(usize, u64)>,
-    accepted: u64,
-    refused: u64,
-    /// A mutant's: whether the one before was dropped.
-    has_dropped: bool,
-}
-
-impl Changes {
-    /// A member answers, if it is a change that it was asked for.
-    pub fn answered(&mut self, slot: usize, id: u64, is_accepted: bool) {
-        if self.open.remove(&(slot, id)) {
-            *if is_accepted { &mut self.accepted } else { &mut self.refused } += 1;
-        }
-    }
-
-    /// A member's process ends, and its connections with it.
-    pub fn hang_up(&mut self, slot: usize) {
-        self.open.retain(|(asked, _)| *asked != slot);
-    }
-
-    /// A mutant's: whether a change that comes to a leader now is dropped. It is every second one, while others are under way.
-    pub fn drops_next(&mut self) -> bool {
-        self.has_dropped = self.open.len() > 1 && !self.has_dropped;
-        self.has_dropped
-    }
-}
 
 impl World {
     /// An operator asks a member to give a place another peer URL.
@@ -109,7 +77,7 @@ impl World {
                 raft::EntryKind::ConfChange => store::EntryKind::ConfChange,
                 raft::EntryKind::ConfChangeV2 => store::EntryKind::ConfChangeV2,
             };
-            check::raft::decides_alone(&mut self.record, entry.index, entry.term);
+            check::raft::decides_alone(&mut self.record.raft, entry.index, entry.term);
             self.record.commits(slot, &store::Entry { index: entry.index, term: entry.term, kind, data: entry.data });
         }
     }

@@ -1,48 +1,14 @@
 //! Clients: one request at a time each, through any member.
 
-use super::{CLUSTER, Event, Micros, SECOND, World};
+use super::client_state::{Open, Renewing};
+use super::{CLUSTER, Event, World};
 use crate::check;
 use crate::load::{self, Ask};
 use crate::mutant::Mutant;
 use crate::record::{Answer, Read};
 use member::core::Input;
 use member::corruption;
-use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 use store::{Header, ReadError, Refusal, Reply};
-
-/// Who asks.
-#[derive(Debug, Default)]
-pub(super) struct Client {
-    /// What it waits for.
-    pub open: Option<Open>,
-}
-
-/// A request under way.
-#[derive(Debug)]
-pub(super) struct Open {
-    number: u64,
-    /// The request's id.
-    id: u64,
-    /// What is written, to be proposed again.
-    write: Option<Box<InternalRaftRequest>>,
-    known_before: u64,
-    read: Option<RangeRequest>,
-    /// What it renews.
-    pub renewal: Option<Renewing>,
-}
-
-/// A renewal under way.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Renewing {
-    pub lease: i64,
-    /// Whether it had ended when the member last set out to prove that it leads.
-    pub had_ended: bool,
-    /// When that was, and what the member's steady clock showed.
-    pub asked: (Micros, Micros),
-}
-
-/// After this a client gives up, not knowing what came of its request.
-pub(super) const PATIENCE: Micros = 5 * SECOND;
 
 impl World {
     pub(super) fn ask(&mut self, client: usize) {
@@ -150,7 +116,7 @@ impl World {
     }
 
     pub(super) fn answered_write(&mut self, slot: usize, id: u64, outcome: Result<Reply, Refusal>) {
-        check::ends::decided(&mut self.record, id, outcome.is_ok());
+        check::ends::decided(&mut self.record.ends, id, outcome.is_ok());
         self.changes.answered(slot, id, outcome.is_ok());
         let Some(open) = self.close(slot, id) else { return };
         let id = self.asked_before.remove(&id).unwrap_or(id);
@@ -199,7 +165,7 @@ impl World {
         if let Some(member) = self.slots[slot].alive.as_mut()
             && member.leases.turned_back(id)
         {
-            check::ends::not_proposed(&mut self.record, id);
+            check::ends::not_proposed(&mut self.record.ends, id);
             return;
         }
         // The client is told to try again; what it asked may not happen.

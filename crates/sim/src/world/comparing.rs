@@ -1,6 +1,7 @@
 //! Comparing hash chains, as `etcd/src/run/chain_loop.rs` does between processes.
 
-use super::{Event, Micros, World};
+use super::{Event, World};
+use crate::time::Micros;
 use member::corruption::{EVERY_MS, Known, judge};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::collections::BTreeMap;

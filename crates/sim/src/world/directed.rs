@@ -1,6 +1,6 @@
 //! A world whose story is told from outside: for scenarios.
 
-use super::{Micros, Outcome, Settings, World};
+use super::{Outcome, Settings, World};
 use crate::chance::Chances;
 use crate::check;
 use crate::faults::Plan;
@@ -9,6 +9,7 @@ use crate::member::Habits;
 use crate::net::Weather;
 use crate::record::Counts;
 use crate::scenario::Story;
+use crate::time::Micros;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 
 impl World {

@@ -1,10 +1,10 @@
 //! What the lease drivers of members propose, and the renewals that wait for that.
 
-use super::{Micros, World};
+use super::World;
 use crate::check;
 use crate::faults::TICK_MOST;
-use crate::member::{ELECTION_TICKS, TICK};
 use crate::mutant::Mutant;
+use crate::time::{ELECTION_TICKS, Micros, TICK};
 use member::keeper::driver::Proposed;
 
 /// An election timeout, by the clock of a member.
@@ -25,7 +25,7 @@ impl World {
         while let Some((term, what, request)) = member.leases.next_wanted() {
             let id = member.ids.next_id();
             if let Proposed::Revocation(lease) = what {
-                check::ends::proposed(&mut self.record, now, (leader, term), lease, id);
+                check::ends::proposed(&mut self.record.ends, now, (leader, term), lease, id);
             }
             let only_in = (!member.breaks(Mutant::DeposedExpires)).then_some(term);
             member.leases.proposed(id, what, steady);

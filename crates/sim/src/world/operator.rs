@@ -2,9 +2,10 @@
 //! promotes those that have caught up, and raises alarms. One change at a time,
 //! proposed to the leader, as a person with `etcdctl` would.
 
-use super::{Event, Micros, SECOND, World};
+use super::{Event, World};
 use crate::ledger::TroubleId;
 use crate::mutant::Mutant;
+use crate::time::{Micros, SECOND};
 use disk::{SimDisk, SimFaults};
 use member::core::Input;
 use prost::Message as _;

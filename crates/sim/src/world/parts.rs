@@ -1,11 +1,12 @@
 //! What the parts of a member do when it is their turn, and how what they give out is handed on.
 
-use super::{Event, Micros, World};
+use super::{Event, World};
 use crate::chance::between;
 use crate::check;
 use crate::faults::Fault;
 use crate::member::{Image, Job, Member};
 use crate::mutant::Mutant;
+use crate::time::Micros;
 use member::core::{Apply, Executor, Input, Outputs, Strange, TurnedBack};
 use member::store_driver::Effect;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -54,7 +55,7 @@ impl World {
         let (kept, bounds) = (member.kept(), member.bounds());
         let met = member.met_bounds();
         self.record.counts.met.add(&met);
-        check::room::settled(&mut self.record, &bounds, &kept);
+        check::room::settled(&mut self.record.most_waiting, &bounds, &kept);
         self.propose_for_leases(slot);
         let next = now + self.slots[slot].tick;
         self.at(next, Event::Tick(slot, life));
@@ -83,7 +84,7 @@ impl World {
             check::chain::applied(&mut self.record, slot, *index, *link);
         }
         for &(request, index) in &done.requests {
-            check::once::applied(&mut self.record, (slot, life), request, index);
+            check::once::applied(&mut self.record.applied, (slot, life), request, index);
         }
         while let Some(member) = self.life(slot, life) {
             let effect = match member.next_effect() {
@@ -105,7 +106,7 @@ impl World {
                     let done = member.carry_out(Effect::Leases(changes.clone()), steady);
                     for change in &changes {
                         check::lease::changed(&mut self.record, now, change);
-                        check::ends::told(&mut self.record, (slot, life), change);
+                        check::ends::told(&mut self.record.ends, (slot, life), change);
                     }
                     done
                 }
@@ -187,9 +188,9 @@ impl World {
         if let Some(member) = self.slots[slot].alive.as_mut() {
             let mut outputs = Outputs::default();
             member.core.take(&mut outputs);
-            check::raft::counts(&mut self.record, &member.core);
+            check::raft::counts(&mut self.record.raft, &member.core);
             if let Some(term) = member.notice_leadership(steady) {
-                check::raft::leads(&self.record, &member.core);
+                check::raft::leads(&self.record.raft, &member.core);
                 let id = self.slots[slot].id;
                 self.trace.note(self.now, [2, slot as u64, term], || format!("m{slot} leads term {term}"));
                 self.record.leads(term, id);
@@ -198,7 +199,7 @@ impl World {
             outputs.hand_on(&mut Hands { world: self, slot });
         }
         if let Some(member) = &self.slots[slot].alive {
-            check::room::settled(&mut self.record, &member.bounds(), &member.waiting());
+            check::room::settled(&mut self.record.most_waiting, &member.bounds(), &member.waiting());
         }
         self.begin_work(slot);
         self.tell_renewals(slot);

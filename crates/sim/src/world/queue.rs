@@ -1,6 +1,7 @@
 //! What happens next: by time, and at the same time in the order in which it was put in.
 
-use super::{Event, Micros};
+use super::Event;
+use crate::time::Micros;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 

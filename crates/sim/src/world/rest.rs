@@ -1,12 +1,13 @@
 //! The end of a run: the faults end, the cluster comes to rest, and all that was promised is checked.
 
-use super::clients::Client;
+use super::client_state::Client;
 use super::slot::Slot;
-use super::{Micros, Outcome, SECOND, World};
+use super::{Outcome, World};
 use crate::check;
 use crate::faults::PARTITIONS;
 use crate::ledger::Lasting;
 use crate::net::{Net, Weather};
+use crate::time::{Micros, SECOND};
 use disk::SimDisk;
 use std::collections::BTreeSet;
 

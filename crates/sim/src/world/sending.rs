@@ -11,7 +11,7 @@ use std::rc::{Rc, Weak};
 
 impl World {
     pub(super) fn send(&mut self, from: usize, mut message: Message) {
-        check::raft::says(&self.record, self.slots[from].id, &message);
+        check::raft::says(&self.record.raft, self.slots[from].id, &message);
         self.slots[from].alive.iter_mut().for_each(|member| member.forwards(&message));
         let Some(to) = self.slots.iter().position(|slot| slot.id == message.to) else { return };
         if message.kind == MessageKind::TimeoutNow && self.habits.mutant == Some(Mutant::KeepsOffice) {
@@ -80,7 +80,7 @@ impl World {
         let snapshots = member.under_way.values().filter(|image| image.strong_count() > 0).count();
         let bounds = member.bounds();
         let waiting = Waiting { snapshots, snapshot_bytes, ..Waiting::default() };
-        check::room::settled(&mut self.record, &bounds, &waiting);
+        check::room::settled(&mut self.record.most_waiting, &bounds, &waiting);
         Some(image)
     }
 

@@ -1,9 +1,9 @@
 //! A member's place: its machine outlives its processes.
 
-use super::Micros;
-use super::harms::Harms;
-use crate::ledger::{Lasting, TroubleId};
-use crate::member::{Member, TICK};
+use super::harms::{Harm, Harms};
+use crate::ledger::{Lasting, Ledger, TroubleId};
+use crate::member::Member;
+use crate::time::{Micros, TICK};
 use disk::{SimDisk, SimFaults};
 use fastrand::Rng;
 
@@ -98,6 +98,56 @@ impl Slot {
     /// Whether its clock has stood still at some moment since then.
     pub fn stood_still_since(&self, then: Micros) -> bool {
         self.frozen.until > then
+    }
+
+    /// Its disk does this wrong from now on, beside what it does already.
+    pub fn spoil_disk(&mut self, by: TroubleId, harm: Harm) {
+        self.end_harm(harm);
+        self.harms.0.push((harm, by, harm.done(&self.disk.stats())));
+        self.set_harms();
+    }
+
+    /// Its disk does this wrong no more.
+    pub fn mend_disk(&mut self, harm: Harm) {
+        self.end_harm(harm);
+        self.set_harms();
+    }
+
+    /// Its disk does nothing wrong any more. By whom it was to lose power.
+    pub fn mend_disk_wholly(&mut self) -> Option<TroubleId> {
+        let harms = std::mem::take(&mut self.harms.0);
+        self.set_harms();
+        harms.into_iter().find(|(harm, ..)| harm.is_like(Harm::Dies(0))).map(|(_, by, _)| by)
+    }
+
+    /// If its disk has done what it was made to do wrong: that was an effect.
+    pub fn look_at_disk(&mut self, ledger: &mut Ledger, now: Micros) {
+        if self.harms.0.is_empty() {
+            return;
+        }
+        let stats = self.disk.stats();
+        for (harm, by, seen) in &mut self.harms.0 {
+            let done = harm.done(&stats);
+            if done > *seen {
+                ledger.strikes(*by, now);
+                *seen = done;
+            }
+        }
+    }
+
+    /// Whether its disk fails at something that a process does not survive. A full disk is survived.
+    pub fn fails_at_disk(&self) -> bool {
+        self.harms.0.iter().any(|(harm, ..)| matches!(harm, Harm::FailsToWrite | Harm::FailsToRead))
+    }
+
+    fn end_harm(&mut self, harm: Harm) {
+        self.harms.0.retain(|(known, ..)| !known.is_like(harm));
+    }
+
+    fn set_harms(&self) {
+        let mut faults = SimFaults::default();
+        self.harms.0.iter().for_each(|(harm, ..)| harm.add_to(&mut faults));
+        self.disk.set_faults(faults);
     }
 
     pub fn describe(&self) -> String {

@@ -1,13 +1,14 @@
 //! What goes wrong, and how members come back.
 
 use super::harms::Harm;
-use super::{Event, Micros, World};
+use super::{Event, World};
 use crate::chance::between;
 use crate::check;
 use crate::faults::{Fault, SOON};
 use crate::ledger::{Lasting, TroubleId};
-use crate::member::{Born, ELECTION_TICKS, Member, TICK};
+use crate::member::{Born, Member};
 use crate::mutant::Mutant;
+use crate::time::{ELECTION_TICKS, Micros, TICK};
 use member::boot::Start;
 use member::core::Input;
 use member::log::Identity;
@@ -95,7 +96,7 @@ impl World {
             Ok(member) => {
                 let held = member.present();
                 check::chain::applied(&mut self.record, slot, held.applied(), held.link());
-                check::raft::reborn(&mut self.record, place.id, &member.core);
+                check::raft::reborn(&mut self.record.raft, place.id, &member.core);
                 place.alive = Some(Box::new(member));
                 let (life, first) = (place.life, self.now + place.tick);
                 self.trace.note(self.now, [4, slot as u64, u64::from(life)], || format!("m{slot} starts"));

@@ -1,9 +1,10 @@
 //! Watches: each client that watches goes from member to member, and its watches resume where they were.
 
 use super::watching::{Then, draw_more};
-use super::{Event, Micros, World};
+use super::{Event, World};
 use crate::check::{self, room::Waiting};
 use crate::mutant::Mutant;
+use crate::time::Micros;
 use bytes::Bytes;
 use member::hub::Response;
 use proto::etcdserverpb::WatchCreateRequest;
@@ -174,7 +175,11 @@ impl World {
             }
             self.watchers[number].unread += bytes;
             let watch_bytes = self.watchers[number].unread;
-            check::room::settled(&mut self.record, &member.bounds(), &Waiting { watch_bytes, ..Waiting::default() });
+            check::room::settled(
+                &mut self.record.most_waiting,
+                &member.bounds(),
+                &Waiting { watch_bytes, ..Waiting::default() },
+            );
         }
         self.trace.note(now, [10, stream, response.revision as u64], || {
             let Response { watch_id, revision, events, .. } = &response;

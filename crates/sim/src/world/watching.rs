@@ -1,9 +1,9 @@
 //! A client that watches: one stream at a time, with several watches on it, each of which goes on where it was when the stream
 //! is another.
 
-use super::Micros;
 use crate::load;
 use crate::record::{Record, Run, Told, Watched};
+use crate::time::Micros;
 use bytes::Bytes;
 use fastrand::Rng;
 use member::hub::{EventKind, Response};
