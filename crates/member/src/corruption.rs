@@ -21,9 +21,6 @@ use store::{AlarmKind, Alarms};
 /// The member of an alarm that blames nobody in particular, as in etcd.
 pub const NOBODY_IN_PARTICULAR: MemberId = 0;
 
-/// From one comparison of a member to its next, in milliseconds: so a member that differs is known within a second.
-pub const EVERY_MS: u64 = 500;
-
 /// For so many comparisons in a row those who are silent, and could say who is right, are waited for: an alarm that blames
 /// nobody stops all members.
 pub const WAITED_COMPARISONS: u32 = 20;

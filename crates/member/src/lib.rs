@@ -26,6 +26,7 @@
 //! Data goes down the row; only numbers come back up.
 
 pub mod boot;
+pub mod chain_driver;
 pub mod core;
 pub mod corruption;
 pub mod fault;

@@ -93,3 +93,9 @@ pub const CHECKPOINTS_PER_PROPOSAL: usize = 1_000;
 
 /// Checkpoints proposed in one look (etcd: 500 each 500 ms).
 pub const CHECKPOINT_PROPOSALS_PER_LOOK: usize = 20;
+
+/// The interval between comparisons of hash chains. A diverged member is detected within a second.
+pub const CHAIN_CHECK_INTERVAL_MS: u64 = 500;
+
+/// A peer that does not report its hash chain within this time is left out of the comparison.
+pub const CHAIN_REPORT_TIMEOUT_MS: u64 = 400;

@@ -14,6 +14,7 @@ use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;
 use member::Fault;
 use member::boot::{self, Opened, Receipts, Start};
+use member::chain_driver::ChainDriver;
 use member::core::{self, Apply, Config, Core, Input, Proposal};
 use member::hub::{self, Hub, Response};
 use member::ids::IdMaker;
@@ -176,8 +177,8 @@ pub struct Member {
     pub spoils_next: bool,
     /// Snapshots on their way to others, one to each.
     pub under_way: BTreeMap<u64, Weak<Image>>,
-    /// How many comparisons of hash chains in a row it could not decide.
-    pub undecided: u32,
+    /// The chain driver.
+    pub chains: ChainDriver,
     receipts: Receipts,
 }
 
@@ -298,7 +299,7 @@ impl Member {
             held: BTreeMap::new(),
             spoils_next: false,
             under_way: BTreeMap::new(),
-            undecided: 0,
+            chains: ChainDriver::new(identity.member_id),
             receipts: Receipts::default(),
             store: StoreDriver::new(store, identity.member_id, committed, rule),
         })

@@ -2,23 +2,23 @@
 
 use super::{Event, World};
 use crate::time::Micros;
-use member::corruption::{EVERY_MS, Known, judge};
+use member::chain_driver::Effect;
+use member::limits;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::collections::BTreeMap;
-use store::{Alarm, AlarmKind};
+use store::AlarmKind;
 
 /// From one comparison of a member to its next.
-const EVERY: Micros = EVERY_MS * 1_000;
+const EVERY: Micros = limits::CHAIN_CHECK_INTERVAL_MS * 1_000;
 
 impl World {
     pub(super) fn compare(&mut self, slot: usize, life: u32) {
-        let Some(member) = self.life(slot, life) else { return };
-        let view = member.view();
-        let (leader, undecided) = (member.core.status().leader, member.undecided);
-        let me = self.slots[slot].id;
-        let mut reports = BTreeMap::from([(me, view.chain())]);
+        if self.life(slot, life).is_none() {
+            return;
+        }
+        let mut reports = BTreeMap::new();
         for (other, place) in self.slots.iter().enumerate() {
-            let reached = !self.net.is_cut(slot, other) && !self.net.is_cut(other, slot);
+            let reached = other != slot && !self.net.is_cut(slot, other) && !self.net.is_cut(other, slot);
             if let Some(neighbour) = &place.alive
                 && reached
                 && !place.paused.lasts(self.now)
@@ -26,25 +26,20 @@ impl World {
                 reports.insert(place.id, neighbour.view().chain());
             }
         }
-        let members = view.roster().members().len();
-        let verdict = judge(Known { me, leader, members, reports: &reports, undecided });
         if let Some(member) = self.life(slot, life) {
-            member.undecided = if verdict.undecided { undecided + 1 } else { 0 };
+            member.chains.compare(&member.view(), member.core.status().leader, reports);
         }
-        assert!(verdict.adopt.is_none(), "all snapshots here are from members that have seen everything");
+        self.at(self.now + EVERY, Event::Compare(slot, life));
         // Without a mutant nobody ever differs, and a false alarm would stop a whole cluster.
         let may_differ = self.habits.mutant.is_some() || self.chains_unwatched;
-        assert!(
-            may_differ || (verdict.corrupt.is_empty() && !verdict.undecided),
-            "m{slot} believes {:?} corrupt: {reports:?}",
-            verdict.corrupt
-        );
-        self.at(self.now + EVERY, Event::Compare(slot, life));
-        for member_id in verdict.corrupt {
-            let alarm = Alarm { member: member_id, kind: AlarmKind::CORRUPT };
-            if verdict.speaks && !view.alarms().iter().any(|active| active == alarm) {
-                let alarm = AlarmRequest { action: 1, member_id, alarm: AlarmKind::CORRUPT.0 };
-                self.propose(slot, InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() });
+        while let Some(member) = self.life(slot, life)
+            && let Some(effect) = member.chains.next_effect(member.view().alarms())
+        {
+            assert!(may_differ, "m{slot} wrongly reports a hash chain mismatch: {effect:?}");
+            match effect {
+                Effect::Adopt(_) => panic!("all simulated members have the same chain base"),
+                Effect::Corrupt { alarm: Some(alarm), .. } => drop(self.propose(slot, *alarm)),
+                Effect::Corrupt { alarm: None, .. } | Effect::Undecided(_) => {}
             }
         }
     }

@@ -1,0 +1,134 @@
+//! The chain driver: decides what a member does after it has fetched the hash chains of its peers.
+//!
+//! ```text
+//! reports ─▶ compare ─▶ Undecided ─▶ Adopt ─▶ Corrupt (one per member)
+//! ```
+//!
+//! [`crate::corruption`] compares the chains. The threads of crate `etcd` and the loop of crate `sim` fetch the reports
+//! every [`CHAIN_CHECK_INTERVAL_MS`](crate::limits::CHAIN_CHECK_INTERVAL_MS) and execute the effects in this order.
+
+use crate::corruption::{Adoption, Known, judge};
+use crate::ids::{Index, MemberId};
+use disk::Disk;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
+use std::collections::{BTreeMap, VecDeque};
+use store::chain::Report;
+use store::{Alarm, AlarmKind, Alarms, View};
+
+/// An action for the caller to execute.
+#[derive(Debug, PartialEq)]
+pub enum Effect {
+    /// Warn that the chains differ at this index, and that peers which have not responded could complete a quorum.
+    /// Only the first of consecutive undecided comparisons has this effect.
+    Undecided(Index),
+    /// Make Store continue from the chain of a peer.
+    Adopt(Adoption),
+    /// Report a corrupt member that has no alarm yet.
+    Corrupt {
+        /// The corrupt member, or 0 if it cannot be identified.
+        member: MemberId,
+        /// The index at which the chains differ.
+        index: Index,
+        /// The request to propose, if this member is the one that raises the alarm. If the proposal fails, the next
+        /// comparison repeats the effect.
+        alarm: Option<Box<InternalRaftRequest>>,
+    },
+}
+
+/// The state that one member keeps between comparisons.
+#[derive(Debug)]
+pub struct ChainDriver {
+    me: MemberId,
+    /// The number of consecutive undecided comparisons.
+    undecided: u32,
+    effects: VecDeque<Effect>,
+}
+
+impl ChainDriver {
+    /// Creates the driver of member `me`.
+    pub fn new(me: MemberId) -> ChainDriver {
+        ChainDriver { me, undecided: 0, effects: VecDeque::new() }
+    }
+
+    /// Compares the chain of `view` with the `reports` of the peers. Does nothing if no peer has responded.
+    pub fn compare<D: Disk>(&mut self, view: &View<D>, leader: MemberId, mut reports: BTreeMap<MemberId, Report>) {
+        if !reports.is_empty() {
+            reports.insert(self.me, view.chain());
+            self.decide(leader, view.roster().members().len(), &reports);
+        }
+    }
+
+    fn decide(&mut self, leader: MemberId, members: usize, reports: &BTreeMap<MemberId, Report>) {
+        let verdict = judge(Known { me: self.me, leader, members, reports, undecided: self.undecided });
+        self.undecided = if verdict.undecided { self.undecided + 1 } else { 0 };
+        if self.undecided == 1 {
+            self.effects.push_back(Effect::Undecided(verdict.index));
+        }
+        self.effects.extend(verdict.adopt.map(Effect::Adopt));
+        for member in verdict.corrupt {
+            let alarm = verdict.speaks.then(|| alarm_request(member));
+            self.effects.push_back(Effect::Corrupt { member, index: verdict.index, alarm });
+        }
+    }
+
+    /// Returns the next effect. It takes the current `alarms`, because they can change while the caller waits for the
+    /// proposal of an earlier effect.
+    pub fn next_effect(&mut self, alarms: &Alarms) -> Option<Effect> {
+        let is_active = |member| alarms.iter().any(|alarm| alarm == Alarm { member, kind: AlarmKind::CORRUPT });
+        std::iter::from_fn(|| self.effects.pop_front())
+            .find(|effect| !matches!(effect, Effect::Corrupt { member, .. } if is_active(*member)))
+    }
+}
+
+fn alarm_request(member_id: MemberId) -> Box<InternalRaftRequest> {
+    let alarm = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmKind::CORRUPT.0 };
+    Box::new(InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::corruption::WAITED_COMPARISONS;
+    use disk::{SimDisk, SimFaults};
+    use prost::Message;
+    use store::chain::Link;
+    use store::{Entry, EntryKind, Settings, Store};
+
+    fn store() -> Store<SimDisk> {
+        Store::create(SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap()
+    }
+
+    /// Compares the `hashes` of members 1, 2, … at index 9, in a cluster of three that member 1 leads.
+    fn effects(driver: &mut ChainDriver, store: &Store<SimDisk>, hashes: &[u64]) -> Vec<Effect> {
+        let report = |&keys| Report { base: 0, links: vec![(9, Link { keys, rest: 1 })] };
+        driver.decide(1, 3, &(1..).zip(hashes.iter().map(report)).collect());
+        std::iter::from_fn(|| driver.next_effect(store.view().alarms())).collect()
+    }
+
+    #[test]
+    fn the_leader_proposes_the_alarm_until_it_is_active() {
+        let (mut store, mut leader) = (store(), ChainDriver::new(1));
+        let corrupt = |alarm| [Effect::Corrupt { member: 2, index: 9, alarm }];
+        assert_eq!(effects(&mut ChainDriver::new(3), &store, &[5, 6, 5]), corrupt(None));
+        for _ in 0..2 {
+            assert_eq!(effects(&mut leader, &store, &[5, 6, 5]), corrupt(Some(alarm_request(2))));
+        }
+        let data = alarm_request(2).encode_to_vec().into();
+        store.apply(&[Entry { index: 1, term: 1, kind: EntryKind::Normal, data }], &|_| false).unwrap();
+        assert_eq!(effects(&mut leader, &store, &[5, 6, 5]), []);
+    }
+
+    #[test]
+    fn an_undecided_mismatch_warns_once_and_raises_the_alarm_later() {
+        let (store, mut driver) = (store(), ChainDriver::new(1));
+        assert_eq!(effects(&mut driver, &store, &[5, 6]), [Effect::Undecided(9)]);
+        for _ in 1..WAITED_COMPARISONS {
+            // A round without responses neither counts nor resets the count.
+            driver.compare(&store.view(), 1, BTreeMap::new());
+            assert_eq!(effects(&mut driver, &store, &[5, 6]), []);
+        }
+        let alarm = Some(alarm_request(0));
+        assert_eq!(effects(&mut driver, &store, &[5, 6]), [Effect::Corrupt { member: 0, index: 9, alarm }]);
+    }
+}
