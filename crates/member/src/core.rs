@@ -9,6 +9,7 @@
 mod aside;
 mod bounds;
 mod changes;
+mod config;
 mod dispatch;
 pub(crate) mod entry;
 mod proposals;
@@ -24,6 +25,7 @@ use raft::{AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refuse
 use std::collections::VecDeque;
 
 pub use bounds::Bounds;
+pub use config::{Config, Timing};
 pub use dispatch::Executor;
 pub use entry::understood;
 pub use proposals::Proposal;
@@ -34,28 +36,6 @@ const BINDS_WITHIN: u64 = 2;
 
 /// Without progress of its log for this part of an election timeout, a leader's disk is taken to hang.
 const STUCK_SHARE: u64 = 5;
-
-/// What Core is told at birth.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// raft's own settings.
-    pub raft: raft::Config,
-    /// Entries kept in memory behind the applied ones, for members that lag.
-    pub catch_up_entries: u64,
-    /// Ticks after which an unanswered read round is asked again (etcd: 500 ms).
-    pub read_retry_ticks: u32,
-    /// Ticks that a proposal may wait for a leader.
-    pub hold_ticks: u32,
-    /// Bytes of entries that may wait for Store; what comes on top of that was in the log by then.
-    pub backlog_bytes_max: u64,
-    /// A change of the members that has waited for another one is made only while enough voters answer for it.
-    pub checks_changes: bool,
-    /// How much is gathered and kept.
-    pub bounds: Bounds,
-    /// Another number at each start, drawn by chance: read rounds of two lives
-    /// never share a number.
-    pub birth: u64,
-}
 
 /// What Core may be told.
 #[derive(Debug)]
@@ -217,6 +197,13 @@ pub struct Status {
     pub held: usize,
     /// Bytes of them.
     pub held_bytes: usize,
+}
+
+impl Status {
+    /// The current term, if this member is the leader. The lease driver must be notified when this changes.
+    pub fn leader_term(&self) -> Option<Term> {
+        (self.role == Role::Leader).then_some(self.term)
+    }
 }
 
 /// The decider of one member.

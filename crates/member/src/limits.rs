@@ -1,6 +1,8 @@
 //! Every bound of the member in one place. A queue, batch or retry that has no
 //! line here should not exist.
 
+use std::time::Duration;
+
 /// Entries committed but not yet applied beyond which new proposals are turned
 /// away with `etcdserver: too many requests` (etcd: 5000).
 pub const APPLY_BACKLOG_MAX: u64 = 5_000;
@@ -99,3 +101,21 @@ pub const CHAIN_CHECK_INTERVAL_MS: u64 = 500;
 
 /// A peer that does not report its hash chain within this time is left out of the comparison.
 pub const CHAIN_REPORT_TIMEOUT_MS: u64 = 400;
+
+/// Unacknowledged bytes that a leader sends to one peer. This is less than a peer's queue holds, so that a member that
+/// is far behind is not sent the same entries repeatedly.
+pub const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+
+/// Bytes of uncommitted entries beyond which a leader rejects proposals.
+pub const UNCOMMITTED_BYTES_MAX: usize = 256 << 20;
+
+/// The time after which an unconfirmed read round is retried (etcd: 500 ms).
+pub const READ_RETRY_MS: u32 = 500;
+
+/// Bytes that one step of a sweep reads. This takes a few milliseconds.
+pub const SWEEP_BYTES: u64 = 512 << 10;
+
+/// How long a request may take: five seconds plus two election timeouts, as in etcd.
+pub const fn request_timeout(election_timeout: Duration) -> Duration {
+    Duration::from_secs(5).saturating_add(election_timeout.saturating_mul(2))
+}

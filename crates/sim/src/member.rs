@@ -9,7 +9,7 @@ use crate::check;
 use crate::check::room::{Bounds, Waiting};
 use crate::mutant::Mutant;
 use crate::record::{Met, Record};
-use crate::time::{ELECTION_TICKS, Micros};
+use crate::time::{Micros, TIMING};
 use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;
 use member::Fault;
@@ -22,7 +22,7 @@ use member::limits;
 use member::log::{Identity, Log};
 use member::store_driver::{StoreDriver, Sync, SyncRule};
 use proto::etcdserverpb::InternalRaftRequest;
-use raft::{Append, Role};
+use raft::Append;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
 use store::{AppliedEvents, LeaseChange, Settings, View};
@@ -76,13 +76,13 @@ impl Habits {
             resident_bytes: [512, 4 << 10, 16 << 10][rng.usize(..3)],
             core: draw_core(rng),
             slice: [SLICE, SLICE, (5, SLICE.1), (SLICE.0, 600)][rng.usize(..4)],
-            frame_bytes: [200, 2 << 10, FRAME_BYTES][rng.usize(..3)],
+            frame_bytes: [200, 2 << 10, default_frame_bytes()][rng.usize(..3)],
             fragment_bytes: [300, 1_000, 4 << 10][rng.usize(..3)],
             checkpoint_ms: [None, None, Some(500), Some(1_500)][rng.usize(..4)],
             backlog_bytes: [2 << 10, 16 << 10, limits::APPLY_BACKLOG_BYTES_MAX][rng.usize(..3)],
-            uncommitted_bytes: [8 << 10, 64 << 10, UNCOMMITTED_BYTES_MAX][rng.usize(..3)],
-            message_bytes: [150, 2 << 10, MESSAGE_BYTES_MAX][rng.usize(..3)],
-            in_flight_bytes: [64 << 10, IN_FLIGHT_BYTES_MAX][rng.usize(..2)],
+            uncommitted_bytes: [8 << 10, 64 << 10, limits::UNCOMMITTED_BYTES_MAX][rng.usize(..3)],
+            message_bytes: [150, 2 << 10, default_message_bytes()][rng.usize(..3)],
+            in_flight_bytes: [64 << 10, limits::IN_FLIGHT_BYTES_MAX][rng.usize(..2)],
             mutant,
         }
     }
@@ -91,29 +91,30 @@ impl Habits {
     pub fn roomy(self) -> Habits {
         Habits {
             backlog_bytes: limits::APPLY_BACKLOG_BYTES_MAX,
-            uncommitted_bytes: UNCOMMITTED_BYTES_MAX,
-            in_flight_bytes: IN_FLIGHT_BYTES_MAX,
-            message_bytes: MESSAGE_BYTES_MAX,
+            uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
+            in_flight_bytes: limits::IN_FLIGHT_BYTES_MAX,
+            message_bytes: default_message_bytes(),
             sync_bytes: limits::UNSYNCED_BYTES_MAX,
             core: core::Bounds::default(),
             slice: SLICE,
-            frame_bytes: FRAME_BYTES,
+            frame_bytes: default_frame_bytes(),
             ..self
         }
     }
 }
 
-/// As in `etcd/src/boot.rs`: bytes that a leader may have on their way to one member, and that may wait to be committed.
-pub const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
-/// As in `raft::Config::new`.
-const MESSAGE_BYTES_MAX: usize = 1 << 20;
-/// See [`IN_FLIGHT_BYTES_MAX`].
-pub const UNCOMMITTED_BYTES_MAX: usize = 256 << 20;
-
 /// What ships: see `member/src/limits.rs`, and `store::Settings`.
 const SLICE: (i64, usize) = (limits::WATCH_CATCH_UP_REVISIONS, limits::WATCH_CATCH_UP_BYTES);
-/// See [`SLICE`].
-const FRAME_BYTES: usize = 16 << 20;
+
+/// The production limit on a frame of the revision log.
+fn default_frame_bytes() -> usize {
+    Settings::default().frame_bytes
+}
+
+/// The production limit on the entries in one raft message.
+fn default_message_bytes() -> usize {
+    raft::Config::new(1, 0).message_bytes_max
+}
 
 /// Each bound of Core is what ships, or so small that it is met.
 fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
@@ -225,27 +226,15 @@ impl Member {
         if habits.mutant == Some(Mutant::WallStandsStill) {
             birth = 1;
         }
-        let mut raft = raft::Config::new(identity.member_id, seed);
-        raft.election_ticks = ELECTION_TICKS;
-        raft.heartbeat_ticks = 1;
-        raft.pre_vote = true;
-        raft.check_quorum = true;
-        raft.lazy_commits = true;
-        raft.inflight_bytes_max = habits.in_flight_bytes;
-        raft.message_bytes_max = habits.message_bytes.min(habits.in_flight_bytes);
-        raft.uncommitted_bytes_max = habits.uncommitted_bytes;
-        let core = Config {
-            raft,
-            catch_up_entries: habits.catch_up_entries,
-            read_retry_ticks: 5,
-            hold_ticks: 70,
-            bounds: habits.core,
-            checks_changes: false,
-            backlog_bytes_max: match habits.mutant {
-                Some(Mutant::StoreUnbounded) => u64::MAX,
-                _ => habits.backlog_bytes,
-            },
-            birth,
+        let mut core = Config::new(identity.member_id, seed, birth, TIMING, habits.catch_up_entries);
+        core.raft.inflight_bytes_max = habits.in_flight_bytes;
+        core.raft.message_bytes_max = habits.message_bytes.min(habits.in_flight_bytes);
+        core.raft.uncommitted_bytes_max = habits.uncommitted_bytes;
+        core.bounds = habits.core;
+        core.checks_changes = false;
+        core.backlog_bytes_max = match habits.mutant {
+            Some(Mutant::StoreUnbounded) => u64::MAX,
+            _ => habits.backlog_bytes,
         };
         let settings = Settings {
             member_id: identity.member_id,
@@ -443,8 +432,7 @@ impl Member {
     /// Keeper learns whether this member leads; returns the term if it has
     /// just begun to.
     pub fn notice_leadership(&mut self, now: Micros) -> Option<u64> {
-        let status = self.core.status();
-        let leads = (status.role == Role::Leader).then_some(status.term);
+        let leads = self.core.status().leader_term();
         if leads == self.leads {
             return None;
         }

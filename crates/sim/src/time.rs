@@ -1,5 +1,9 @@
 //! Simulated time, and the timing of simulated members.
 
+use member::core::Timing;
+use member::limits;
+use std::time::Duration;
+
 /// Simulated time since the beginning, in microseconds.
 pub type Micros = u64;
 
@@ -9,5 +13,13 @@ pub const SECOND: Micros = 1_000_000;
 pub const TICK: Micros = 100_000;
 /// Ticks of an election timeout.
 pub const ELECTION_TICKS: u32 = 10;
-/// Time after which a proposal without an outcome is made again.
-pub const RETRY: Micros = 7_000_000;
+/// The election timeout.
+pub const ELECTION_TIMEOUT: Micros = ELECTION_TICKS as Micros * TICK;
+/// The request timeout. The lease driver retries a proposal that has no outcome after this time.
+pub const REQUEST_TIMEOUT: Micros = TIMING.request_timeout.as_micros() as Micros;
+/// The timing of Core.
+pub const TIMING: Timing = Timing {
+    tick: Duration::from_micros(TICK),
+    election_ticks: ELECTION_TICKS,
+    request_timeout: limits::request_timeout(Duration::from_micros(ELECTION_TIMEOUT)),
+};

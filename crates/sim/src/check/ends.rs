@@ -2,7 +2,7 @@
 //! each ends at all is looked for at rest (`world/rest.rs`): nobody renews any more, so none may be left.
 
 use crate::model::Model;
-use crate::time::{Micros, RETRY};
+use crate::time::{Micros, REQUEST_TIMEOUT};
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use store::LeaseChange;
@@ -31,7 +31,7 @@ pub fn proposed(ends: &mut Ends, now: Micros, leader: (u64, u64), lease: i64, re
     if let Some((before, since)) = ends.undecided.insert((leader, lease), (request, now)) {
         // By a clock that may run a tenth fast.
         assert!(
-            now - since > RETRY / 10 * 9,
+            now - since > REQUEST_TIMEOUT / 10 * 9,
             "the end of lease {lease} is proposed again {} µs later in one term",
             now - since
         );

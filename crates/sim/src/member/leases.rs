@@ -2,7 +2,7 @@
 //! told and to what it wants.
 
 use crate::mutant::Mutant;
-use crate::time::{ELECTION_TICKS, Micros, RETRY, TICK};
+use crate::time::{ELECTION_TIMEOUT, Micros, REQUEST_TIMEOUT};
 use disk::SimDisk;
 use member::ids::Term;
 use member::keeper::driver::{Effect, LeaseDriver, Proposed, leases_of};
@@ -29,7 +29,7 @@ pub struct Leases {
 impl Leases {
     /// Of a member that has just started.
     pub fn new(view: &View<SimDisk>, now: Micros, checkpoint_ms: Option<Millis>, mutant: Option<Mutant>) -> Leases {
-        let mut driver = LeaseDriver::new(checkpoint_ms, u64::from(ELECTION_TICKS) * TICK / 1_000, RETRY / 1_000);
+        let mut driver = LeaseDriver::new(checkpoint_ms, ELECTION_TIMEOUT / 1_000, REQUEST_TIMEOUT / 1_000);
         driver.reset(leases_of(view), now / 1_000);
         Leases { driver, renewed: Vec::new(), turned_back: Vec::new(), mutant }
     }

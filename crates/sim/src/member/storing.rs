@@ -13,8 +13,6 @@ use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 
 /// What is staged is written so often, if it is not so much that it is written at once.
 const FLUSH_EVERY: Micros = limits::FLUSH_EVERY_MS * 1_000;
-/// Bytes that a sweep looks at after each sync.
-const SWEEP_BYTES: u64 = 1 << 20;
 
 impl Member {
     /// Whether a sync waits for the disk.
@@ -124,7 +122,7 @@ impl Member {
             Effect::Forget(index) => self.core.step(Input::Synced(index)),
             Effect::Sync(sync) => {
                 self.syncs.push_back(sync);
-                self.store.store_mut().sweep(SWEEP_BYTES)?;
+                self.store.store_mut().sweep(limits::SWEEP_BYTES)?;
             }
             // Nothing here waits for changes of the members or alarms.
             Effect::Notify | Effect::Answer(_) => {}

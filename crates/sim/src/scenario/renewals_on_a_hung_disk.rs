@@ -7,7 +7,7 @@ use super::Story;
 use super::setup::await_leader;
 use crate::faults::Fault;
 use crate::load::Mix;
-use crate::time::SECOND;
+use crate::time::{REQUEST_TIMEOUT, SECOND};
 use crate::world::{Outcome, World};
 
 /// Clients that only renew leases, and one write to a leader whose disk stands still from then on.
@@ -25,8 +25,7 @@ pub fn run(story: Story) -> Outcome {
         ..Mix::default()
     };
     world.clients_ask(Mix { reads: 1, ..nothing }, SECOND / 10, None);
-    // As long as `etcd/src/handle.rs` lets a request take.
-    world.clients_wait(7 * SECOND);
+    world.clients_wait(REQUEST_TIMEOUT);
     for round in 0..3 {
         let leader = await_leader(&mut world);
         let first = 1_000_000 + 10 * round;

@@ -4,11 +4,8 @@ use super::World;
 use crate::check;
 use crate::faults::TICK_MOST;
 use crate::mutant::Mutant;
-use crate::time::{ELECTION_TICKS, Micros, TICK};
+use crate::time::{ELECTION_TICKS, ELECTION_TIMEOUT, Micros};
 use member::keeper::driver::Proposed;
-
-/// An election timeout, by the clock of a member.
-const ELECTION: Micros = ELECTION_TICKS as Micros * TICK;
 
 /// The same by the slowest clock: no renewal is answered whose proof is older.
 const PROOF_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MOST;
@@ -53,7 +50,7 @@ impl World {
         for (request, lease, seconds) in renewed {
             let had_ended = self.record.ended.contains(&lease);
             let Some(renewing) = self.renewing(slot, request) else { continue };
-            if steady - renewing.asked.1 > ELECTION && !counts_old_proofs {
+            if steady - renewing.asked.1 > ELECTION_TIMEOUT && !counts_old_proofs {
                 // As in `etcd/src/handle/lease.rs`: it may have stood still since it was proven to lead.
                 (renewing.had_ended, renewing.asked) = (had_ended, (now, steady));
                 let member = self.slots[slot].alive.as_mut().expect("who has renewed it lives");

@@ -8,7 +8,7 @@ use crate::faults::{Fault, SOON};
 use crate::ledger::{Lasting, TroubleId};
 use crate::member::{Born, Member};
 use crate::mutant::Mutant;
-use crate::time::{ELECTION_TICKS, Micros, TICK};
+use crate::time::{ELECTION_TIMEOUT, Micros};
 use member::boot::Start;
 use member::core::Input;
 use member::log::Identity;
@@ -304,7 +304,7 @@ impl World {
     /// Whoever leads is asked to hand over to this one. Felt if it tells that one so before an election timeout is over.
     fn transfer(&mut self, slot: usize, by: TroubleId) {
         let to = self.slots[slot].id;
-        self.transfer = Lasting::new(self.now + u64::from(ELECTION_TICKS) * TICK, by);
+        self.transfer = Lasting::new(self.now + ELECTION_TIMEOUT, by);
         for place in 0..self.slots.len() {
             if let Some(member) = self.slots[place].alive.as_mut() {
                 member.core.step(Input::Transfer(to));
