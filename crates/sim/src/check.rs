@@ -6,6 +6,7 @@ pub mod chain;
 pub mod ends;
 pub mod lease;
 pub mod once;
+pub mod order;
 pub mod raft;
 pub mod reads;
 pub mod room;

@@ -20,7 +20,7 @@ use member::hub::{self, Hub, Response};
 use member::ids::IdMaker;
 use member::limits;
 use member::log::{Identity, Log};
-use member::store_driver::{StoreDriver, Sync, SyncRule};
+use member::store_driver::{Effect, StoreDriver, Sync, SyncRule};
 use proto::etcdserverpb::InternalRaftRequest;
 use raft::Append;
 use std::collections::{BTreeMap, VecDeque};
@@ -166,6 +166,8 @@ pub struct Member {
     habits: Habits,
     /// A mutant's: acknowledged and not written.
     unwritten: Vec<Append>,
+    /// For a mutant: an effect that is executed after its successor.
+    swapped: Option<Effect<SimDisk>>,
     /// A mutant's: what Hub has not been told yet.
     untold: Option<(View<SimDisk>, AppliedEvents)>,
     /// A mutant's: what the lease driver has not been told yet.
@@ -282,6 +284,7 @@ impl Member {
             before: store.view(),
             habits,
             unwritten: Vec::new(),
+            swapped: None,
             untold: None,
             unheard: Vec::new(),
             forwarded: BTreeMap::new(),

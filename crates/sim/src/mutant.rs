@@ -149,4 +149,10 @@ pub enum Mutant {
     HubHearsLate,
     /// A request is answered before the lease driver is told what it did to a lease.
     LeasesHeardLate,
+    /// Swaps two effects: responses are sent before the View is published.
+    AnswersBeforePublish,
+    /// Swaps two effects: responses are sent before the lease driver receives the changes.
+    AnswersBeforeLeases,
+    /// Swaps two effects: Core receives the applied index before the responses are sent.
+    AppliedBeforeAnswers,
 }

@@ -82,6 +82,11 @@ impl Leases {
         self.driver.look(now / 1_000 + early);
     }
 
+    /// The number of leases that the driver tracks.
+    pub fn count(&self) -> usize {
+        self.driver.leases().len()
+    }
+
     /// Whether it is to look again at once.
     pub fn wants_look(&self) -> bool {
         self.driver.wants_look()

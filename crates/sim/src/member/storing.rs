@@ -70,7 +70,7 @@ impl Member {
 
     /// The next effect of the last job, as the mutants leave it.
     pub fn next_effect(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
-        let Some(mut effect) = self.store.next_effect()? else { return Ok(None) };
+        let Some(mut effect) = self.next_reordered()? else { return Ok(None) };
         match &mut effect {
             Effect::Publish(_, events) => self.break_events(events),
             Effect::Answer(outcomes) if self.breaks(Mutant::DeniesEnds) => {
@@ -87,6 +87,23 @@ impl Member {
             _ => {}
         }
         Ok(Some(effect))
+    }
+
+    /// Returns the driver's next effect. Some mutants swap it with the one that follows.
+    fn next_reordered(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
+        if let Some(effect) = self.swapped.take() {
+            return Ok(Some(effect));
+        }
+        let effect = self.store.next_effect()?;
+        match (self.habits.mutant, &effect) {
+            (Some(Mutant::AnswersBeforePublish), Some(Effect::Publish(..)))
+            | (Some(Mutant::AnswersBeforeLeases), Some(Effect::Leases(_)))
+            | (Some(Mutant::AppliedBeforeAnswers), Some(Effect::Answer(_))) => {
+                self.swapped = effect;
+                self.store.next_effect()
+            }
+            _ => Ok(effect),
+        }
     }
 
     /// Carries out an effect. Answers are the world's to give.

@@ -14,7 +14,7 @@ pub enum Stage {
 }
 
 /// Those that must be caught, where, and by one of the first how many seeds.
-pub const ALL: [(Mutant, Stage, u64); 68] = [
+pub const ALL: [(Mutant, Stage, u64); 71] = [
     (Mutant::AcknowledgesBeforeWriting, Stage::World, 12),
     (Mutant::SkipsSync, Stage::World, 8),
     (Mutant::ForgetsVotes, Stage::Told(scenario::votes_forgotten::run), 12),
@@ -83,6 +83,9 @@ pub const ALL: [(Mutant, Stage, u64); 68] = [
     (Mutant::AnewTooSoon, Stage::Told(scenario::leaders_come_and_go::run), 8),
     (Mutant::HubHearsLate, Stage::World, 12),
     (Mutant::LeasesHeardLate, Stage::World, 12),
+    (Mutant::AnswersBeforePublish, Stage::World, 8),
+    (Mutant::AnswersBeforeLeases, Stage::World, 8),
+    (Mutant::AppliedBeforeAnswers, Stage::World, 8),
 ];
 
 impl Stage {

@@ -94,6 +94,7 @@ impl World {
             };
             let done = match effect {
                 Effect::Answer(outcomes) => {
+                    check::order::responds(member, &outcomes);
                     for (id, outcome) in outcomes {
                         if self.dies_at_output(slot) {
                             return;
