@@ -1,5 +1,5 @@
-//! What it costs Hub to find that a put concerns nobody, among watches of prefixes: `cargo bench -p member`.
-#![allow(clippy::disallowed_methods, reason = "a benchmark looks at the clock")]
+//! Measures how long Hub takes to find that a put matches none of many prefix watches: `cargo bench -p member`.
+#![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 use bytes::Bytes;
 use disk::{SimDisk, SimFaults};
@@ -17,7 +17,7 @@ fn main() {
     }
 }
 
-/// A watch of a prefix, as Kubernetes' are: no two alike, of paths that begin alike.
+/// A prefix watch as in Kubernetes. All prefixes are distinct but share their beginning.
 fn watch(number: usize) -> pb::WatchCreateRequest {
     let prefix = format!("/registry/pods/ns-{number:06}/");
     let end = format!("/registry/pods/ns-{number:06}0");
@@ -27,7 +27,7 @@ fn watch(number: usize) -> pb::WatchCreateRequest {
 fn run(watches: usize) {
     let settings = store::Settings { member_id: 1, cluster_id: 2, ..Default::default() };
     let disk = SimDisk::new(1, SimFaults::default());
-    let mut store = Store::create(disk, "store", settings).expect("an empty disk takes a store");
+    let mut store = Store::create(disk, "store", settings).expect("the store is created");
     let mut hub = Hub::new(Settings::new(1 << 40, 1 << 20), store.view());
     hub.open(1);
     let mut out = Vec::new();
@@ -42,21 +42,21 @@ fn run(watches: usize) {
 
     let moments: Vec<_> = (0..PUTS)
         .map(|number| {
-            // All over, each just before a prefix that is watched.
+            // The keys are spread over the key space, each just before a watched prefix.
             let key = format!("/registry/pods/ns-{:06}-/pod", number * 7_919 % 100_000);
             let put =
                 Some(pb::PutRequest { key: key.into(), value: Bytes::from_static(&[7; 256]), ..Default::default() });
             let data = pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec().into();
             let index = number as u64 + 1;
             let entry = Entry { index, term: 1, kind: EntryKind::Normal, data };
-            let applied = store.apply(&[entry], &|_| false).expect("the disk is well");
+            let applied = store.apply(&[entry], &|_| false).expect("the disk is healthy");
             (store.view(), applied.events)
         })
         .collect();
     let begun = Instant::now();
-    // The moments are kept: letting go of one is not what is measured.
+    // The views stay alive so that dropping them is not measured.
     for (view, news) in &moments {
-        hub.publish(view.clone(), news).expect("the disk is well");
+        hub.publish(view.clone(), news).expect("the disk is healthy");
     }
     let told = begun.elapsed();
     let begun = Instant::now();
@@ -64,7 +64,7 @@ fn run(watches: usize) {
     let closed = begun.elapsed();
     let each = |spent: std::time::Duration, count: usize| spent.as_nanos() as f64 / 1_000.0 / count.max(1) as f64;
     println!(
-        "{watches:>7} watches of prefixes: a put {:.2} µs, a watch created {:.2} µs, ended {:.2} µs",
+        "{watches:>7} prefix watches: put {:.2} µs, create {:.2} µs, close {:.2} µs",
         each(told, PUTS),
         each(created, watches),
         each(closed, watches),

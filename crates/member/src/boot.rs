@@ -1,11 +1,8 @@
-//! How a member comes to be: as part of a new cluster, joining one that
-//! exists, or as its two logs left it.
+//! Starts a member: in a new cluster, by joining an existing one, or from its two logs.
 //!
-//! Start-up is the only place where the log and the store are compared. The
-//! order that holds afterwards: the log is durable before Store applies, and
-//! Store is durable before the log forgets. So on a healthy disk
-//! `log base ≤ store applied ≤ log end`, except while a snapshot is being
-//! installed; then the snapshot's file lies beside them.
+//! Startup is the only place that compares the write-ahead log with the store. An entry is durable in the log before
+//! Store applies it, and durable in Store before the log releases it. On a healthy disk `log base ≤ store applied ≤ log
+//! end` therefore holds. The exception is a snapshot that is being installed; its file is then still on disk.
 
 mod alone;
 pub mod dirs;
@@ -29,46 +26,47 @@ use store::Store;
 pub use received::{Receipts, begin_snapshot, beside_path, check_image, name_snapshot, snapshot_path};
 pub use restore::restore;
 
-/// What a first start makes of an empty directory.
+/// How a member starts.
 #[derive(Clone, Debug)]
 pub enum Start {
-    /// A new cluster: the configuration entries that every first member has
-    /// alike, in the order of their member ids (encoded `raftpb.ConfChange`).
+    /// Create a cluster. Holds the configuration entries that all initial members write, ordered by member id (encoded
+    /// `raftpb.ConfChange`).
     New(Vec<Bytes>),
-    /// A cluster that exists already: the leader will send what there is.
+    /// Join an existing cluster. The leader sends the data.
     Join,
-    /// The cluster of a directory that is in use, whose other members are lost: this one goes on alone.
+    /// Keep the existing data and remove all other members (`--force-new-cluster`).
+    // RENAME: ForceNewCluster
     Alone,
 }
 
 /// A member ready to run.
 pub struct Opened<D: Disk> {
-    /// Decides.
+    /// The consensus state.
     pub core: Core,
-    /// Remembers.
+    /// The write-ahead log.
     pub log: Log<D>,
-    /// Becomes.
+    /// The replicated state.
     pub store: Store<D>,
-    /// Whose data this is.
+    /// The member and cluster that the data belongs to.
     pub identity: Identity,
-    /// A torn tail of the log that was cut, as (file, offset).
+    /// The file and offset at which a torn tail of the log was truncated.
+    // RENAME: torn_tail
     pub cut: Option<(String, u64)>,
 }
 
-/// Whose data the disk holds, if any. Changes nothing.
+/// Returns the identity of the member on this disk, if any. Changes nothing.
 ///
 /// # Errors
-/// When the log cannot be read.
+/// If the log cannot be read.
 pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
     Log::identity_in(disk, dirs::LOG)
 }
 
-/// Opens what is there, or starts anew. `identity` and `start` (but [`Start::Alone`]) count only for
-/// an empty directory; a directory that is in use says itself whose it is.
+/// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
+/// [`Start::Alone`].
 ///
 /// # Errors
-/// When the disk refuses, a log is corrupt, or the two logs do not belong
-/// together.
+/// If a disk operation fails, a log is corrupt, or the two logs are inconsistent.
 pub fn open<D: Disk>(
     disk: D,
     identity: Identity,
@@ -92,13 +90,13 @@ pub fn open_sized<D: Disk>(
     log_segment_bytes: u64,
 ) -> Result<Opened<D>, Fault> {
     if !Log::exists(&disk, dirs::LOG)? {
-        // The store first: a log without a store is refused below.
+        // Create the store first, because a log without a store is rejected below.
         begin_store(&disk, &store)?;
         Log::create(disk.clone(), dirs::LOG, identity, log_segment_bytes)?;
     } else if !Store::exists(&disk, dirs::STORE)? {
         return Err(Fault::Mismatch(format!(
             "there is a write-ahead log in {}, but no revision log in {}: put it back, or remove this member and add it \
-             anew with an empty data directory",
+             again with an empty data directory",
             dirs::LOG,
             dirs::STORE
         )));
@@ -116,7 +114,7 @@ pub fn open_sized<D: Disk>(
     if is_alone {
         alone::make(&mut log, &mut store, &mut recovered)?;
     }
-    // What is left of snapshots now was never taken, or never whole.
+    // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
     let core = Core::new(core, restored(&store, &recovered));
     Ok(Opened { core, log, store, identity: recovered.identity, cut: recovered.cut })
@@ -125,7 +123,7 @@ pub fn open_sized<D: Disk>(
 /// Installs a received snapshot and removes its files, and older ones.
 ///
 /// # Errors
-/// When the file is missing or not a snapshot, or the disk refuses.
+/// If the file is missing or not a snapshot, or a disk operation fails.
 pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> Result<(), Fault> {
     let image = open_snapshot(disk, meta.index)?;
     let beside = read_beside(disk, meta.index)?;
@@ -133,33 +131,31 @@ pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> 
     sweep_snapshots(disk, meta.index)
 }
 
-/// An empty store for a member without a log. One that holds data is refused:
-/// to start anew would wipe it.
+/// Creates an empty store for a member without a log. Fails if the store has data, which a fresh start would wipe.
 fn begin_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fault> {
     if !Store::exists(disk, dirs::STORE)? {
         Store::create(disk.clone(), dirs::STORE, settings.clone())?;
         return Ok(());
     }
-    // Empty: the process ended between creating the store and the log.
+    // An empty store means that the process exited between creating the store and the log.
     match Store::open(disk.clone(), dirs::STORE, settings.clone())?.applied() {
         (0, _) => Ok(()),
         (applied, _) => Err(Fault::Mismatch(format!(
             "{} has applied index {applied}, but there is no write-ahead log in {}: \
-             put it back, or remove this member and add it anew with an empty data directory",
+             put it back, or remove this member and add it again with an empty data directory",
             dirs::STORE,
             dirs::LOG
         ))),
     }
 }
 
-/// A log in which nothing has happened: the process ended between creating
-/// it and its first entries.
+/// Whether the log is still empty, because it is new or the process exited before writing the first entries.
 fn is_blank(recovered: &Recovered) -> bool {
     recovered.entries.is_empty() && recovered.base == (0, 0) && recovered.hard_state == HardState::default()
 }
 
-/// The first entries of a new cluster, committed in term 1 without a vote, as
-/// every first member writes them alike.
+/// Writes the first entries of a new cluster. They are committed in term 1 without an election, because all initial
+/// members write the same ones.
 fn begin<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<Bytes>) -> Result<(), Fault> {
     let entries: Vec<Entry> = changes
         .into_iter()
@@ -180,19 +176,19 @@ fn begin<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<Byte
     Ok(())
 }
 
-/// A crash between "the log stands on the snapshot" and "Store has it".
+/// Installs a snapshot that the log recorded but Store did not install before a crash.
 fn install_waiting<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovered) -> Result<(), Fault> {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     if index > applied {
-        // The log keeps the position only; the image knows its configuration.
+        // The log records only the position. The configuration is in the image.
         let image = open_snapshot(disk, index)?;
         let reader = store::snapshot::Reader::open(image)?;
         let conf_state = raft_conf_state(reader.facts().roster.conf_state());
         if conf_state.voters.is_empty() {
             let path = snapshot_path(index);
             return Err(Fault::Mismatch(format!(
-                "{path} does not say which members vote; this member must be removed and added anew"
+                "{path} lists no voters; this member must be removed and added again"
             )));
         }
         install(disk, store, &SnapshotMeta { index, term, conf_state })?;
@@ -209,14 +205,14 @@ fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> 
     if applied < base || applied > last {
         return Err(Fault::Mismatch(format!(
             "the revision log has applied index {applied}, but the write-ahead log holds {base} to {last}: \
-             they are not of one member at one time; this member must be removed and added anew"
+             they come from different members or different times; this member must be removed and added again"
         )));
     }
     let commit = recovered.hard_state.commit;
     if commit > last {
         return Err(Fault::Mismatch(format!(
             "the write-ahead log ends at index {last}, but index {commit} was committed: \
-             its end is missing; this member must be removed and added anew"
+             its end is missing; this member must be removed and added again"
         )));
     }
     Ok(())
@@ -226,7 +222,7 @@ fn restored<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Restored {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     let mut hard_state = recovered.hard_state;
-    // Commit alone is not always synced; what is applied was committed.
+    // A change of only the commit index is not always synced, but every applied entry was committed.
     hard_state.commit = hard_state.commit.max(applied);
     let conf_state = raft_conf_state(&store.view().conf_state());
     Restored {
@@ -237,7 +233,7 @@ fn restored<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Restored {
     }
 }
 
-/// The same lists, as Store keeps them.
+/// Converts raft's configuration to Store's type.
 pub fn store_conf_state(from: &ConfState) -> proto::raftpb::ConfState {
     proto::raftpb::ConfState {
         voters: from.voters.clone(),
@@ -248,7 +244,7 @@ pub fn store_conf_state(from: &ConfState) -> proto::raftpb::ConfState {
     }
 }
 
-/// The same lists, as raft keeps them.
+/// Converts Store's configuration to raft's type.
 pub fn raft_conf_state(from: &proto::raftpb::ConfState) -> ConfState {
     ConfState {
         voters: from.voters.clone(),
@@ -259,8 +255,8 @@ pub fn raft_conf_state(from: &proto::raftpb::ConfState) -> ConfState {
     }
 }
 
-/// What raft must be told of a change of the cluster: every configuration
-/// entry has its change, a refused one the empty change.
+/// Converts a roster change for raft. Every configuration entry yields a change; a rejected one yields the empty
+/// change.
 pub fn raft_change(change: &store::RosterChange) -> Option<ConfChange> {
     let store::ClusterChange::Configuration(accepted) = &change.change else { return None };
     Some(match accepted {

@@ -1,10 +1,8 @@
-//! Core decides: raft, the proposals and reads that wait for it, and what may
-//! be handed on.
+//! Core runs raft, queues the proposals and reads that wait for it, and decides which entries Store may apply.
 //!
-//! Core takes [`Input`]s and gives [`Outputs`]. It never looks inside a
-//! command, never touches a disk and knows no clock: a tick is a heartbeat
-//! interval. What goes to Store never exceeds min(commit, durable): nobody
-//! answers for what its own disk does not hold (etcd #14370).
+//! Core takes [`Input`]s and produces [`Outputs`]. It never decodes a command, accesses a disk or reads a clock; a tick
+//! is one heartbeat interval. Store receives no entry beyond min(commit, durable), so a member never acknowledges a
+//! write that is not on its own disk (etcd #14370).
 
 mod aside;
 mod bounds;
@@ -31,15 +29,16 @@ pub use entry::understood;
 pub use proposals::Proposal;
 pub use rejection::TurnedBack;
 
-/// Ticks, the present one included, in which a new leader shall say whether it keeps to the terms of proposals.
+/// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
+/// term.
 const BINDS_WITHIN: u64 = 2;
 
-/// Without progress of its log for this part of an election timeout, a leader's disk is taken to hang.
+/// A leader's disk counts as stalled if its log makes no progress for an election timeout divided by this.
 const STUCK_SHARE: u64 = 5;
 
-/// What Core may be told.
+/// An input to Core.
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "messages are most of what comes; a box for each would cost more")]
+#[allow(clippy::large_enum_variant, reason = "most inputs are messages, and boxing each would cost more")]
 pub enum Input {
     /// A heartbeat interval has passed.
     Tick,
@@ -51,33 +50,33 @@ pub enum Input {
     ProposeChange(RequestId, raft::EntryKind, Bytes),
     /// Make a learner a voter.
     Promote(Promotion),
-    /// A linearizable read wants to know how far it must wait.
+    /// A linearizable read.
     Read(ReadId),
-    /// The same, by who needs this member to lead: turned back as soon as it does not.
+    /// A linearizable read that is rejected as soon as this member is not the leader.
     ReadAsLeader(ReadId),
     /// Log is durable up to this mark.
     Appended(AppendMark),
     /// Store has applied up to here.
     Applied(Applied),
-    /// Store's own log is durable up to here, so ours may forget.
+    /// The revision log is durable up to this index, so the write-ahead log may release these entries.
     Synced(Index),
     /// A message to this member could not be sent.
     Unreachable(MemberId),
     /// A snapshot to this member has been sent, or has failed.
     SnapshotSent(MemberId, bool),
-    /// Hand leadership over.
+    /// Transfer leadership to this member.
     Transfer(MemberId),
     /// Become leader if possible.
     Campaign,
-    /// Nothing else has come for a moment: others shall hear of commits that
-    /// were put off.
+    /// The member is idle: send the deferred commit index to the followers.
+    // RENAME: SendCommits
     TellCommits,
 }
 
-/// A learner that shall vote.
+/// A request to promote a learner.
 #[derive(Clone, Debug)]
 pub struct Promotion {
-    /// The id of the request that gets the answer.
+    /// The id of the request that gets the response.
     pub request: RequestId,
     /// The learner.
     pub member: MemberId,
@@ -85,7 +84,7 @@ pub struct Promotion {
     pub change: Option<Bytes>,
 }
 
-/// What Store says after a batch.
+/// Store's report after it has applied a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Applied {
     /// The last index of the batch.
@@ -104,47 +103,47 @@ pub enum Apply {
     Restore(SnapshotMeta),
 }
 
-/// A message that no correct member sends, and why it was not taken.
+/// A rejected message that no correct member would send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+// RENAME: InvalidMessage
 pub struct Strange {
-    /// Who sent it, as it says.
+    /// The sender that the message names.
     pub from: MemberId,
-    /// What it was.
+    /// The kind of the message.
     pub kind: MessageKind,
-    /// What is wrong with it.
+    /// The reason for the rejection.
     pub why: Refused,
 }
 
-/// Work that Core gives away; cleared by the driver after each round.
+/// The work that Core produces. The driver drains it after each round.
 #[derive(Debug, Default)]
 pub struct Outputs {
-    /// To other members, may go at once.
+    /// Messages to peers, which may be sent immediately.
     pub messages: Vec<Message>,
     /// To Log, in order.
     pub appends: Vec<raft::Append>,
     /// To Store, in order.
     pub applies: Vec<Apply>,
-    /// Reads that may be answered from the present View.
+    /// Reads that may be answered from the current View.
     pub reads: Vec<ReadId>,
     /// Reads that failed.
     pub failed_reads: Vec<(ReadId, TurnedBack)>,
-    /// Proposals that were not proposed.
+    /// Rejected proposals.
     pub turned_back: Vec<(RequestId, TurnedBack)>,
-    /// Proposals of which those that still have no answer are [overtaken](TurnedBack::Overtaken).
+    /// Proposals that are [superseded](TurnedBack::Overtaken) unless they already have a response.
     pub overtaken: Vec<RequestId>,
-    /// Log may forget entries up to here.
+    /// Log may release the entries up to this index.
     pub release: Option<Index>,
-    /// Messages worth a word to the operator.
+    /// Invalid messages to report to the operator.
     pub strange: Vec<Strange>,
-    /// Positions of snapshots that came and were not taken: their files are of
-    /// no use, one receipt of each.
+    /// The indexes of rejected snapshots, once for each received copy. Their files can be discarded.
     pub unwanted_snapshots: Vec<Index>,
 }
 
 impl Outputs {
-    /// Nothing to hand on.
+    /// Whether there is nothing to dispatch.
     pub fn is_empty(&self) -> bool {
-        // As in every driver: one more is missed here.
+        // The pattern lists every field, so that a new one cannot be forgotten.
         let Outputs {
             messages,
             appends,
@@ -170,32 +169,32 @@ impl Outputs {
     }
 }
 
-/// Copied numbers that others see.
+/// A copy of Core's state for other components.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// This member.
     pub id: MemberId,
-    /// Who leads; 0 if nobody is known to.
+    /// The leader, or 0 if none is known.
     pub leader: MemberId,
-    /// It is known, and has said nothing for longer than any voter would wait.
+    /// The leader is known, but has sent nothing for longer than any voter's election timeout.
     pub leader_is_silent: bool,
-    /// What this member is.
+    /// The raft role of this member.
     pub role: Role,
-    /// Whether it only learns.
+    /// Whether this member is a learner.
     pub is_learner: bool,
-    /// The present term.
+    /// The current term.
     pub term: Term,
     /// Highest committed index.
     pub commit: Index,
     /// Highest applied index.
     pub applied: Index,
-    /// Times another leader has been seen.
+    /// The number of leader changes seen.
     pub leader_changes: u64,
-    /// Read rounds that ended with the leader that was asked.
+    /// Read rounds that a leader change aborted.
     pub lost_rounds: u64,
     /// Proposals waiting for a leader.
     pub held: usize,
-    /// Bytes of them.
+    /// The size of those proposals.
     pub held_bytes: usize,
 }
 
@@ -206,16 +205,16 @@ impl Status {
     }
 }
 
-/// The decider of one member.
+/// The consensus component of a member.
 pub struct Core {
     raft: Raft,
     config: Config,
     ticks: u64,
     output: raft::Output,
-    /// Configuration as of each applied change; peers and status read it.
+    /// The configuration after the last applied change.
     conf_state: ConfState,
     leader: MemberId,
-    /// The last term in which a leader was known, and the tick in which it was first heard of.
+    /// The last term with a known leader, and the tick at which that leader became known.
     led_since: (Term, u64),
     leader_changes: u64,
     applied: Index,
@@ -226,10 +225,10 @@ pub struct Core {
     aside: aside::Aside,
     changes: Changes,
     reads: reads::Reads,
-    /// Sizes of entries that are handed on, to bound the tail in memory.
+    /// The sizes of the entries passed to Store and still in memory, to limit their total.
     tail: VecDeque<(Index, u64)>,
     tail_bytes: u64,
-    /// Sizes of entries that Store has and has not applied.
+    /// The sizes of the entries that Store has received but not applied.
     backlog: VecDeque<(Index, u64)>,
     backlog_bytes: u64,
     compacted: Index,
@@ -237,18 +236,18 @@ pub struct Core {
     batch: Vec<Bytes>,
     strange: Vec<Strange>,
     unwanted_snapshots: Vec<Index>,
-    /// A commit that the log need not hurry to write.
+    /// A deferred append that only updates the commit index.
     deferred: Option<raft::Append>,
-    /// A tick has come since the last take.
+    /// Whether there was a tick since the last [`Core::take`].
     ticked: bool,
-    /// How far the log was durable, and since which tick it is no further.
+    /// The log's durable index, and the tick since which it has not advanced.
     stuck: (Index, u64),
-    /// The tick at which this member last began to hand over because of that.
+    /// The tick of the last leadership transfer that a stalled disk caused.
     handed_over: u64,
 }
 
 impl Core {
-    /// A member as its two logs left it.
+    /// Creates Core from the state that was recovered from the two logs.
     pub fn new(config: Config, restored: Restored) -> Core {
         let applied = restored.applied;
         let compacted = restored.snapshot.index;
@@ -293,7 +292,7 @@ impl Core {
         }
     }
 
-    /// Takes one input. What it causes comes out of [`Core::take`].
+    /// Processes one input. [`Core::take`] returns the resulting work.
     pub fn step(&mut self, input: Input) {
         match input {
             Input::Tick => self.tick(),
@@ -324,13 +323,14 @@ impl Core {
         }
     }
 
-    /// What raft refuses is malformed, contradicts what is known or is not for
-    /// us; a peer cannot make this member stop by sending it.
+    /// Handles a message from a peer. Raft rejects messages that are malformed, contradictory or misaddressed, so a
+    /// peer cannot crash this member with them.
     fn hear(&mut self, message: Message) {
         let brings_entries =
             matches!(message.kind, MessageKind::App | MessageKind::Prop) && !message.entries.is_empty();
         if brings_entries && self.is_behind() {
-            // As if the network had lost it: a leader sends it again, whoever proposed is told that time is up.
+            // Drop the message as if the network had lost it. A leader resends entries, and a forwarded proposal times
+            // out.
             return;
         }
         if message.kind == MessageKind::Prop && self.raft.is_transferring() {
@@ -343,25 +343,24 @@ impl Core {
         self.hand_in(message);
     }
 
-    /// Gives a message to raft.
+    /// Passes a message to raft.
     fn hand_in(&mut self, message: Message) {
         let (from, kind) = (message.from, message.kind);
         let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.meta.index);
         let stepped = self.raft.step(message);
         self.unwanted_snapshots.extend(snapshot.filter(|&index| index != self.raft.restoring()));
         let Err(why) = stepped else { return };
-        // Members that come and go, and leaders that change, explain these.
+        // These rejections are normal when the membership or the leader changes.
         let is_usual = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
         if !is_usual && self.strange.len() < limits::REFUSED_TOLD_MAX {
             self.strange.push(Strange { from, kind, why });
         }
     }
 
-    /// Moves all that is ready into `outputs`. Call once after a run of
-    /// [`Core::step`]: batching happens here.
+    /// Moves all ready work into `outputs`. Call it once after a series of [`Core::step`] calls, because batches are
+    /// formed here.
     pub fn take(&mut self, outputs: &mut Outputs) {
-        // First, so that reads which waited for a leader go to the one that has
-        // just appeared and are not taken for rounds of the one before.
+        // This comes first, so that a round started for a new leader is not mistaken for one of the previous leader.
         self.notice_leader();
         self.propose_waiting(outputs);
         self.reads.start(&mut self.raft, self.ticks);
@@ -379,7 +378,7 @@ impl Core {
             let meta = snapshot.meta;
             assert!(
                 meta.index > self.handed,
-                "a snapshot at {} behind what was handed on ({})",
+                "the snapshot at {} is not after the last entry passed to Store ({})",
                 meta.index,
                 self.handed
             );
@@ -402,7 +401,7 @@ impl Core {
         outputs.unwanted_snapshots.append(&mut self.unwanted_snapshots);
     }
 
-    /// Numbers for others to see.
+    /// Returns the current status.
     pub fn status(&self) -> Status {
         let id = self.raft.id();
         Status {
@@ -421,13 +420,14 @@ impl Core {
         }
     }
 
-    /// Whether reads are confirmed, or proposals overtaken, and wait only for Store to apply.
+    /// Whether confirmed reads or superseded proposals wait only for Store to apply entries.
     pub fn waits_for_applied(&self) -> bool {
         self.reads.wait_for_applied() || self.sent.wait_for_applied()
     }
 
-    /// Whether others have not heard of a commit yet: [`Input::TellCommits`] is
-    /// due if nothing else comes soon.
+    /// Whether some followers have not been sent the commit index. The driver must then step [`Input::TellCommits`]
+    /// unless another input arrives soon.
+    // RENAME: has_unsent_commits
     pub fn owes_commits(&self) -> bool {
         self.raft.owes_commits()
     }
@@ -461,9 +461,8 @@ impl Core {
         self.ticked = true;
     }
 
-    /// A leader whose own disk makes no progress can answer nobody, and holds
-    /// all that it is sent. After an election timeout of that it hands over to
-    /// the member that has most.
+    /// A leader with a stalled disk cannot respond to requests, and accumulates them. After an election timeout it
+    /// transfers leadership to the most up-to-date voter.
     fn hand_over_if_stuck(&mut self) {
         if self.raft.role() != Role::Leader {
             self.stuck = (0, self.ticks);
@@ -486,13 +485,13 @@ impl Core {
         }
     }
 
-    /// Whether this leader's disk makes no progress, so that it can answer nobody.
+    /// Whether this leader's disk has stalled, so that it cannot respond to requests.
     fn is_stuck(&self) -> bool {
         let patience = u64::from(self.config.raft.election_ticks) / STUCK_SHARE;
         self.ticks - self.stuck.1 >= patience.max(2)
     }
 
-    /// Only the leader knows what a learner has. It is ready with nine tenths of what the leader has, as with etcd.
+    /// Only the leader knows a learner's progress. As in etcd, a learner is ready when it has 90 % of the leader's log.
     fn promote(&mut self, promotion: Promotion) -> Result<(), TurnedBack> {
         let status = self.raft.status();
         if status.role != Role::Leader {
@@ -515,7 +514,7 @@ impl Core {
         }
     }
 
-    /// Proposes changes of the configuration, as far as none is in progress.
+    /// Proposes queued configuration changes while none is in progress.
     fn propose_changes(&mut self) {
         while !self.changes.is_empty() && self.may_propose() {
             let leads = self.raft.role() == Role::Leader;
@@ -540,7 +539,7 @@ impl Core {
 
     fn applied(&mut self, applied: Applied) {
         assert!(applied.index >= self.applied, "applied went back: {} then {}", self.applied, applied.index);
-        assert!(applied.index <= self.handed, "applied {} was never handed on ({})", applied.index, self.handed);
+        assert!(applied.index <= self.handed, "applied {} was never passed to Store ({})", applied.index, self.handed);
         self.applied = applied.index;
         while let Some((_, size)) = self.backlog.pop_front_if(|(index, _)| *index <= applied.index) {
             self.backlog_bytes -= size;
@@ -552,7 +551,7 @@ impl Core {
         self.sent.applied(applied.index, &mut self.overtaken);
     }
 
-    /// Raft has just taken these.
+    /// Records proposals that raft has just accepted.
     fn note_sent(&mut self, ids: impl Iterator<Item = RequestId>) {
         if let Some(term) = self.raft.binding_term() {
             let last = (self.raft.role() == Role::Leader).then(|| self.raft.last_index());
@@ -560,7 +559,7 @@ impl Core {
         }
     }
 
-    /// Proposes what waits, or says why not.
+    /// Proposes the queued proposals, or rejects them.
     fn propose_waiting(&mut self, outputs: &mut Outputs) {
         while self.raft.leader_id() != 0
             && !self.raft.is_transferring()
@@ -576,7 +575,7 @@ impl Core {
             self.proposals.refuse_all(TurnedBack::TooMany);
             return;
         }
-        // Soon somebody leads, and that is who is to have them.
+        // Keep the proposals for the next leader.
         if !self.may_propose() {
             self.proposals.hold(self.config.bounds.held, self.config.bounds.held_bytes);
             return;
@@ -584,7 +583,7 @@ impl Core {
         // A leader that cannot answer renewals must not revoke leases.
         let counts = self.raft.role() == Role::Leader && !self.is_stuck();
         let leads = counts.then_some(self.raft.term());
-        // In messages of a size that a peer takes.
+        // Split the proposals into messages within the peers' size limit.
         while self.proposals.take_some(leads, self.config.raft.message_bytes_max, &mut self.batch) {
             if self.raft.propose(std::mem::take(&mut self.batch)).is_err() {
                 // Too much is uncommitted.
@@ -598,7 +597,7 @@ impl Core {
         }
     }
 
-    /// Whether Store has so much to do that it must not get more.
+    /// Whether Store's backlog exceeds its limit.
     fn is_behind(&self) -> bool {
         self.backlog_bytes > self.config.backlog_bytes_max
     }
@@ -620,8 +619,9 @@ impl Core {
         }
     }
 
-    /// Whether proposals can go into the log now, here or through the leader. A new leader's first entries may come before the
-    /// heartbeat that says that it keeps to their terms: what waits so long can be proposed again if that leader fails too.
+    /// Whether proposals can be appended or forwarded now. A new leader's first entries may arrive before the heartbeat
+    /// that announces that it binds proposals to their term. Proposals wait briefly for that heartbeat, so that they
+    /// can be retried if this leader fails too.
     fn may_propose(&self) -> bool {
         let is_new = self.ticks - self.led_since.1 < BINDS_WITHIN;
         let awaits_word = is_new && self.raft.binding_term().is_none();
@@ -636,7 +636,7 @@ impl Core {
         let mut batch = Vec::with_capacity(entries.len().min(bounds.apply_batch));
         let mut bytes = 0;
         for entry in entries {
-            assert_eq!(entry.index, self.handed + 1, "entries are handed on once and in order");
+            assert_eq!(entry.index, self.handed + 1, "entries are passed to Store once and in order");
             self.handed = entry.index;
             self.sent.handed(entry.index, entry.term);
             let size = entry.data.len() as u64;
@@ -656,21 +656,20 @@ impl Core {
         }
     }
 
-    /// Forgets entries that Store holds durably and that are more than
-    /// `catch_up_entries` (or too many bytes) behind.
+    /// Releases entries that are durable in Store and exceed `catch_up_entries` or the byte limit.
     fn compact(&mut self, outputs: &mut Outputs) {
         let durable = self.synced.min(self.applied);
         let mut target = durable.min(self.applied.saturating_sub(self.config.catch_up_entries));
         if self.tail_bytes > self.config.bounds.tail_bytes {
             target = target.max(self.within_bytes(durable));
         }
-        // Forgetting is cheap per entry but not per call: let some gather.
+        // Compaction is cheap per entry but not per call, so it runs in batches.
         let step = (self.config.catch_up_entries / 8).clamp(1, 512);
         if target < self.compacted + step {
             return;
         }
         while self.tail.front().is_some_and(|&(index, _)| index <= target) {
-            let (_, size) = self.tail.pop_front().expect("there is a front");
+            let (_, size) = self.tail.pop_front().expect("the queue is not empty");
             self.tail_bytes -= size;
         }
         self.raft.compact(target);
@@ -678,8 +677,7 @@ impl Core {
         outputs.release = Some(target);
     }
 
-    /// The lowest index to forget, up to `durable`, so that the rest of the
-    /// tail fits its bytes.
+    /// Returns the lowest index, at most `durable`, to release so that the remaining tail fits its byte limit.
     fn within_bytes(&self, durable: Index) -> Index {
         let mut bytes = self.tail_bytes;
         let mut target = 0;
@@ -694,7 +692,7 @@ impl Core {
     }
 }
 
-/// Whether the voters that answer this leader are a majority after the change too: etcd's rule for healthy members.
+/// Whether the active voters are still a majority after the change. This is etcd's rule for a healthy cluster.
 fn keeps_majority(status: &raft::Status, alters: Alters) -> bool {
     let answers = |id: MemberId| id == status.id || status.peers.get(&id).is_some_and(|peer| peer.recent_active);
     let voters: Vec<MemberId> = status.peers.iter().filter(|(_, peer)| !peer.learner).map(|(id, _)| *id).collect();
@@ -707,9 +705,8 @@ fn keeps_majority(status: &raft::Status, alters: Alters) -> bool {
     }
 }
 
-/// Passes appends on, but keeps one that says only how far is committed for
-/// the next that says more: a lost commit is found again, and a write of its
-/// own costs two hand-offs for every put.
+/// Moves appends to `out`, but defers one that only updates the commit index until the next write. A lost commit index
+/// is recoverable, and a separate write costs two thread switches per put.
 fn defer_commits(deferred: &mut Option<raft::Append>, appends: &mut Vec<raft::Append>, out: &mut Vec<raft::Append>) {
     for append in appends.drain(..) {
         if append.entries.is_empty() && append.snapshot.is_none() && !append.must_sync {

@@ -1,75 +1,77 @@
-//! Who has become another: comparing the hash chains of members.
+//! Detects diverged members by comparing their hash chains.
 //!
-//! Every member asks its neighbours about twice a second for their chains ([`store::chain::Report`]) and judges for
-//! itself, with the same rules. This module only compares; it asks nobody, and raises no alarm.
+//! Every member fetches the chains of its peers ([`store::chain::Report`]) about twice a second and applies the same
+//! rules. This module only compares. It sends no requests and raises no alarms.
 //!
-//! ```text
-//!   mine, theirs ──▶ the entry that most of them have kept ──▶ all alike there: nothing
-//!                                                          ──▶ a quorum of the roster alike: the others are corrupt
-//!                                                          ──▶ who is silent could decide: wait for them a while
-//!                                                          ──▶ else: somebody is, and nobody can say who (member 0)
-//! ```
+//! The chains are compared at the index that most reports contain:
 //!
-//! Who does not answer, does not speak of chains (an etcd) or has another base is left out.
-//! `docs/decisions/005-hash-chain.md` says why.
+//! | at that index | verdict |
+//! |---|---|
+//! | all agree | no corruption |
+//! | a quorum of the roster agrees | the others are corrupt |
+//! | missing reports could complete a quorum | wait for a limited time |
+//! | otherwise | an unidentified member (id 0) is corrupt |
+//!
+//! Members that do not respond, have no chain (etcd) or have another base are left out. See
+//! `docs/decisions/005-hash-chain.md`.
 
 use crate::ids::{Index, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 use store::chain::{Link, Report};
 use store::{AlarmKind, Alarms};
 
-/// The member of an alarm that blames nobody in particular, as in etcd.
+/// The member id in an alarm that does not identify the corrupt member, as in etcd.
 pub const NOBODY_IN_PARTICULAR: MemberId = 0;
 
-/// For so many comparisons in a row those who are silent, and could say who is right, are waited for: an alarm that blames
-/// nobody stops all members.
+/// The number of consecutive comparisons that wait for missing reports which could complete a quorum. Waiting is
+/// worthwhile, because an alarm for member 0 stops all members.
 pub const WAITED_COMPARISONS: u32 = 20;
 
-/// Whether alarms say that what this member holds is not what the others hold, or that nobody can say who is right. Then it
-/// serves nothing that keys or leases are in.
+/// Whether a CORRUPT alarm names this member or member 0. The member then serves no keys or leases.
+// RENAME: is_marked_corrupt
 pub fn concerns(alarms: &Alarms, me: MemberId) -> bool {
     let concerned = [me, NOBODY_IN_PARTICULAR];
     !alarms.is_empty() && alarms.list(AlarmKind::CORRUPT).iter().any(|alarm| concerned.contains(&alarm.member))
 }
 
-/// What a member knows when it judges.
+/// The input of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub struct Known<'a> {
     /// This member.
     pub me: MemberId,
-    /// Who leads; 0: nobody known.
+    /// The leader, or 0 if none is known.
     pub leader: MemberId,
-    /// How many members there are, learners and those that speak of no chain included.
+    /// The number of members, including learners and members without a chain.
     pub members: usize,
-    /// Who has answered, this member included.
+    /// The reports of the members that responded, including this one.
     pub reports: &'a BTreeMap<MemberId, Report>,
     /// How many comparisons before this one, in a row, were [`Verdict::undecided`].
     pub undecided: u32,
 }
 
-/// A neighbour's chain to go on with: its base, an entry, and the chain after it.
+/// A peer's chain to continue from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Adoption {
-    /// Lower than this member's.
+    /// The base of the chain, which is lower than this member's.
     pub base: u64,
-    /// Both have applied it.
+    /// An index that both members have applied.
     pub index: Index,
-    /// What all members of that base have there.
+    /// The link that all members with that base have at `index`.
     pub link: Link,
 }
 
-/// What follows from a comparison.
+/// The result of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// Members that differ, or [`NOBODY_IN_PARTICULAR`].
     pub corrupt: Vec<MemberId>,
-    /// Members differ, and those who are silent could say who is right.
+    /// The chains differ, and missing reports could complete a quorum.
     pub undecided: bool,
-    /// It is this member that should raise the alarm: one does, not all.
+    /// Whether this member raises the alarm. Only one member does.
     pub speaks: bool,
-    /// The entry at which they were compared.
+    /// The index at which the chains were compared.
     pub index: Index,
-    /// A lower base than this member's was found, to be compared from now on.
+    /// A chain with a lower base, which this member should adopt.
     pub adopt: Option<Adoption>,
 }
 
@@ -105,13 +107,13 @@ pub fn judge(known: Known<'_>) -> Verdict {
         None if undecided && known.undecided < WAITED_COMPARISONS => Vec::new(),
         None => vec![NOBODY_IN_PARTICULAR],
     };
-    // The leader, if it is one of those who can be believed; else the first of them.
+    // The leader raises the alarm if it is trusted, otherwise the trusted member with the lowest id.
     let trusted = sound.unwrap_or(&everybody);
     let speaker = if trusted.contains(&known.leader) { Some(&known.leader) } else { trusted.first() };
     Verdict { corrupt, undecided, speaks: speaker == Some(&known.me), index, adopt }
 }
 
-/// The entry that most reports have; of several the newest. None, if no two have one in common.
+/// Returns the index that most reports contain, preferring the newest. Returns `None` if no two reports share an index.
 fn most_common<'a>(reports: impl Iterator<Item = &'a Report>) -> Option<Index> {
     let mut seen: BTreeMap<Index, usize> = BTreeMap::new();
     for report in reports {
@@ -123,8 +125,8 @@ fn most_common<'a>(reports: impl Iterator<Item = &'a Report>) -> Option<Index> {
     (count > 1).then_some(index)
 }
 
-/// The lowest base below mine, at the newest entry that this member and one of that base have, if all of that base agree
-/// there.
+/// Finds the lowest base below this member's, and the newest index that this member shares with a member of that base.
+/// Returns `None` unless all members of that base agree there.
 fn lower_base(mine: &Report, reports: &BTreeMap<MemberId, Report>) -> Option<Adoption> {
     let base = reports.values().map(|report| report.base).filter(|base| *base < mine.base).min()?;
     let of_base = || reports.values().filter(|report| report.base == base);
@@ -148,20 +150,20 @@ mod tests {
     }
 
     #[test]
-    fn members_that_agree_are_left_alone() {
+    fn equal_chains_raise_no_alarm() {
         let reports = [(1, report(0, &[(9, 5), (8, 4)])), (2, report(0, &[(8, 4)])), (3, report(0, &[(9, 5), (8, 4)]))];
         let verdict = verdict(1, 1, 3, &reports);
         assert_eq!((verdict.corrupt, verdict.index, verdict.adopt), (vec![], 8, None));
     }
 
     #[test]
-    fn who_differs_from_a_quorum_is_named_by_the_leader() {
+    fn the_leader_reports_a_member_that_differs_from_a_quorum() {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)])), (3, report(0, &[(9, 5)]))];
         for me in 1..=3 {
             let verdict = verdict(me, 3, 3, &reports);
             assert_eq!((verdict.corrupt, verdict.speaks), (vec![2], me == 3));
         }
-        // A leader that differs is not asked to say so.
+        // A corrupt leader does not raise the alarm.
         for me in 1..=3 {
             let verdict = verdict(me, 2, 3, &reports);
             assert_eq!((verdict.corrupt, verdict.speaks), (vec![2], me == 1));
@@ -169,17 +171,17 @@ mod tests {
     }
 
     #[test]
-    fn two_that_differ_cannot_say_who_is_right() {
+    fn without_a_quorum_the_corrupt_member_is_unknown() {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)]))];
         let verdict_of_two = verdict(2, 2, 2, &reports);
         assert_eq!((verdict_of_two.corrupt, verdict_of_two.speaks), (vec![NOBODY_IN_PARTICULAR], true));
         let third = (3, report(0, &[(9, 7)]));
         let reports = [reports[0].clone(), reports[1].clone(), third];
-        assert_eq!(verdict(1, 0, 3, &reports).corrupt, [NOBODY_IN_PARTICULAR], "three ways");
+        assert_eq!(verdict(1, 0, 3, &reports).corrupt, [NOBODY_IN_PARTICULAR], "three different chains");
     }
 
     #[test]
-    fn who_is_silent_and_could_decide_is_waited_for_a_while() {
+    fn missing_reports_that_could_complete_a_quorum_delay_the_alarm() {
         let reports = BTreeMap::from([(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)]))]);
         let judged = |members, undecided| judge(Known { me: 2, leader: 2, members, reports: &reports, undecided });
         let early = judged(3, WAITED_COMPARISONS - 1);
@@ -190,19 +192,19 @@ mod tests {
     }
 
     #[test]
-    fn who_has_another_base_or_nothing_in_common_is_left_out() {
+    fn reports_with_another_base_or_no_common_index_are_ignored() {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(7, &[(9, 6)])), (3, report(0, &[(900, 7)]))];
         assert_eq!(verdict(1, 1, 3, &reports), Verdict::default());
     }
 
     #[test]
-    fn a_lower_base_is_gone_on_with_if_all_of_it_agree() {
+    fn a_lower_base_is_adopted_if_its_members_agree() {
         let mut reports =
             vec![(1, report(0, &[(9, 5), (8, 4)])), (2, report(7, &[(8, 60)])), (3, report(0, &[(8, 4)]))];
         let link = Link { keys: 4, rest: 1 };
         assert_eq!(verdict(2, 1, 3, &reports).adopt, Some(Adoption { base: 0, index: 8, link }));
         assert_eq!(verdict(1, 1, 3, &reports).adopt, None);
         reports[2].1 = report(0, &[(8, 40)]);
-        assert_eq!(verdict(2, 1, 3, &reports).adopt, None, "they differ themselves");
+        assert_eq!(verdict(2, 1, 3, &reports).adopt, None, "the members of the lower base disagree");
     }
 }

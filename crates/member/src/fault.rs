@@ -2,8 +2,7 @@
 
 use thiserror::Error;
 
-/// Something this member cannot go on from. It says what and where; the
-/// process ends, and a restart with the log is the recovery.
+/// A fatal error. The process reports it and exits; a restart recovers from the log.
 #[derive(Debug, Error)]
 pub enum Fault {
     /// The revision log or the state it holds.
@@ -14,7 +13,7 @@ pub enum Fault {
     Log {
         /// File or directory, relative to the data directory.
         path: String,
-        /// What the disk said.
+        /// The I/O error.
         source: std::io::Error,
     },
     /// The write-ahead log is damaged in a place that a crash cannot explain.
@@ -29,7 +28,8 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Which file or directory the disk refused, and in what words, if it did.
+    /// Returns the path and the reason, if this is an I/O error.
+    // RENAME: disk_error
     pub fn told(&self) -> Option<disk::Told<'_>> {
         match self {
             Fault::Store(fault) => fault.told(),
@@ -38,8 +38,7 @@ impl Fault {
         }
     }
 
-    /// Whether the disk, or a quota on it, has no room. Nothing was written, and the same write
-    /// may be tried again.
+    /// Whether the disk is full or over its quota. Nothing was written, and the write may be retried.
     pub fn is_full(&self) -> bool {
         match self {
             Fault::Store(fault) => fault.is_full(),

@@ -1,28 +1,23 @@
-//! Hub tells: every watcher gets every event it asked for, once, in order.
+//! Hub delivers watch events. Every watcher receives each matching event once and in order.
 //!
-//! Each watcher has a *cursor*: the next revision it is owed. There is one
-//! place where events leave ([`Hub::deliver`]); it asserts that what is
-//! delivered starts at the cursor, and moves the cursor forward.
+//! Each watcher has a *cursor*: the next revision that it must receive. All events pass through [`Hub::deliver`], which
+//! asserts that they do not precede the cursor and then advances it.
 //!
-//! A watcher is *synced* while it gets events as they are published, or
-//! *behind* when it starts in the past or its stream has no room. A watcher
-//! that is behind reads history from a View, in slices, together with others,
-//! and nobody waits for it. A frozen View is also why a compaction cannot
-//! take a deletion away under a watcher that is reading (etcd #18089).
+//! A watcher is *synced* while it receives events as they are published. It is *behind* if it starts in the past or its
+//! stream is full. Watchers that are behind read history from a View together, in bounded slices, without blocking
+//! others. A View is immutable, so a compaction cannot remove a deletion while a watcher reads it (etcd #18089).
 //!
 //! ```text
-//!   told to all that are synced │ in the View, not told yet │ not published
+//!   sent to all synced watchers │ in the View, not sent yet │ not published
 //! ──────────────────────────────┼───────────────────────────┼──────────────→
-//!                             told                    view.revision()
+//!                        sent_revision                view.revision()
 //! ```
 //!
-//! The two are one, unless Hub was shown a later moment without its events
-//! ([`Hub::refresh`]): then all that are synced read them from history
-//! together. Progress says how far Hub has told, never how far the View is,
-//! and uses the same queue as events: it cannot overtake them (etcd #15220).
+//! The two revisions are equal unless Hub received a newer View without its events ([`Hub::refresh`]). The synced
+//! watchers then read those events from history together. Progress notifications report the sent revision, never that
+//! of the View. They share a queue with events and so cannot overtake them (etcd #15220).
 //!
-//! Hub knows no stream and no socket: the driver carries [`Response`]s to
-//! their stream and gives [credit](Hub::credit) back when they have left.
+//! Hub does no I/O. The driver sends each [`Response`] to its stream and then returns [credit](Hub::credit).
 
 mod catch_up;
 mod matching;
@@ -51,21 +46,21 @@ const REASON_EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const REASON_DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const REASON_COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
-/// What Hub is told at birth.
+/// The configuration of Hub.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Time between two progress notices of a watcher that asked for them.
+    /// The interval between progress notifications, for watchers that request them.
     pub progress_interval_ms: Millis,
     /// Responses larger than this are split if the watcher allows fragments.
     pub fragment_bytes: usize,
-    /// Revisions that one look at history may pass: see [`limits::WATCH_CATCH_UP_REVISIONS`].
+    /// Revisions in one slice of history: see [`limits::WATCH_CATCH_UP_REVISIONS`].
     pub catch_up_revisions: i64,
-    /// Event bytes that it may gather: see [`limits::WATCH_CATCH_UP_BYTES`].
+    /// Event bytes in one slice of history: see [`limits::WATCH_CATCH_UP_BYTES`].
     pub catch_up_bytes: usize,
 }
 
 impl Settings {
-    /// With what `limits` says of history.
+    /// Returns settings with the default limits for reading history.
     pub fn new(progress_interval_ms: Millis, fragment_bytes: usize) -> Settings {
         Settings {
             progress_interval_ms,
@@ -76,7 +71,7 @@ impl Settings {
     }
 }
 
-/// Plain numbers, copied by whoever wants to show them.
+/// Counters for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Open streams.
@@ -87,11 +82,11 @@ pub struct Stats {
     pub behind: usize,
     /// Events delivered since start.
     pub events: u64,
-    /// Responses on their way to streams.
+    /// Responses in flight.
     pub pending: usize,
-    /// Event bytes in those to the stream that has most.
+    /// The most event bytes in flight to any one stream.
     pub most_pending_bytes: usize,
-    /// Looks at history since start that ended at a bound, and not at the present.
+    /// Slices of history that ended at a limit, before the current revision.
     pub cut_slices: u64,
 }
 
@@ -99,20 +94,20 @@ pub struct Stats {
 pub struct Hub<D: Disk> {
     settings: Settings,
     view: View<D>,
-    /// Whoever is synced has been told all up to this revision, or begins behind it.
+    /// Every synced watcher has received all its events up to this revision, or starts after it.
     told: i64,
     now: Millis,
     streams: BTreeMap<StreamId, Stream>,
     watchers: BTreeMap<WatcherId, Watcher>,
     matching: Matching,
     behind: BTreeSet<WatcherId>,
-    /// Where the next catch-up slice begins, so that all get their turn.
+    /// The round-robin position after which the next catch-up batch begins.
     turn: WatcherId,
-    /// Watchers by the time of their next progress notice.
+    /// Watchers by the time of their next progress notification.
     notices: BTreeSet<(Millis, WatcherId)>,
     out: Vec<(StreamId, Response)>,
     events: u64,
-    /// Looks at history that ended at a bound.
+    /// Slices of history that ended at a limit.
     cut_slices: u64,
 }
 
@@ -136,13 +131,13 @@ impl Stream {
 struct Watcher {
     key: Bytes,
     end: End,
-    /// The next revision this watcher is owed.
+    /// The next revision that this watcher must receive.
     cursor: i64,
     previous: bool,
     fragment: bool,
     no_put: bool,
     no_delete: bool,
-    /// When the next progress notice is due, if it wants any.
+    /// When the next progress notification is due, if the watcher requested them.
     notice: Option<Millis>,
     sent_since_notice: bool,
 }
@@ -158,7 +153,7 @@ impl Watcher {
 }
 
 impl<D: Disk> Hub<D> {
-    /// No streams yet. `view` is the present moment.
+    /// Creates a Hub without streams, at the current `view`.
     pub fn new(settings: Settings, view: View<D>) -> Hub<D> {
         Hub {
             settings,
@@ -177,13 +172,13 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// A stream begins. Ids are the driver's and never used again.
+    /// Opens a stream. The driver chooses the id and never reuses it.
     pub fn open(&mut self, stream: StreamId) {
         let known = self.streams.insert(stream, Stream::default());
         assert!(known.is_none(), "stream {stream} was opened twice");
     }
 
-    /// A stream has ended: nothing more is sent to it.
+    /// Closes a stream. Nothing more is sent to it.
     pub fn close(&mut self, stream: StreamId) {
         self.streams.remove(&stream);
         let ids: Vec<WatcherId> =
@@ -194,18 +189,20 @@ impl<D: Disk> Hub<D> {
         self.out.retain(|(to, _)| *to != stream);
     }
 
-    /// `responses` with `bytes` of events have left for the client.
+    /// Returns credit for `responses` that were sent to the client, with `bytes` of events.
     pub fn credit(&mut self, stream: StreamId, responses: usize, bytes: usize) {
         if let Some(stream) = self.streams.get_mut(&stream) {
-            stream.in_flight = stream.in_flight.checked_sub(responses).expect("credit for what was sent");
-            stream.in_flight_bytes = stream.in_flight_bytes.checked_sub(bytes).expect("credit for what was sent");
+            stream.in_flight =
+                stream.in_flight.checked_sub(responses).expect("credit does not exceed the responses in flight");
+            stream.in_flight_bytes =
+                stream.in_flight_bytes.checked_sub(bytes).expect("credit does not exceed the bytes in flight");
         }
     }
 
-    /// A client asks for a watch. The answer is a response with `created`.
+    /// Creates a watch. The client receives a response with `created` set.
     pub fn create(&mut self, stream: StreamId, request: &WatchCreateRequest) {
         let Some(state) = self.streams.get_mut(&stream) else { return };
-        // In this order, as etcd since 3.6.
+        // The checks have the same order as in etcd since 3.6.
         if request.start_revision < 0 {
             return self.refuse(stream, REASON_COMPACTED);
         }
@@ -253,7 +250,7 @@ impl<D: Disk> Hub<D> {
         self.send(stream, Response { watch_id, revision: present, created: true, ..Response::default() });
     }
 
-    /// A client ends a watch. An unknown id has no answer.
+    /// Cancels a watch. An unknown id gets no response.
     pub fn cancel(&mut self, stream: StreamId, watch_id: WatchId) {
         let ended = self.streams.get_mut(&stream).is_some_and(|state| state.ended.remove(&watch_id));
         if ended || self.forget((stream, watch_id)) {
@@ -262,9 +259,8 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// A client asks how far its stream is. Answered only if every watcher of
-    /// the stream is synced, none starts in the future and none was ended by a
-    /// compaction without being cancelled; else dropped, as etcd does.
+    /// Handles a progress request. Responds only if every watcher of the stream is synced, none starts in the future,
+    /// and none was ended by a compaction without being cancelled. Otherwise drops the request, as etcd does.
     pub fn progress(&mut self, stream: StreamId) {
         let mut watchers = self.watchers.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).peekable();
         let ended = self.streams.get(&stream).is_some_and(|state| !state.ended.is_empty());
@@ -276,14 +272,13 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// Store has published: `view` is the present moment, `news` what changed
-    /// since the one before, ascending.
+    /// Takes a new View from Store. `news` are the changes since the previous View, in ascending order.
     ///
     /// # Errors
-    /// When a previous value cannot be read.
+    /// If a previous value cannot be read.
     pub fn publish(&mut self, view: View<D>, news: &[Events]) -> Result<(), Fault> {
         if view.applied() <= self.view.applied() {
-            // The View shows it already; who is owed it reads it from there.
+            // Hub's View already contains these changes. Watchers read them from its history.
             return Ok(());
         }
         let follows = !self.lags();
@@ -297,14 +292,13 @@ impl<D: Disk> Hub<D> {
         Ok(())
     }
 
-    /// Looks at a later moment, if it is one. Whatever happened up to it is
-    /// read from history, in [`Hub::catch_up`].
+    /// Takes a View without its events, if it is newer. [`Hub::catch_up`] reads the events from history.
     pub fn refresh(&mut self, view: View<D>) {
         if view.applied() > self.view.applied() {
             self.view = view;
         }
         if self.nobody_is_synced() {
-            // So nobody is owed what lies between.
+            // No synced watcher needs the skipped revisions.
             self.told = self.view.revision();
         }
     }
@@ -313,31 +307,31 @@ impl<D: Disk> Hub<D> {
         self.watchers.len() == self.behind.len()
     }
 
-    /// Whether the View shows what those who are synced have not been told.
+    /// Whether the View has revisions that were not sent to the synced watchers.
     fn lags(&self) -> bool {
         self.told < self.view.revision()
     }
 
-    /// Store was replaced by a snapshot: everybody reads history from here.
+    /// Takes the View of an installed snapshot. All watchers continue from its history.
     pub fn replaced(&mut self, view: View<D>) {
         self.all_fall_behind();
         self.view = view;
         self.told = self.view.revision();
     }
 
-    /// Everybody reads history, from where they are.
+    /// Marks all watchers as behind.
     fn all_fall_behind(&mut self) {
         for (&id, watcher) in &mut self.watchers {
             if self.behind.insert(id) {
                 self.matching.remove(id, &watcher.key, &watcher.end);
-                // Who was synced has seen all that was told; one that waits
-                // for the future keeps waiting (etcd #15271, #20221).
+                // A synced watcher has received all sent revisions. One that starts in the future keeps its cursor
+                // (etcd #15271, #20221).
                 watcher.cursor = watcher.cursor.max(self.told + 1);
             }
         }
     }
 
-    /// Time passes: progress notices.
+    /// Advances the time and sends the progress notifications that are due.
     pub fn tick(&mut self, now: Millis) {
         self.now = now;
         let told = self.told;
@@ -349,7 +343,7 @@ impl<D: Disk> Hub<D> {
             let next = self.next_notice(id);
             self.notices.insert((next, id));
             let behind = self.behind.contains(&id);
-            let watcher = self.watchers.get_mut(&id).expect("a notice has its watcher");
+            let watcher = self.watchers.get_mut(&id).expect("a scheduled notification has a watcher");
             watcher.notice = Some(next);
             let quiet = !std::mem::take(&mut watcher.sent_since_notice);
             if quiet && !behind && watcher.cursor <= told + 1 {
@@ -359,12 +353,12 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// Moves what is ready to `out`, in order per stream.
+    /// Moves the ready responses to `out`, in order per stream.
     pub fn take(&mut self, out: &mut Vec<(StreamId, Response)>) {
         out.append(&mut self.out);
     }
 
-    /// Numbers for others to see.
+    /// Returns the current counters.
     pub fn stats(&self) -> Stats {
         Stats {
             streams: self.streams.len(),
@@ -377,7 +371,7 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// One revision for all that are synced.
+    /// Sends one revision to all matching synced watchers.
     fn tell_synced(&mut self, change: &Events) -> Result<(), Fault> {
         let mut matched: BTreeMap<WatcherId, Vec<usize>> = BTreeMap::new();
         for (position, event) in change.events.iter().enumerate() {
@@ -390,7 +384,7 @@ impl<D: Disk> Hub<D> {
         Ok(())
     }
 
-    /// One revision for one synced watcher.
+    /// Sends one revision to one synced watcher.
     fn tell(&mut self, id: WatcherId, change: &Events, positions: &[usize]) -> Result<(), Fault> {
         let watcher = &self.watchers[&id];
         if change.revision < watcher.cursor {
@@ -409,7 +403,7 @@ impl<D: Disk> Hub<D> {
         if self.streams[&id.0].has_room() {
             self.deliver(id, change.revision, change.revision, change.revision, events);
         } else {
-            let watcher = self.watchers.get_mut(&id).expect("just seen");
+            let watcher = self.watchers.get_mut(&id).expect("it was found above");
             watcher.cursor = change.revision;
             self.matching.remove(id, &watcher.key, &watcher.end);
             self.behind.insert(id);
@@ -417,13 +411,13 @@ impl<D: Disk> Hub<D> {
         Ok(())
     }
 
-    /// The one place where events leave. `events` are all this watcher is owed
-    /// of the revisions `first` to `last`.
+    /// The only function that sends events. `events` are all of the watcher's events in the revisions `first` to
+    /// `last`.
     fn deliver(&mut self, id: WatcherId, first: i64, last: i64, header_revision: i64, events: Vec<Delivered>) {
-        let watcher = self.watchers.get_mut(&id).expect("only watchers are told");
+        let watcher = self.watchers.get_mut(&id).expect("the watcher exists");
         assert!(
             first >= watcher.cursor && last >= first,
-            "watcher {id:?} is owed revision {} and would be told {first} to {last}",
+            "watcher {id:?} expects revision {} but would receive {first} to {last}",
             watcher.cursor
         );
         watcher.cursor = last + 1;
@@ -469,8 +463,7 @@ impl<D: Disk> Hub<D> {
         true
     }
 
-    /// An interval from now, spread a little so that a thousand watchers do
-    /// not speak in the same millisecond.
+    /// Returns the time one interval from now, with jitter so that many watchers are not notified at once.
     fn next_notice(&self, id: WatcherId) -> Millis {
         let interval = self.settings.progress_interval_ms;
         let spread = (interval / 10).max(1);

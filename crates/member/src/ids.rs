@@ -1,4 +1,4 @@
-//! The numbers that name things across the member.
+//! The identifiers that all components share.
 
 /// A position in the log.
 pub type Index = u64;
@@ -11,23 +11,21 @@ pub type RequestId = u64;
 /// One linearizable read that waits for a read round.
 pub type ReadId = u64;
 
-/// Makes ids that this member never makes twice, across restarts too.
+/// Generates ids that are unique for this member, also across restarts.
 ///
-/// The upper 16 bits come from the member's id, the next 40 from the birth,
-/// the rest counts and runs over into the bits of the birth. etcd takes the
-/// wall clock in milliseconds as the birth; a clock that reads the same at
-/// two starts makes ids twice there, and an answer can reach another request.
-/// Drawn by chance, a life of a thousand million ids meets an earlier one of
-/// that length once in more than a hundred thousand starts.
+/// The upper 16 bits come from the member id and the next 40 from the incarnation number. The lowest 8 are a counter
+/// that overflows into the incarnation. etcd uses the wall clock in milliseconds as the incarnation. Equal clock
+/// readings at two starts then repeat ids, and a response can reach the wrong request. With random incarnations, two
+/// runs of a billion ids each overlap with a probability below 1 in 100,000.
 #[derive(Debug)]
+// RENAME: IdGenerator
 pub struct IdMaker {
     prefix: u64,
     suffix: u64,
 }
 
 impl IdMaker {
-    /// `birth`: a number that no earlier life of this member had; its lower
-    /// 40 bits count.
+    /// `birth` must differ at each start of the member. Only its lower 40 bits are used.
     pub fn new(member: MemberId, birth: u64) -> IdMaker {
         IdMaker { prefix: (member & 0xffff) << 48, suffix: (birth & ((1 << 40) - 1)) << 8 }
     }
@@ -44,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_differ_between_members_and_lives() {
+    fn ids_differ_between_members_and_restarts() {
         let mut first = IdMaker::new(1, 1_000);
         let mut second = IdMaker::new(2, 1_000);
         let mut reborn = IdMaker::new(1, 2_000);

@@ -1,30 +1,23 @@
-//! Keeper keeps house: it looks at the time and proposes as a client would.
+//! Keeper tracks lease deadlines and decides which leases to revoke or checkpoint.
 //!
-//! Lease deadlines live here and nowhere else. They are not replicated: the
-//! leader alone counts. A member that does not lead holds every lease for ever.
-//! Keeper's proposals name the term in which they are meant; Core drops
-//! them when that term is over.
+//! Deadlines are not replicated. Only the leader tracks them; on other members leases never expire. Keeper's proposals
+//! are bound to a term, and Core drops them when that term is over.
 //!
-//! A new leader gives every lease its whole time again plus an election timeout,
-//! so a lease never ends before its time; or, if there is a *checkpoint*, what
-//! that says the lease has left. A leader that makes checkpoints (etcd's gate
-//! `LeaseCheckpoint`) proposes one for each lease of more than an interval,
-//! once an interval. Whether it does or not, every leader heeds the rule that
-//! makes them safe:
+//! A new leader gives every lease its full TTL plus an election timeout, so a lease never expires early. If the lease
+//! has a *checkpoint*, the remaining time in it replaces the TTL. With etcd's feature gate `LeaseCheckpoint`, the
+//! leader proposes a checkpoint once per interval for each lease that is longer than the interval. With or without the
+//! gate, every leader follows the rule that makes checkpoints safe:
 //!
 //! ```text
-//!   renewal ──▶ is there a checkpoint, or one on its way? ──no──▶ answered at once
+//!   renewal ──▶ is there a checkpoint, or one in flight? ──no──▶ answered at once
 //!                     │ yes
 //!                     ▼
 //!              propose a checkpoint of 0 ──applied──▶ answered
 //! ```
 //!
-//! So whoever was told that a lease has its time again can rely on it: the
-//! checkpoint that says less is no longer there for any later leader. One on its
-//! way counts like one that is there, because it may be behind the renewal in
-//! the log (etcd looks only at those that are there). What leaders before this
-//! one have left in the log has been applied when a renewal is asked for: it
-//! comes after a read round.
+//! A confirmed renewal is therefore reliable: no later leader can see a checkpoint with less time. A checkpoint in
+//! flight counts too, because it may be applied after the renewal (etcd considers only applied ones). Checkpoints of
+//! earlier leaders are applied before a renewal, because each renewal follows a read round.
 
 pub mod driver;
 
@@ -52,16 +45,16 @@ pub struct Keeper {
     stats: Stats,
 }
 
-/// This member leads.
+/// The term in which this member is the leader.
 #[derive(Clone, Copy, Debug)]
 struct Reign {
     term: Term,
     since: Millis,
-    /// What leases have beyond their time when it begins.
+    /// The extra time that all leases get at the start of the term.
     extend: Millis,
 }
 
-/// Plain counters, copied by whoever wants to show them.
+/// Counters for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Leases found expired.
@@ -70,14 +63,14 @@ pub struct Stats {
     pub renewed: u64,
     /// Checkpoints proposed, one for each lease in them.
     pub checkpointed: u64,
-    /// Checkpoints proposed to be taken back.
+    /// Proposals to clear a checkpoint.
     pub cleared: u64,
 }
 
 /// A lease as Store has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Granted {
-    /// Which.
+    /// The lease id.
     pub id: LeaseId,
     /// Granted seconds.
     pub ttl_seconds: i64,
@@ -88,12 +81,12 @@ pub struct Granted {
 #[derive(Clone, Copy, Debug)]
 struct Lease {
     ttl_seconds: i64,
-    /// As the last checkpoint applied says; 0: there is none.
+    /// The seconds left at the last applied checkpoint, or 0 if there is none.
     remaining_seconds: i64,
     deadline: Option<Millis>,
     /// Checkpoints of this term that were proposed and are not applied yet.
     on_way: u32,
-    /// One that takes them back is on its way; renewals wait for it.
+    /// A checkpoint of 0 is in flight. Renewals wait for it.
     clearing: bool,
     checkpoint_due: Option<Millis>,
 }
@@ -103,13 +96,13 @@ impl Lease {
         Lease { ttl_seconds, remaining_seconds, deadline: None, on_way: 0, clearing: false, checkpoint_due: None }
     }
 
-    /// What a leader gives it that knows nothing else of it.
+    /// The seconds that a new leader gives the lease.
     fn seconds(&self) -> i64 {
         if self.remaining_seconds > 0 { self.remaining_seconds } else { self.ttl_seconds }
     }
 }
 
-/// What a lease has left.
+/// The remaining time of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Remaining {
     /// Granted seconds.
@@ -118,16 +111,15 @@ pub struct Remaining {
     pub left_seconds: i64,
 }
 
-/// What comes of a renewal.
+/// The result of a renewal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
-    /// The lease has its whole time again, these seconds.
+    /// The lease was renewed for this TTL, in seconds.
     Renewed(i64),
-    /// There is no such lease, or it has ended; etcd's clients see TTL 0.
+    /// The lease is unknown or has expired. Clients see TTL 0.
     Ended,
-    /// A checkpoint has to be taken back first: the driver proposes one of 0 in
-    /// this term, if a term is given (else that is under way), and asks
-    /// [`Keeper::cleared`] when it has been applied.
+    /// A checkpoint must be cleared first. If a term is given, the driver proposes a checkpoint of 0 in it; otherwise
+    /// one is already in flight. The driver calls [`Keeper::cleared`] once it is applied.
     Waits(Option<Term>),
 }
 
@@ -136,7 +128,7 @@ pub enum Renewal {
 pub struct NotLeading;
 
 impl Keeper {
-    /// One that makes checkpoints this often (etcd: 5 minutes), or none.
+    /// Creates a Keeper that checkpoints at this interval (etcd: 5 minutes), or never.
     pub fn new(checkpoint_interval: Option<Millis>) -> Keeper {
         Keeper { checkpoint_interval, ..Keeper::default() }
     }
@@ -151,8 +143,8 @@ impl Keeper {
         }
     }
 
-    /// This member leads in `term`: every lease has its whole time again, or
-    /// what its checkpoint says it had left, plus `extend` (an election timeout).
+    /// Starts leading in `term`. Every lease gets its full TTL or its checkpointed time, plus `extend` (an election
+    /// timeout).
     pub fn lead(&mut self, term: Term, now: Millis, extend: Millis) {
         self.leads = Some(Reign { term, since: now, extend });
         self.forget();
@@ -173,7 +165,7 @@ impl Keeper {
         self.forget();
     }
 
-    /// Forgets what belongs to a term.
+    /// Clears the state that belongs to one term.
     fn forget(&mut self) {
         self.deadlines.clear();
         self.checkpoints.clear();
@@ -201,25 +193,24 @@ impl Keeper {
         lease.checkpoint_due.map(|due| self.checkpoints.remove(&(due, id)));
     }
 
-    /// Store has applied a checkpoint. If it takes earlier ones back, the
-    /// renewals that wait for that are asked again with [`Keeper::cleared`].
+    /// Store has applied a checkpoint. After a checkpoint of 0, [`Keeper::cleared`] completes the waiting renewals.
     pub fn checkpointed(&mut self, id: LeaseId, remaining_seconds: i64, now: Millis) {
         let Some(lease) = self.leases.get_mut(&id) else { return };
         lease.remaining_seconds = remaining_seconds;
         lease.on_way = if remaining_seconds > 0 { lease.on_way.saturating_sub(1) } else { 0 };
         if let Some(reign) = self.leads {
-            // It may be of a leader before: then this is what it would have been
-            // given at the beginning.
+            // The checkpoint may come from an earlier leader. The lease gets at least the deadline that it would have
+            // had at the start of this term.
             let least = reign.since.saturating_add(millis(lease.seconds())).saturating_add(reign.extend);
             self.prolong(id, least);
             self.schedule(id, now);
         }
     }
 
-    /// Gives a lease its whole time again.
+    /// Renews a lease for its full TTL.
     ///
     /// # Errors
-    /// When this member does not lead.
+    /// If this member does not lead.
     pub fn keep_alive(&mut self, id: LeaseId, now: Millis) -> Result<Renewal, NotLeading> {
         let Some(reign) = self.leads else { return Err(NotLeading) };
         if self.revoking.contains(&id) {
@@ -229,8 +220,8 @@ impl Keeper {
         if lease.clearing {
             return Ok(Renewal::Waits(None));
         }
-        if is_over(lease.deadline.expect("a leader counts every lease"), now) {
-            // It has ended; that nobody has looked yet does not revive it.
+        if is_over(lease.deadline.expect("every lease has a deadline on the leader"), now) {
+            // The lease has expired, even if no poll has found it yet.
             return Ok(Renewal::Ended);
         }
         if lease.remaining_seconds > 0 || lease.on_way > 0 {
@@ -241,11 +232,10 @@ impl Keeper {
         Ok(Renewal::Renewed(self.renew(id, now)))
     }
 
-    /// The checkpoint of 0 that a renewal has waited for was applied. The lease
-    /// did not end meanwhile.
+    /// Completes a renewal whose checkpoint of 0 was applied. A lease does not expire while such a renewal waits.
     ///
     /// # Errors
-    /// When this member does not lead any more.
+    /// If this member does not lead any more.
     pub fn cleared(&mut self, id: LeaseId, now: Millis) -> Result<Renewal, NotLeading> {
         if self.leads.is_none() {
             return Err(NotLeading);
@@ -263,10 +253,10 @@ impl Keeper {
     }
 
     fn renew(&mut self, id: LeaseId, now: Millis) -> i64 {
-        let Lease { ttl_seconds, checkpoint_due, .. } = *self.leases.get(&id).expect("it was just seen");
+        let Lease { ttl_seconds, checkpoint_due, .. } = *self.leases.get(&id).expect("the lease exists");
         // Never shorter than promised: a new leader's extension may lie later.
         self.prolong(id, now.saturating_add(millis(ttl_seconds)));
-        // One that was renewed in its last interval had no checkpoint to come.
+        // A lease in its last interval has no checkpoint scheduled.
         if checkpoint_due.is_none() {
             self.schedule(id, now);
         }
@@ -276,8 +266,8 @@ impl Keeper {
 
     /// Moves a deadline, but never to an earlier time.
     fn prolong(&mut self, id: LeaseId, to: Millis) {
-        let lease = self.leases.get_mut(&id).expect("it was just seen");
-        let old = lease.deadline.expect("a leader counts every lease");
+        let lease = self.leases.get_mut(&id).expect("the lease exists");
+        let old = lease.deadline.expect("every lease has a deadline on the leader");
         if to > old {
             self.deadlines.remove(&(old, id));
             self.deadlines.insert((to, id));
@@ -285,16 +275,16 @@ impl Keeper {
         }
     }
 
-    /// What a lease has left; `Ok(None)` if it is unknown or has ended.
+    /// Returns the remaining time of a lease, or `Ok(None)` if it is unknown or has expired.
     ///
     /// # Errors
-    /// When this member does not lead.
+    /// If this member does not lead.
     pub fn remaining(&self, id: LeaseId, now: Millis) -> Result<Option<Remaining>, NotLeading> {
         if self.leads.is_none() {
             return Err(NotLeading);
         }
         let Some(lease) = self.leases.get(&id) else { return Ok(None) };
-        let deadline = lease.deadline.expect("a leader counts every lease");
+        let deadline = lease.deadline.expect("every lease has a deadline on the leader");
         if is_over(deadline, now) {
             return Ok(None);
         }
@@ -302,8 +292,7 @@ impl Keeper {
         Ok(Some(Remaining { granted_seconds: lease.ttl_seconds, left_seconds }))
     }
 
-    /// All leases, the one that ends first at the front; unordered by time on
-    /// a member that does not lead.
+    /// Returns all leases, ordered by deadline on the leader and by id on other members.
     pub fn leases(&self) -> Vec<LeaseId> {
         if self.leads.is_some() {
             self.deadlines.iter().map(|&(_, id)| id).collect()
@@ -312,8 +301,8 @@ impl Keeper {
         }
     }
 
-    /// Leases that have ended and should be revoked now, and the term in which
-    /// the revocation is meant. Each is named once until [`Keeper::retry`].
+    /// Returns the current term and the expired leases to revoke in it. Each lease is returned only once until
+    /// [`Keeper::retry`].
     pub fn expired(&mut self, now: Millis) -> Option<(Term, Vec<LeaseId>)> {
         let term = self.leads?.term;
         let room = limits::REVOKES_IN_FLIGHT_MAX.saturating_sub(self.revoking.len());
@@ -335,8 +324,8 @@ impl Keeper {
         self.revoking.remove(&id);
     }
 
-    /// Leases to be checkpointed now with the seconds they have left, no more
-    /// than one proposal holds, and the term in which it is meant.
+    /// Returns the current term and the leases that are due for a checkpoint, with their remaining seconds. The result
+    /// fits one proposal.
     pub fn due_checkpoints(&mut self, now: Millis) -> Option<(Term, Vec<(LeaseId, i64)>)> {
         let term = self.leads?.term;
         let mut due = Vec::new();
@@ -345,9 +334,9 @@ impl Keeper {
             && at <= now
         {
             self.checkpoints.pop_first();
-            let lease = self.leases.get_mut(&id).expect("only leases that are there are scheduled");
+            let lease = self.leases.get_mut(&id).expect("a scheduled lease exists");
             lease.checkpoint_due = None;
-            let left = lease.deadline.expect("a leader counts every lease").saturating_sub(now);
+            let left = lease.deadline.expect("every lease has a deadline on the leader").saturating_sub(now);
             // Rounded up: a lease may live longer, never shorter.
             let left_seconds = i64::try_from(left.div_ceil(1_000)).unwrap_or(i64::MAX);
             if left > 0 && left_seconds < lease.ttl_seconds && !lease.clearing && !self.revoking.contains(&id) {
@@ -367,7 +356,7 @@ impl Keeper {
         }
     }
 
-    /// The next checkpoint of a lease, if it has more than an interval left.
+    /// Schedules the next checkpoint of a lease, if it has more than one interval left.
     fn schedule(&mut self, id: LeaseId, now: Millis) {
         let (Some(interval), Some(lease)) = (self.checkpoint_interval, self.leases.get_mut(&id)) else { return };
         let Some(deadline) = lease.deadline else { return };
@@ -387,8 +376,8 @@ impl Keeper {
     }
 }
 
-/// Whether a deadline has passed. A millisecond that has begun is not over: of a lease that was granted within one, a part of the
-/// last is left.
+/// Whether a deadline has passed. The comparison is strict because times are rounded down to milliseconds: during the
+/// deadline's millisecond, part of the TTL can remain.
 fn is_over(deadline: Millis, now: Millis) -> bool {
     deadline < now
 }

@@ -1,18 +1,19 @@
-//! One member of a cluster: the owners in a row and the numbers between them.
+//! The components of one cluster member.
 //!
-//! > **Core decides, Log remembers, Store becomes, Hub tells**, and Keeper keeps house.
+//! Core runs consensus, Log is the write-ahead log, Store holds the replicated state, Hub serves watches, and Keeper
+//! expires leases.
 //!
-//! Every part here is a value with a few methods. None of them knows a
-//! thread, a socket, a clock or a random source: time arrives as an argument,
-//! chance as a seed, the disk as [`disk::Disk`]. The same code therefore runs
-//! under two drivers: threads in crate `etcd`, one seeded loop in crate `sim`.
+//! No component uses threads, sockets, clocks or random sources. Time is an argument, randomness comes from a seed, and
+//! the disk is a [`disk::Disk`]. The same code therefore runs on the threads of crate `etcd` and in the seeded loop of
+//! crate `sim`. Both execute effects in the order that [`store_driver`], [`keeper::driver`], [`chain_driver`] and
+//! [`core::Outputs`] define.
 //!
 //! ```text
 //!  messages, proposals, reads, ticks
 //!        │
 //!        ▼
 //!   ┌────────┐ Append ┌───────┐
-//!   │  CORE  ├───────▶│  LOG  │   durable (a mark) comes back
+//!   │  CORE  ├───────▶│  LOG  │   reports the durable position
 //!   │        │◀───────┤       │
 //!   │        │        └───────┘
 //!   │        │ Apply  ┌───────┐ events ┌───────┐
@@ -23,7 +24,7 @@
 //!                                      └────────┘
 //! ```
 //!
-//! Data goes down the row; only numbers come back up.
+//! Data flows in one direction. Only positions are reported back.
 
 pub mod boot;
 pub mod chain_driver;

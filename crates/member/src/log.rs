@@ -1,12 +1,10 @@
-//! Log remembers: the write-ahead log of one member.
+//! Log is the write-ahead log of a member.
 //!
-//! It writes what Core asks for, in Core's order, and says how far it is
-//! durable. Group commit is "take everything that waits": one write and one
-//! fdatasync for a whole batch of [`Append`]s. It must never answer for what
-//! is not on the disk, never reorder, and never look inside an entry.
+//! It writes Core's appends in order and reports the durable position. A batch of [`Append`]s takes one write and one
+//! fdatasync (group commit). Log must never acknowledge data that is not on disk, reorder appends or decode an entry.
 //!
 //! A segment opens with a preamble (identity, position, hard state) so that
-//! older segments can be removed without reading them. `docs/format.md` draws
+//! older segments can be removed without reading them. `docs/format.md` describes
 //! every byte.
 
 mod frame;
@@ -25,9 +23,9 @@ use terms::Terms;
 pub use frame::Identity;
 pub use recover::Recovered;
 
-/// While there is no room for its successor a segment grows to so many times its length,
+/// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWS_TIMES: u64 = 16;
-/// or so long, and then takes nothing more.
+/// The absolute limit on that growth. Beyond either limit, appends fail.
 const GROWS_BYTES_MAX: u64 = 1 << 30;
 
 /// The write-ahead log.
@@ -43,7 +41,7 @@ pub struct Log<D: Disk> {
     stats: Stats,
 }
 
-/// Plain counters, copied by whoever wants to show them.
+/// Counters for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Bytes handed to the disk since start.
@@ -56,15 +54,15 @@ impl<D: Disk> Log<D> {
     /// Whether `dir` holds a log.
     ///
     /// # Errors
-    /// When the directory exists but cannot be listed.
+    /// If the directory exists but cannot be listed.
     pub fn exists(disk: &D, dir: &str) -> Result<bool, Fault> {
         Ok(!recover::sequences(disk, dir)?.is_empty())
     }
 
-    /// Who wrote the log in `dir`, if there is one. Nothing is changed.
+    /// Returns the identity of the log in `dir`, if there is a log. Changes nothing.
     ///
     /// # Errors
-    /// When it cannot be read or does not say so.
+    /// If the log cannot be read or has no identity frame.
     pub fn identity_in(disk: &D, dir: &str) -> Result<Option<Identity>, Fault> {
         recover::identity(disk, dir)
     }
@@ -72,7 +70,7 @@ impl<D: Disk> Log<D> {
     /// Starts a log for a member that has none.
     ///
     /// # Errors
-    /// When the disk refuses, or `dir` holds a log already.
+    /// If a disk operation fails, or `dir` already holds a log.
     pub fn create(disk: D, dir: &str, identity: Identity, segment_bytes: u64) -> Result<Log<D>, Fault> {
         if Log::exists(&disk, dir)? {
             return Err(Fault::Mismatch(format!("{dir} already holds a write-ahead log")));
@@ -97,11 +95,10 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Reads the log back. A torn tail is cut; damage elsewhere is a [`Fault`]
-    /// that names file and offset.
+    /// Recovers the log. A torn tail is truncated. Other damage is a [`Fault`] that names the file and offset.
     ///
     /// # Errors
-    /// When the disk refuses or the log is corrupt.
+    /// If a disk operation fails or the log is corrupt.
     pub fn open(disk: D, dir: &str, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
         let recover::Reopened { segments, writer, terms, recovered } = recover::open(&disk, dir, segment_bytes)?;
         let Recovered { identity, hard_state, .. } = recovered;
@@ -113,21 +110,20 @@ impl<D: Disk> Log<D> {
     /// append, which Core hands to raft.
     ///
     /// # Errors
-    /// When the disk is full ([`Fault::is_full`]) nothing was appended and the
-    /// same batch may be tried again. After any other error the caller must
-    /// not go on with this log: what of the batch is on the disk is unknown.
+    /// If the disk is full ([`Fault::is_full`]), nothing was appended and the batch may be retried. After any other
+    /// error the log must not be used, because an unknown part of the batch is on disk.
     pub fn append(&mut self, batch: &[Append]) -> Result<Option<AppendMark>, Fault> {
         self.append_with(batch, || {})
     }
 
-    /// [`Log::append`], which says when the batch is written and its sync begins, if it needs one.
+    /// Like [`Log::append`], and calls `syncs` between the write and the sync, if the batch needs a sync.
     ///
     /// # Errors
-    /// The same.
+    /// As [`Log::append`].
     pub fn append_with(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<Option<AppendMark>, Fault> {
         let Some(last) = batch.last() else { return Ok(None) };
         if self.writer.len() >= (self.segment_bytes * GROWS_TIMES).min(GROWS_BYTES_MAX) {
-            // It has grown for want of room; offsets end at 4 GiB.
+            // The segment grew because there was no space for the next one. Offsets are limited to 4 GiB.
             self.cut()?;
         }
         let before = (self.terms.clone(), self.hard_state, self.open_segment().last_index);
@@ -152,7 +148,7 @@ impl<D: Disk> Log<D> {
         }
         if self.writer.len() >= self.segment_bytes {
             match self.cut() {
-                // The open segment grows on until there is room for the next.
+                // The open segment keeps growing until there is space for the next one.
                 Err(fault) if fault.is_full() => {}
                 done => done?,
             }
@@ -160,12 +156,11 @@ impl<D: Disk> Log<D> {
         Ok(Some(last.mark))
     }
 
-    /// Removes segments that hold nothing above `index`: one after the other,
-    /// each durably gone before the next goes, so that a loss of power cannot
-    /// bring an older one back without those behind it.
+    /// Removes the segments that hold nothing above `index`. Each removal is synced before the next, so that a power
+    /// loss cannot leave a gap between segments.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If a disk operation fails.
     pub fn release(&mut self, index: Index) -> Result<(), Fault> {
         let open = self.segments.len() - 1;
         let free = self.segments[..open].iter().take_while(|segment| segment.last_index <= index).count();
@@ -177,11 +172,11 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// An orderly stop: from now on damage anywhere in the log is known as
-    /// damage, never taken for a torn tail.
+    /// Closes the log cleanly. Later damage anywhere in it is detected as corruption and never mistaken for a torn
+    /// tail.
     ///
     /// # Errors
-    /// When the disk refuses; nothing that was acknowledged is lost by that.
+    /// If a disk operation fails. No acknowledged data is lost in that case.
     pub fn close(mut self) -> Result<(), Fault> {
         self.writer.mark_durable().map_err(|source| self.fault(source))
     }
@@ -191,7 +186,7 @@ impl<D: Disk> Log<D> {
         self.stats
     }
 
-    /// Who this log belongs to.
+    /// The member and cluster that this log belongs to.
     pub fn identity(&self) -> Identity {
         self.identity
     }
@@ -205,9 +200,8 @@ impl<D: Disk> Log<D> {
         }
         if let (Some(first), Some(last)) = (append.entries.first(), append.entries.last()) {
             if first.index <= self.terms.last() {
-                // A new leader overwrites what was never committed: name the
-                // position, so that a later reader who lacks older segments
-                // still knows the term before the first entry.
+                // A new leader overwrites uncommitted entries. Record the position, so that recovery knows the
+                // preceding term even after older segments are removed.
                 self.terms.truncate(first.index);
                 let (index, term) = self.terms.end();
                 frames.push(Frame::Position { index, term });
@@ -245,8 +239,8 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Creates a segment with its preamble. It gets its name only when the
-/// preamble is durable, so every named segment says whose it is.
+/// Creates a segment with its preamble. The file gets its final name only when the preamble is durable, so every
+/// segment has an identity.
 fn new_segment<D: Disk>(
     disk: &D,
     dir: &str,

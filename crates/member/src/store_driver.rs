@@ -1,16 +1,16 @@
-//! The store driver: what follows when entries are applied, and in which order; and when the revision log is made durable, so
-//! that the write-ahead log may forget.
+//! The store driver: defines the effects of applying entries and their order. It also decides when the revision log is
+//! synced, so that the write-ahead log can release entries.
 //!
 //! ```text
-//! entries ─▶ apply ─▶ Publish ─▶ Leases ─▶ Answer ─▶ Applied ─▶ Notify ─▶ Forget ─▶ Sync
+//! entries ─▶ apply ─▶ Publish ─▶ Leases ─▶ Answer ─▶ Applied ─▶ Notify ─▶ Durable ─▶ Sync
 //! ```
 //!
-//! * *Publish* comes first: a client that has its answer finds what it wrote, in a read and in a watch.
-//! * *Leases* come before the answers: a lease that was granted can be renewed.
-//! * *Applied* comes last of what a request waits for. Core needs it only for the next changes of the configuration, for reads
-//!   and to know how much waits.
+//! - *Publish* comes first, so that a client that has its response sees its write in reads and watches.
+//! - *Leases* precedes the responses, so that a granted lease can be renewed immediately.
+//! - *Applied* follows the responses, so that Core never reports an applied proposal as superseded. Core also needs it
+//!   for configuration changes, reads and its backlog limit.
 //!
-//! The threads of crate `etcd` and the loop of crate `sim` carry the effects out, in this order.
+//! The threads of crate `etcd` and the loop of crate `sim` execute the effects in this order.
 
 use crate::core::Applied;
 use crate::ids::{Index, RequestId};
@@ -20,59 +20,61 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use store::{AppliedEvents, Entry, LeaseChange, Refusal, Reply, Store, View};
 
-/// A file of the revision log, and what a sync of it makes durable: the entry and the length.
+/// A file of the revision log, with the index and the file length that syncing it makes durable.
 pub type Sync<F> = (Arc<F>, Index, u64);
 
-/// What is to be done.
+/// An action for the caller to execute.
 pub enum Effect<D: Disk> {
-    /// The watch hub is told of this moment and of the changes that led to it, and only then all readers see it. A watch that
-    /// begins "now" after a read never begins before what that read showed.
+    /// Pass the View and its events to Hub, and only then publish the View to readers. A watch from "now" that follows
+    /// a read then never starts before the revision of that read.
     Publish(View<D>, AppliedEvents),
-    /// The same for a store that a snapshot has replaced: there are no changes that led to it.
+    /// Like `Publish`, for the View of an installed snapshot, which has no events.
     Replace(View<D>),
-    /// The lease driver is told of these changes.
+    /// Pass these changes to the lease driver.
     Leases(Vec<LeaseChange>),
-    /// The lease driver begins anew with the leases of this moment.
+    /// Reset the lease driver to the leases of this View.
     ReplaceLeases(View<D>),
-    /// The requests of this member are answered.
+    /// Respond to this member's requests.
     Answer(Vec<(RequestId, Result<Reply, Refusal>)>),
-    /// Core is told.
+    /// Report the applied index to Core.
     Applied(Applied),
-    /// Members or alarms have changed, or all is applied that was committed at the start: those who wait for that are told.
+    /// Notify waiters that members or alarms have changed, or that all entries committed at startup are applied.
     Notify,
-    /// Entries up to here are durable in the revision log: Core is told, and the write-ahead log may forget them.
+    /// Report to Core that the revision log is durable up to this index, so the write-ahead log may release these
+    /// entries.
+    // RENAME: Durable
     Forget(Index),
-    /// This file is synced, without holding up what is applied. Then [`StoreDriver::synced`] is told.
+    /// Sync this file in the background, then call [`StoreDriver::synced`].
     Sync(Sync<D::File>),
 }
 
 /// When the revision log is synced.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncRule {
-    /// After so many applied entries.
+    /// Sync after this many applied entries.
     pub entries: u64,
-    /// And after so many bytes of them, whatever their number.
+    /// Sync after this many bytes of applied entries, regardless of their number.
     pub bytes: u64,
 }
 
 impl SyncRule {
-    /// After so many entries (`--snapshot-count`), and with the bound on bytes that ships.
+    /// Syncs after `entries` entries (`--snapshot-count`) or the default byte limit.
     pub fn after(entries: u64) -> SyncRule {
         SyncRule { entries: entries.max(1), bytes: limits::UNSYNCED_BYTES_MAX }
     }
 }
 
-/// See the module.
+/// Applies entries to Store and queues the resulting effects.
 pub struct StoreDriver<D: Disk> {
     store: Store<D>,
     rule: SyncRule,
     /// The upper 16 bits of the ids of this member's requests.
     own_ids: u64,
-    /// What the log said was committed when this life began.
+    /// The commit index at startup.
     committed_at_start: Index,
-    /// Entries up to here are durable in the revision log or on the way.
+    /// The index up to which a sync is complete or in progress.
     asked: Index,
-    /// Core knows that entries up to here are.
+    /// The last durable index that was reported to Core.
     told: Index,
     /// Bytes of entries since `asked`.
     bytes: u64,
@@ -92,16 +94,16 @@ impl<D: Disk> StoreDriver<D> {
         &self.store
     }
 
-    /// The store, for what is done beside applying: writing what is staged, and giving space back.
+    /// The store, for maintenance such as flushing and sweeping.
     pub fn store_mut(&mut self) -> &mut Store<D> {
         &mut self.store
     }
 
-    /// The next thing to do. A sync that is due begins when all else was done: it writes what is staged, and that may have to
-    /// wait for the disk.
+    /// Returns the next effect. A due sync starts after all other effects, because it writes the staged frames and may
+    /// block on the disk.
     ///
     /// # Errors
-    /// When a sync cannot begin: the store must not be used any more.
+    /// If a sync cannot begin: the store must not be used any more.
     pub fn next_effect(&mut self) -> Result<Option<Effect<D>>, Fault> {
         if let Some(effect) = self.effects.pop_front() {
             return Ok(Some(effect));
@@ -114,18 +116,19 @@ impl<D: Disk> StoreDriver<D> {
         Ok(Some(Effect::Sync(sync)))
     }
 
-    /// Whether entries are still to be applied that were committed when this life began.
+    /// Whether entries that were committed at startup are still unapplied.
+    // RENAME: is_replaying
     pub fn catches_up(&self) -> bool {
         self.store.applied().0 < self.committed_at_start
     }
 
-    /// Whether applying this waits for nothing and takes no longer than a few puts do. A sync begins with a write, so entries
-    /// that make one due are not brief.
+    /// Whether applying these entries does not block and takes no longer than a few puts. Entries that make a sync due
+    /// do not qualify, because a sync starts with a write.
     pub fn is_brief(&self, entries: &[Entry]) -> bool {
         self.store.is_brief(entries) && !self.syncs_after(entries.len() as u64, bytes_of(entries))
     }
 
-    /// Applies entries. What came of them is shown to `look` first.
+    /// Applies entries. Calls `look` with the result before any effect is queued.
     ///
     /// # Errors
     /// As [`Store::apply`]: the store must not be used any more.
@@ -138,7 +141,7 @@ impl<D: Disk> StoreDriver<D> {
         let caught_up = lagged && applied.index >= self.committed_at_start;
         let notifies = !applied.roster.is_empty() || applied.alarms_changed || caught_up;
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
-        // Without events too: a compaction has none, and ends watches of the past.
+        // Publish even without events: a compaction has none, but cancels watches of compacted revisions.
         self.effects.push_back(Effect::Publish(self.store.view(), applied.events));
         if !applied.leases.is_empty() {
             self.effects.push_back(Effect::Leases(applied.leases));
@@ -162,13 +165,13 @@ impl<D: Disk> StoreDriver<D> {
         self.tell_durable();
     }
 
-    /// A sync that was asked for is done.
+    /// Records that a requested sync is complete.
     pub fn synced(&mut self, (file, index, length): &Sync<D::File>) {
         self.store.note_synced(file, *index, *length);
         self.tell_durable();
     }
 
-    /// Whether a sync is due once so many entries more, of so many bytes, are applied.
+    /// Whether a sync is due after applying `entries` more entries with `bytes` bytes.
     fn syncs_after(&self, entries: u64, bytes: u64) -> bool {
         let (applied, _) = self.store.applied();
         applied + entries >= self.asked + self.rule.entries || self.bytes + bytes >= self.rule.bytes
@@ -204,7 +207,7 @@ mod tests {
         StoreDriver::new(store, ME, 0, RULE)
     }
 
-    /// An entry that follows what is applied.
+    /// Returns an entry with the next index.
     fn entry(driver: &StoreDriver<SimDisk>, request: InternalRaftRequest) -> Entry {
         let (applied, _) = driver.store().applied();
         let header = Some(RequestHeader { id: ME << 48 | applied, ..Default::default() });
@@ -237,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_seen_comes_before_the_answer_and_numbers_come_last() {
+    fn the_view_is_published_before_responses_and_core_is_notified_last() {
         let mut driver = driver();
         let grant = LeaseGrantRequest { id: 7, ttl: 60 };
         let grant = entry(&driver, InternalRaftRequest { lease_grant: Some(grant), ..Default::default() });
@@ -263,10 +266,13 @@ mod tests {
         assert_eq!(sync.1, 10);
         sync.0.sync().unwrap();
         driver.synced(&sync);
-        assert!(matches!(effects(&mut driver)[..], [Effect::Forget(10)]), "the write-ahead log may forget");
+        assert!(
+            matches!(effects(&mut driver)[..], [Effect::Forget(10)]),
+            "the write-ahead log may release the entries"
+        );
 
         let long = [put(&driver, 5_000)];
-        assert!(!driver.is_brief(&long), "so many bytes make one due too");
+        assert!(!driver.is_brief(&long), "the byte limit also makes a sync due");
         driver.apply(&long, |_, _| {}).unwrap();
         assert_eq!(names(&effects(&mut driver)).last(), Some(&"sync"));
     }

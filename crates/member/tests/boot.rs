@@ -1,5 +1,4 @@
-//! How a member comes to be, as stories: new, joining, again, and what is
-//! refused.
+//! Tests of startup: new clusters, joining, restarts and rejected data directories.
 
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
@@ -81,7 +80,7 @@ fn run(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
             opened.core.step(Input::Appended(mark));
         }
         for apply in outputs.applies {
-            let Apply::Entries(entries) = apply else { panic!("nobody sends a snapshot") };
+            let Apply::Entries(entries) = apply else { panic!("the test sends no snapshots") };
             let applied = opened.store.apply(&entries, &|_| true)?;
             opened.store.flush()?;
             let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
@@ -103,7 +102,7 @@ fn write(opened: &mut Opened<SimDisk>, id: u64, key: &str) -> Result<(), Fault> 
 }
 
 #[test]
-fn a_new_cluster_of_one_leads_and_writes_and_goes_on_after_a_restart() {
+fn a_single_member_cluster_writes_and_recovers_after_a_restart() {
     let disk = disk();
     assert_eq!(boot::identity(&disk).unwrap(), None);
     let mut opened = open(&disk);
@@ -116,7 +115,7 @@ fn a_new_cluster_of_one_leads_and_writes_and_goes_on_after_a_restart() {
     assert_eq!(opened.store.view().conf_state().voters, [7]);
     drop(opened);
     assert_eq!(boot::identity(&disk).unwrap(), Some(WHO));
-    // The revision log was not synced: what it lost comes from the log again.
+    // The revision log was not synced. Lost entries are applied again from the write-ahead log.
     let mut again = open(&disk.restart());
     lead(&mut again).unwrap();
     assert_eq!(again.store.view().revision(), 21);
@@ -132,11 +131,11 @@ fn a_member_that_joins_starts_with_nothing_and_waits() {
     assert!(opened.core.conf_state().voters.is_empty());
     opened.core.step(Input::Campaign);
     run(&mut opened).unwrap();
-    assert_eq!(opened.core.status().leader, 0, "who is in no configuration does not lead");
+    assert_eq!(opened.core.status().leader, 0, "a member outside the configuration does not lead");
 }
 
 #[test]
-fn a_blank_log_is_begun_as_if_it_were_new() {
+fn a_blank_log_is_initialized_like_a_new_one() {
     let disk = disk();
     // The process ended after the log was created and before its first entry.
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
@@ -148,7 +147,7 @@ fn a_blank_log_is_begun_as_if_it_were_new() {
 }
 
 #[test]
-fn a_log_in_use_says_itself_whose_it_is() {
+fn an_existing_log_determines_the_identity() {
     let disk = disk();
     drop(open(&disk));
     let other = Identity { member_id: 1, cluster_id: 1 };
@@ -157,7 +156,7 @@ fn a_log_in_use_says_itself_whose_it_is() {
 }
 
 #[test]
-fn a_first_start_that_dies_at_any_operation_is_begun_again() {
+fn a_first_start_recovers_from_a_crash_at_any_operation() {
     let story = |disk: &SimDisk| -> Result<u64, Fault> {
         let mut opened = try_open(disk, first_start())?;
         lead(&mut opened)?;
@@ -183,7 +182,7 @@ fn a_first_start_that_dies_at_any_operation_is_begun_again() {
     }
 }
 
-/// Receives an image, with something beside it, as every driver does.
+/// Stores a received image and its sidecar, as the drivers do.
 fn receive(disk: &SimDisk, index: u64, image: &[u8], beside: &str) -> std::io::Result<()> {
     let (part, file) = boot::begin_snapshot(disk, index, 3)?;
     file.write_at(0, &[image])?;
@@ -191,8 +190,8 @@ fn receive(disk: &SimDisk, index: u64, image: &[u8], beside: &str) -> std::io::R
     boot::name_snapshot(disk, &part, index, beside.as_bytes())
 }
 
-/// A log that stands on a snapshot which Store has not installed yet. Its files are there, if there is something beside it.
-/// Its index, and the image.
+/// Writes a log that starts from a snapshot which Store has not installed. Stores the snapshot's files only if `beside`
+/// is given. Returns the index and the image.
 fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
     drop(open(disk));
     let donor = self::disk();
@@ -231,8 +230,7 @@ fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
     (index, image)
 }
 
-/// What etcd 3.5 puts beside its image: what members say of themselves. This is of the one that is opened here, and of
-/// somebody who is in no roster.
+/// A sidecar as etcd 3.5 sends it, with the published attributes of this member and of one that is not in the roster.
 fn said_beside() -> String {
     let published = r#""{\"name\":\"renamed\",\"clientURLs\":[\"http://a:2379\"]}""#;
     let attributes = |id: u64| format!(r#""{id:x}":{{"Children":{{"attributes":{{"Value":{published}}}}}}}"#);
@@ -241,12 +239,12 @@ fn said_beside() -> String {
 }
 
 #[test]
-fn a_snapshot_that_waits_is_installed_at_start() {
+fn a_pending_snapshot_is_installed_at_start() {
     let disk = disk();
     waiting_snapshot(&disk, Some(""));
     let mut opened = open(&disk);
     assert_eq!(opened.store.view().revision(), 51);
-    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "its file is of no use any more");
+    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the file is removed");
     lead(&mut opened).unwrap();
     write(&mut opened, 99, "k").unwrap();
     assert_eq!(opened.store.view().revision(), 52);
@@ -254,9 +252,9 @@ fn a_snapshot_that_waits_is_installed_at_start() {
     assert_eq!(open(&disk).store.view().revision(), 52);
 }
 
-/// etcd 3.5 keeps what members say of themselves beside its image; a crash in between does not lose it.
+/// etcd 3.5 sends the members' attributes in the sidecar. A crash before the installation does not lose them.
 #[test]
-fn what_came_beside_a_snapshot_is_installed_with_it() {
+fn the_sidecar_is_installed_with_its_snapshot() {
     let disk = disk();
     let (index, _) = waiting_snapshot(&disk, Some(&said_beside()));
     let file = disk.open(&boot::beside_path(index), OpenMode::ReadWrite).unwrap();
@@ -271,21 +269,21 @@ fn what_came_beside_a_snapshot_is_installed_with_it() {
         let member = view.roster().get(WHO.member_id).unwrap();
         assert_eq!((member.name.as_str(), &member.client_urls[..]), ("renamed", &["http://a:2379".to_owned()][..]));
         assert_eq!(view.roster().get(0xabcd), None);
-        assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "its files are of no use any more");
+        assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the files are removed");
     }
 }
 
-/// A second one of the same moment takes the names of the first, which the log stands on already. Wherever the power goes,
-/// there is one with what came beside it.
+/// A second snapshot of the same index replaces the files that the log already depends on. A power loss at any point
+/// leaves a snapshot with a sidecar.
 #[test]
-fn a_snapshot_that_comes_twice_is_never_without_what_came_beside_it() {
+fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
     let whole = disk();
     let (index, image) = waiting_snapshot(&whole, Some(&said_beside()));
     let before = whole.operations();
     receive(&whole, index, &image, &said_beside()).unwrap();
     let operations = whole.operations() - before;
     assert!(operations >= 9, "{operations}");
-    // What the disk keeps of what was not made durable is a matter of chance.
+    // The seed determines which unsynced data survives.
     for (step, seed) in (1..=operations).flat_map(|step| (0..20).map(move |seed| (step, seed))) {
         let disk = SimDisk::new(seed, SimFaults::default());
         waiting_snapshot(&disk, Some(&said_beside()));
@@ -319,11 +317,11 @@ fn a_crash_while_installing_at_start_is_tried_again() {
 }
 
 #[test]
-fn a_snapshot_whose_file_is_gone_is_named() {
+fn a_missing_snapshot_file_is_reported() {
     let disk = disk();
     waiting_snapshot(&disk, None);
     let words = refusal(&disk);
-    assert!(words.contains("snapshot at index") && words.contains("removed and added anew"), "{words}");
+    assert!(words.contains("snapshot at index") && words.contains("removed and added again"), "{words}");
 }
 
 #[test]
@@ -331,7 +329,7 @@ fn old_snapshot_files_are_swept_at_start() {
     let disk = disk();
     drop(open(&disk));
     disk.create_dir(dirs::SNAPSHOTS).unwrap();
-    // Also of positions that were never reached: whoever sent them was not believed, or stopped half-way.
+    // This includes later indexes, from snapshots that were rejected or interrupted.
     for index in [0, 1 << 40] {
         for name in
             [boot::snapshot_path(index), boot::beside_path(index), format!("{}.3.part", boot::snapshot_path(index))]
@@ -341,7 +339,7 @@ fn old_snapshot_files_are_swept_at_start() {
     }
     disk.open(&format!("{}/db", dirs::SNAPSHOTS), OpenMode::Create).unwrap();
     drop(open(&disk));
-    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), ["db"], "what is not ours stays");
+    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), ["db"], "unrelated files remain");
 }
 
 fn remove_all(disk: &SimDisk, dir: &str) {
@@ -381,12 +379,12 @@ fn a_log_whose_store_is_gone_is_refused() {
 
 #[test]
 fn two_logs_of_different_times_are_refused() {
-    // The revision log of a member that went on, the write-ahead log of before.
+    // The revision log is newer than the write-ahead log.
     let disk = with_data();
     remove_all(&disk, dirs::LOG);
     Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
     let words = refusal(&disk);
-    assert!(words.contains("has applied index 7") && words.contains("removed and added anew"), "{words}");
+    assert!(words.contains("has applied index 7") && words.contains("removed and added again"), "{words}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Core alone, as stories: what it holds back, what it hands on and when.
+//! Tests of Core without disks or a Store: which outputs it produces, and when.
 
 mod desks;
 #[path = "core/lost_leaders.rs"]
@@ -10,7 +10,7 @@ use member::core::{Apply, Input, Promotion, Proposal, TurnedBack};
 use member::limits;
 use raft::{ConfState, Message, MessageKind, Role, Snapshot, SnapshotMeta};
 
-/// A leader of one.
+/// The leader of a single-member cluster.
 fn alone() -> Desk {
     let mut desk = Desk::new(1, &[1]);
     desk.step(Input::Campaign);
@@ -45,7 +45,7 @@ fn a_followers_proposals_go_to_the_leader_once() {
 }
 
 #[test]
-fn proposals_that_nobody_waits_for_any_more_are_turned_back() {
+fn timed_out_proposals_are_rejected() {
     let mut desk = Desk::new(1, &[1, 2, 3]);
     desk.propose(1);
     desk.ticks(HOLD_TICKS);
@@ -59,7 +59,7 @@ fn proposals_that_nobody_waits_for_any_more_are_turned_back() {
 }
 
 #[test]
-fn beyond_the_bound_the_newest_are_turned_back() {
+fn the_newest_proposals_beyond_the_limit_are_rejected() {
     let mut desk = Desk::new(1, &[1, 2, 3]);
     let bound = limits::HELD_PROPOSALS_MAX as u64;
     for id in 1..=bound + 3 {
@@ -80,38 +80,38 @@ fn snapshot(index: u64, voters: &[u64]) -> Message {
 }
 
 #[test]
-fn a_snapshot_that_is_not_taken_is_named_so_that_its_file_goes() {
+fn a_rejected_snapshot_is_reported_for_removal() {
     let mut desk = Desk::new(1, &[1, 2, 3]);
     desk.hold_store = true;
     desk.step(Input::Message(snapshot(40, &[1, 2, 3])));
-    assert_eq!((desk.applies.len(), &desk.unwanted_snapshots[..]), (1, &[][..]), "it is taken");
+    assert_eq!((desk.applies.len(), &desk.unwanted_snapshots[..]), (1, &[][..]), "accepted");
     desk.step(Input::Message(snapshot(40, &[1, 2, 3])));
-    assert!(desk.unwanted_snapshots.is_empty(), "a second receipt of what is being installed");
+    assert!(desk.unwanted_snapshots.is_empty(), "a copy of the snapshot being installed");
     desk.step(Input::Message(snapshot(39, &[1, 2, 3])));
-    assert_eq!(desk.unwanted_snapshots, [39], "of the past");
+    assert_eq!(desk.unwanted_snapshots, [39], "outdated");
     desk.step(Input::Message(snapshot(50, &[2, 3])));
     assert_eq!(desk.unwanted_snapshots, [39, 50], "it is not for this member");
     desk.step(Input::Message(Message { term: 4, ..snapshot(60, &[1, 2, 3]) }));
-    assert_eq!(desk.unwanted_snapshots, [39, 50, 60], "of a deposed leader");
+    assert_eq!(desk.unwanted_snapshots, [39, 50, 60], "from a deposed leader");
     desk.apply_one();
     desk.step(Input::Message(snapshot(40, &[1, 2, 3])));
     assert_eq!(desk.unwanted_snapshots, [39, 50, 60, 40], "installed already");
 }
 
-/// A large command each, so that few are many bytes.
+/// A proposal of `bytes` bytes.
 fn large(id: u64, bytes: usize) -> Proposal {
     Proposal { id, data: Bytes::from(vec![7; bytes]), only_in: None }
 }
 
 #[test]
-fn beyond_so_many_bytes_the_newest_are_turned_back() {
+fn the_newest_proposals_beyond_the_byte_limit_are_rejected() {
     let mut desk = Desk::new(1, &[1, 2, 3]);
     let half = limits::HELD_PROPOSAL_BYTES_MAX / 2;
     for id in 1..=3 {
         desk.step(Input::Propose(large(id, half)));
     }
     assert_eq!(desk.turned_back, [(3, TurnedBack::TooMany)]);
-    // What has gone makes room, and one may wait however large it is.
+    // Expired proposals free their space, and a single proposal may exceed the limit.
     desk.ticks(HOLD_TICKS + 1);
     assert_eq!(desk.core.status().held, 0);
     desk.step(Input::Propose(large(4, 3 * half)));
@@ -130,7 +130,7 @@ fn proposals_travel_in_messages_of_bounded_size() {
     office.at(2).settle();
     let forwards = office.at(2).sent.iter().filter(|message| message.kind == MessageKind::Prop);
     let counts: Vec<usize> = forwards.map(|message| message.entries.len()).collect();
-    assert_eq!(counts, [2, 1, 1, 2], "only what is larger than a message has one of its own");
+    assert_eq!(counts, [2, 1, 1, 2], "an oversized proposal gets its own message");
     office.deliver();
     office.ticks(1);
     assert!(office.desks.values().all(|desk| desk.applied.len() == office.desks[&2].applied.len()));
@@ -138,7 +138,7 @@ fn proposals_travel_in_messages_of_bounded_size() {
 }
 
 #[test]
-fn too_much_committed_and_not_applied_turns_proposals_away() {
+fn too_many_unapplied_entries_reject_proposals() {
     let mut desk = alone();
     desk.hold_store = true;
     // Each entry is committed and waits for the store.
@@ -151,12 +151,12 @@ fn too_much_committed_and_not_applied_turns_proposals_away() {
     desk.hold_store = false;
     desk.settle();
     desk.propose(10_000);
-    assert_eq!(desk.turned_back.len(), 1, "there is room again");
+    assert_eq!(desk.turned_back.len(), 1, "the limit is no longer exceeded");
     assert_eq!(desk.words().last(), Some(&"proposal 10000"));
 }
 
 #[test]
-fn too_many_bytes_committed_and_not_applied_turn_proposals_away() {
+fn too_many_unapplied_bytes_reject_proposals() {
     let mut desk = alone();
     desk.hold_store = true;
     let half = BACKLOG_BYTES as usize / 2;
@@ -169,7 +169,7 @@ fn too_many_bytes_committed_and_not_applied_turn_proposals_away() {
     desk.hold_store = false;
     desk.settle();
     desk.propose(5);
-    assert_eq!(desk.turned_back.len(), 1, "there is room again");
+    assert_eq!(desk.turned_back.len(), 1, "the limit is no longer exceeded");
     assert_eq!(desk.words().last(), Some(&"proposal 5"));
 }
 
@@ -191,7 +191,7 @@ fn a_follower_whose_store_is_behind_takes_no_more_entries_until_it_has_caught_up
     };
     let most = BACKLOG_BYTES as usize + 2 * half;
     assert!(waiting(&mut office) <= most, "{} bytes wait for the store", waiting(&mut office));
-    assert_eq!(office.at(2).applied.len(), office.at(1).applied.len(), "the others go on");
+    assert_eq!(office.at(2).applied.len(), office.at(1).applied.len(), "the others continue");
     office.at(3).hold_store = false;
     office.at(3).settle();
     office.ticks(20);
@@ -200,7 +200,7 @@ fn a_follower_whose_store_is_behind_takes_no_more_entries_until_it_has_caught_up
 }
 
 #[test]
-fn what_is_meant_for_one_term_is_not_proposed_in_another() {
+fn a_term_bound_proposal_is_rejected_in_another_term() {
     let mut desk = alone();
     let term = desk.term();
     let meant = |id, term| Input::Propose(Proposal { only_in: Some(term), ..proposal(id) });
@@ -212,13 +212,13 @@ fn what_is_meant_for_one_term_is_not_proposed_in_another() {
 }
 
 #[test]
-fn what_is_meant_for_a_term_is_never_forwarded_and_never_held() {
+fn a_term_bound_proposal_is_never_forwarded_or_held() {
     let mut office = Office::led(3);
     let term = office.at(1).term();
     let meant = |id| Input::Propose(Proposal { only_in: Some(term), ..proposal(id) });
     office.at(2).step(meant(1));
     office.deliver();
-    assert_eq!(office.at(2).turned_back, [(1, TurnedBack::NotLeader)], "a follower does not pass it on");
+    assert_eq!(office.at(2).turned_back, [(1, TurnedBack::NotLeader)], "a follower does not forward it");
     let mut lonely = Desk::new(1, &[1, 2, 3]);
     lonely.propose(5);
     lonely.step(meant(6));
@@ -227,9 +227,9 @@ fn what_is_meant_for_a_term_is_never_forwarded_and_never_held() {
 }
 
 #[test]
-fn what_comes_while_leadership_is_handed_over_waits_for_the_next_leader() {
+fn proposals_during_a_transfer_wait_for_the_next_leader() {
     let mut office = Office::led(3);
-    // Nobody hears of the transfer yet.
+    // The messages of the transfer are not delivered yet.
     office.at(1).step(Input::Transfer(2));
     office.at(1).propose(1);
     assert_eq!(office.at(1).turned_back, []);
@@ -243,7 +243,7 @@ fn what_comes_while_leadership_is_handed_over_waits_for_the_next_leader() {
 }
 
 #[test]
-fn what_waited_for_a_transfer_that_came_to_nothing_is_proposed() {
+fn queued_proposals_are_proposed_after_a_failed_transfer() {
     let mut office = Office::led(3);
     office.isolate(2);
     office.at(1).step(Input::Transfer(2));
@@ -264,9 +264,9 @@ fn what_waited_for_a_transfer_that_came_to_nothing_is_proposed() {
 }
 
 #[test]
-fn what_others_hand_on_while_leadership_is_handed_over_reaches_the_next_leader() {
+fn proposals_forwarded_during_a_transfer_reach_the_next_leader() {
     let mut office = Office::led(3);
-    // The one that shall lead hears of it only when the proposal is with the one that led.
+    // The target does not learn of the transfer before the proposal reaches the old leader.
     office.cut.push((1, 2));
     office.at(1).step(Input::Transfer(2));
     office.deliver();
@@ -277,7 +277,7 @@ fn what_others_hand_on_while_leadership_is_handed_over_reaches_the_next_leader()
     office.elect_another(1);
     office.heal();
     office.ticks(15);
-    // It was bound to the term of the leader that handed over, and is proposed again by the member that was asked.
+    // The proposal was bound to the old leader's term, so the member that received it retries it.
     assert_eq!(office.at(3).overtaken, [1]);
     office.at(3).propose(1);
     office.deliver();
@@ -293,7 +293,7 @@ fn a_deposed_leaders_revocations_are_dropped() {
     let term = office.at(1).term();
     office.isolate(1);
     office.elect_another(1);
-    // Member 1 still believes in itself: its entry is lost with its term.
+    // Member 1 still acts as the leader. The new term overwrites its entry.
     assert_eq!(office.at(1).role(), Role::Leader);
     office.at(1).step(Input::Propose(Proposal { only_in: Some(term), ..proposal(1) }));
     office.heal();
@@ -306,7 +306,7 @@ fn a_deposed_leaders_revocations_are_dropped() {
 }
 
 #[test]
-fn a_leader_does_not_hand_on_what_its_own_disk_does_not_hold() {
+fn a_leader_applies_only_entries_on_its_own_disk() {
     let mut desk = alone();
     desk.hold_log = true;
     desk.propose(1);
@@ -317,14 +317,14 @@ fn a_leader_does_not_hand_on_what_its_own_disk_does_not_hold() {
 }
 
 #[test]
-fn a_leader_with_a_slow_disk_commits_by_others_and_still_waits_for_its_own() {
+fn a_leader_with_a_slow_disk_commits_through_followers_but_waits_to_apply() {
     let mut office = Office::led(3);
     office.at(1).hold_log = true;
     office.at(1).propose(1);
     office.deliver();
     office.ticks(1);
     let desk = office.at(1);
-    assert!(desk.core.status().commit > desk.core.status().applied, "the others made it committed");
+    assert!(desk.core.status().commit > desk.core.status().applied, "the followers form a quorum");
     assert_eq!(desk.words(), [""; 0], "but this disk does not hold it");
     assert_eq!(office.at(2).words(), ["proposal 1"]);
     let desk = office.at(1);
@@ -333,7 +333,7 @@ fn a_leader_with_a_slow_disk_commits_by_others_and_still_waits_for_its_own() {
     assert_eq!(desk.words(), ["proposal 1"]);
 }
 
-/// How many entries there are in each batch when proposals of so many bytes have waited for the disk.
+/// Returns the batch sizes after `count` proposals of `bytes` bytes have waited for the disk.
 fn batches(count: u64, bytes: usize) -> Vec<usize> {
     let mut desk = alone();
     desk.hold_store = true;
@@ -356,17 +356,17 @@ fn batches(count: u64, bytes: usize) -> Vec<usize> {
 }
 
 #[test]
-fn large_backlogs_are_handed_on_in_bounded_batches() {
+fn large_backlogs_are_applied_in_bounded_batches() {
     let most = limits::APPLY_BATCH_MAX;
     assert_eq!(batches(most as u64 + 10, 0), [most, 10]);
-    // By their bytes too; one goes, however large it is.
+    // Batches are also limited in bytes, but hold at least one entry.
     let bytes = limits::APPLY_BATCH_BYTES_MAX;
     assert_eq!(batches(10, bytes / 4), [4, 4, 2]);
     assert_eq!(batches(3, bytes + 1), [1, 1, 1]);
 }
 
 #[test]
-fn reads_asked_together_share_one_round() {
+fn concurrent_reads_share_one_round() {
     let mut office = Office::led(3);
     office.delivered.clear();
     for id in 1..=50 {
@@ -380,7 +380,7 @@ fn reads_asked_together_share_one_round() {
 }
 
 #[test]
-fn a_followers_reads_travel_as_one_question() {
+fn a_followers_reads_share_one_read_index_request() {
     let mut office = Office::led(3);
     for id in 1..=20 {
         office.at(3).core.step(Input::Read(id));
@@ -418,17 +418,17 @@ fn reads_wait_for_a_leader_and_are_answered_when_one_appears() {
     office.campaign(1);
     office.ticks(1);
     assert_eq!(office.at(2).reads, [1]);
-    assert_eq!(office.at(2).failed_reads, [], "the new leader is no reason to turn it back");
+    assert_eq!(office.at(2).failed_reads, [], "a new leader does not fail the read");
 }
 
 #[test]
-fn an_unanswered_round_is_asked_again_under_another_number() {
+fn an_unconfirmed_round_is_retried_under_another_number() {
     let mut office = Office::led(3);
     office.cut.push((2, 1));
     office.at(2).read(1);
     office.deliver();
     office.ticks(RETRY_TICKS + 1);
-    assert_eq!(office.at(2).reads, [0; 0], "the question was lost");
+    assert_eq!(office.at(2).reads, [0; 0], "the request was lost");
     let asked = |office: &mut Office| -> Vec<Bytes> {
         let of =
             |message: &raft::Message| (message.kind == MessageKind::ReadIndex).then(|| message.entries[0].data.clone());
@@ -450,10 +450,10 @@ fn an_unanswered_round_is_asked_again_under_another_number() {
 }
 
 #[test]
-fn a_late_answer_to_an_earlier_round_answers_nothing() {
+fn a_late_response_to_an_earlier_round_confirms_nothing() {
     let mut office = Office::led(3);
     office.at(2).read(1);
-    // The question arrives, the answer is delayed.
+    // The request arrives, but the response is delayed.
     let question = std::mem::take(&mut office.at(2).sent);
     for message in question {
         office.at(1).step(Input::Message(message));
@@ -484,7 +484,7 @@ fn a_late_answer_to_an_earlier_round_answers_nothing() {
 }
 
 #[test]
-fn reads_of_rounds_under_way_are_asked_of_the_next_leader() {
+fn reads_in_flight_are_retried_with_the_next_leader() {
     let mut office = Office::led(3);
     office.cut.push((1, 3));
     office.at(3).read(1);
@@ -499,7 +499,7 @@ fn reads_of_rounds_under_way_are_asked_of_the_next_leader() {
 }
 
 #[test]
-fn reads_that_nobody_waits_for_any_more_are_turned_back() {
+fn timed_out_reads_are_rejected() {
     let mut desk = Desk::new(1, &[1, 2, 3]);
     desk.read(1);
     desk.ticks(HOLD_TICKS);
@@ -508,10 +508,10 @@ fn reads_that_nobody_waits_for_any_more_are_turned_back() {
     assert_eq!(desk.failed_reads, [(1, TurnedBack::NoLeader)]);
 }
 
-/// Store may stand still, on a full disk for example: a read that it holds up is given up like any other, and what needs no
-/// more than is applied is served.
+/// Store may stall, for example on a full disk. A read that waits for it times out, and a read whose index is applied
+/// is served.
 #[test]
-fn reads_that_the_store_holds_up_are_turned_back() {
+fn reads_that_wait_for_a_stalled_store_time_out() {
     let mut desk = alone();
     desk.read(1);
     assert_eq!(desk.reads, [1]);
@@ -523,7 +523,7 @@ fn reads_that_the_store_holds_up_are_turned_back() {
     assert_eq!(desk.failed_reads, []);
     desk.ticks(1);
     assert_eq!(desk.failed_reads, [(2, TurnedBack::NotApplied)]);
-    assert!(!desk.core.waits_for_applied(), "nothing is remembered of it");
+    assert!(!desk.core.waits_for_applied(), "the read leaves no state");
     desk.read(3);
     desk.hold_store = false;
     desk.settle();
@@ -541,14 +541,14 @@ fn a_leader_without_a_quorum_answers_no_read() {
 }
 
 #[test]
-fn the_log_forgets_only_what_the_store_holds_durably() {
+fn the_log_releases_only_entries_that_are_durable_in_the_store() {
     let mut desk = alone();
     for id in 1..=200 {
         desk.propose(id);
     }
     assert_eq!(desk.releases, [0; 0], "the store has synced nothing");
     desk.step(Input::Synced(60));
-    let released = *desk.releases.last().expect("something may go");
+    let released = *desk.releases.last().expect("some entries are released");
     assert!(released <= 60 && released > 50, "{released}");
     desk.step(Input::Synced(150));
     let released = *desk.releases.last().unwrap();
@@ -561,7 +561,7 @@ fn the_log_forgets_only_what_the_store_holds_durably() {
 }
 
 #[test]
-fn large_entries_are_forgotten_by_their_bytes() {
+fn large_entries_are_released_by_the_byte_limit() {
     let mut desk = alone();
     let size = limits::TAIL_BYTES_MAX / 8;
     let large = Bytes::from(vec![0; size as usize]);
@@ -573,7 +573,7 @@ fn large_entries_are_forgotten_by_their_bytes() {
     let released = *desk.releases.last().expect("fewer than the count, but too many bytes");
     let kept = desk.core.status().applied - released;
     assert!(kept * size <= limits::TAIL_BYTES_MAX, "{kept} kept");
-    assert!(kept >= 7, "{kept} kept: no more goes than must");
+    assert!(kept >= 7, "{kept} kept: only the excess is released");
 }
 
 #[test]
@@ -585,14 +585,14 @@ fn applied_never_goes_back() {
 }
 
 #[test]
-#[should_panic(expected = "never handed on")]
-fn nothing_is_applied_that_was_not_handed_on() {
+#[should_panic(expected = "never passed to Store")]
+fn an_entry_that_was_not_passed_to_store_cannot_be_applied() {
     let mut desk = alone();
     desk.core.step(Input::Applied(member::core::Applied { index: 99, changes: Vec::new() }));
 }
 
 #[test]
-fn a_malformed_message_harms_nobody() {
+fn a_malformed_message_is_harmless() {
     let mut office = Office::led(3);
     use MessageKind::{AppResp, HeartbeatResp, Hup, Prop, ReadIndexResp, Snap, Unreachable, VoteResp};
     for kind in [AppResp, HeartbeatResp, Hup, Prop, ReadIndexResp, Snap, Unreachable, VoteResp] {
@@ -610,7 +610,7 @@ fn a_malformed_message_harms_nobody() {
             office.at(1).step(Input::Message(message));
         }
     }
-    // Each is told, but for answers of those who may just have left.
+    // Each message is reported, except for responses from members that may just have been removed.
     let told = |desk: &Desk| desk.strange.iter().map(|strange| strange.kind).collect::<Vec<_>>();
     assert_eq!(told(&office.desks[&1]), [Hup, Prop, Unreachable]);
     assert_eq!(told(&office.desks[&2]), [Hup, Prop, Snap, Unreachable]);
@@ -620,9 +620,9 @@ fn a_malformed_message_harms_nobody() {
     assert!(office.desks.values().all(|desk| desk.words() == ["proposal 1"]));
 }
 
-/// What cannot be true is told with its reason, only so often in a round, and ends nothing.
+/// A contradictory message is reported with its reason, up to a limit per round. The member keeps working.
 #[test]
-fn a_contradiction_is_told_and_harms_nobody() {
+fn a_contradictory_message_is_reported_and_harmless() {
     let mut office = Office::led(3);
     let term = office.at(1).term();
     for _ in 0..100 {
@@ -642,9 +642,9 @@ fn a_contradiction_is_told_and_harms_nobody() {
     assert!(office.desks.values().all(|desk| desk.words() == ["proposal 1"]));
 }
 
-/// Their clients then ask the new leader: the disk of this member may hang for long.
+/// Their clients then retry at the new leader, because this member's disk may stall for a long time.
 #[test]
-fn reads_for_a_leader_are_turned_back_as_soon_as_another_leads() {
+fn leader_only_reads_are_rejected_when_leadership_is_lost() {
     let mut office = Office::led(3);
     office.at(2).step(Input::ReadAsLeader(1));
     assert_eq!(office.at(2).failed_reads, [(1, TurnedBack::NotLeader)], "a follower does not ask the leader");
@@ -664,9 +664,9 @@ fn reads_for_a_leader_are_turned_back_as_soon_as_another_leads() {
     assert_eq!(office.at(1).reads, [3]);
 }
 
-/// Raft forgets whom it has heard once in an election timeout: that must not meet the moment of handing over again and again.
+/// Raft resets the activity of peers once per election timeout. That reset must not prevent the transfer repeatedly.
 #[test]
-fn a_leader_whose_disk_stands_still_hands_over_whenever_that_begins() {
+fn a_leader_with_a_stalled_disk_transfers_leadership_at_any_tick() {
     for moment in 0..10 {
         let mut office = Office::led(3);
         office.ticks(10 + moment);
@@ -679,7 +679,7 @@ fn a_leader_whose_disk_stands_still_hands_over_whenever_that_begins() {
 }
 
 #[test]
-fn a_leader_whose_disk_stands_still_ends_no_lease() {
+fn a_leader_with_a_stalled_disk_revokes_no_lease() {
     let mut office = Office::led(3);
     let term = office.at(1).term();
     let meant = |id| Input::Propose(Proposal { only_in: Some(term), ..proposal(id) });
@@ -698,7 +698,7 @@ fn a_leader_whose_disk_stands_still_ends_no_lease() {
     assert_eq!(office.at(1).words(), ["proposal 1", "proposal 3", "proposal 4"]);
 }
 
-/// As etcd's: nine tenths of what the leader has will do.
+/// As in etcd, 90 % of the leader's log is enough.
 #[test]
 fn a_learner_is_promoted_when_it_has_nearly_everything() {
     let mut office = Office::led(3);
@@ -725,9 +725,9 @@ fn a_learner_is_promoted_when_it_has_nearly_everything() {
     assert!(entries.into_iter().any(|entry| entry.kind.is_change() && entry.data == "a change"));
 }
 
-/// Raft takes one at a time, and would forget the others.
+/// Raft accepts one change at a time and would drop the others.
 #[test]
-fn changes_of_the_members_wait_for_the_one_in_progress() {
+fn membership_changes_wait_for_the_one_in_progress() {
     let mut office = Office::led(3);
     let change = |id: u64| Input::ProposeChange(id, raft::EntryKind::ConfChange, Bytes::from(format!("change {id}")));
     office.at(1).hold_store = true;
@@ -744,7 +744,7 @@ fn changes_of_the_members_wait_for_the_one_in_progress() {
         assert_eq!(desk.words(), ["change 1", "change 2", "change 3"]);
     }
 
-    // Without a leader they wait like any proposal, and are turned back like one.
+    // Without a leader, changes wait and time out like other proposals.
     office.isolate(3);
     office.ticks(25);
     office.at(3).step(change(4));
@@ -753,9 +753,9 @@ fn changes_of_the_members_wait_for_the_one_in_progress() {
     assert_eq!(office.at(3).turned_back, [(4, TurnedBack::NoLeader)]);
 }
 
-/// Two removals that were both harmless when they were asked for could take the majority away together.
+/// Two removals that were each safe when requested can together lose the quorum.
 #[test]
-fn a_change_that_has_waited_is_made_only_while_enough_voters_answer() {
+fn a_queued_change_is_proposed_only_with_enough_active_voters() {
     use prost::Message as _;
     use proto::raftpb::{ConfChange, ConfChangeType};
     let mut office = Office::led(3);
@@ -774,7 +774,7 @@ fn a_change_that_has_waited_is_made_only_while_enough_voters_answer() {
     office.at(1).settle();
     office.deliver();
     office.ticks(3);
-    assert_eq!(office.at(1).words(), ["first"], "member 1 would be alone of two");
+    assert_eq!(office.at(1).words(), ["first"], "only one of two voters would be active");
     office.heal();
     office.ticks(15);
     assert_eq!(office.at(1).words().len(), 2, "enough voters answer again");

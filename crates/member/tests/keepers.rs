@@ -1,9 +1,9 @@
-//! Keepers of several members over one log, with leaders that change at any moment: no lease ends before what a client was
-//! promised, with checkpoints and without.
+//! Runs the Keepers of several members on one log, with random leader changes. No lease may expire before the time
+//! promised to its client, with or without checkpoints.
 //!
-//! The log is what raft gives: entries in one order, each member applies them in turn and lags as chance has it. What a
-//! leader proposes may be lost, and may still get in after its term is over. A renewal is asked for after a read round, so
-//! the leader is the leader, and what is in the log by then has been applied there.
+//! The log models raft: all members apply the same entries in order, with random lag. A leader's proposals may be lost,
+//! or may be committed after its term. A renewal follows a read round, so it runs on the current leader after all
+//! committed entries are applied.
 
 use member::keeper::{Granted, Keeper, Renewal};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ enum Entry {
     Checkpoint(LeaseId, i64),
 }
 
-/// Chance from a seed.
+/// A seeded random number generator.
 struct Chance(u64);
 
 impl Chance {
@@ -116,20 +116,20 @@ impl Cluster {
         }
     }
 
-    /// One proposal gets into the log, whoever made it.
+    /// Commits the oldest proposal.
     fn commit(&mut self) {
         if self.proposed.is_empty() {
             return;
         }
-        // Of one leader they keep their order.
+        // The proposals of one leader keep their order.
         let entry = self.proposed.remove(0);
         match entry {
             Entry::Revoke(id) if self.promised.contains_key(&id) => {
                 let (until, ttl) = self.promised[&id];
                 assert!(self.now >= until, "lease {id} ends at {}, and was promised to live until {until}", self.now);
                 self.counts.ended += 1;
-                // Granted or renewed before the last change of leader, and less than its whole time lived since: that is
-                // only possible with a checkpoint.
+                // Count leases from before the last leader change that expire less than a full TTL after it. Only a
+                // checkpoint allows that.
                 let whole = ttl as u64 * 1_000;
                 let is_older = until - whole < self.changed;
                 self.counts.shortened += u32::from(is_older && self.now < self.changed + whole);
@@ -146,7 +146,7 @@ impl Cluster {
         self.counts.leaders += 1;
         self.keepers[self.leader].follow();
         self.waiting.clear();
-        // What was proposed is lost, or gets in before anything of the next term.
+        // Pending proposals are lost, or committed before any entry of the next term.
         while !self.proposed.is_empty() {
             if self.chance.one_in(2) {
                 self.commit();
@@ -161,7 +161,7 @@ impl Cluster {
             self.apply(self.leader, self.log.len());
         }
         if self.chance.one_in(3) {
-            // It was away, and has its leases from the store.
+            // The member has restarted and loads its leases from the store.
             let (mut leases, upto) = (BTreeMap::new(), self.applied[self.leader]);
             for entry in &self.log[..upto] {
                 match *entry {
@@ -225,7 +225,7 @@ impl Cluster {
                 if let Some((term, due)) = keeper.due_checkpoints(self.now) {
                     assert_eq!(term, self.term);
                     self.proposed.extend(due.iter().map(|&(id, seconds)| Entry::Checkpoint(id, seconds)));
-                    // A renewal beside a checkpoint, and a change of leader soon after: the hardest case.
+                    // The hardest case: a renewal concurrent with a checkpoint, followed by a leader change.
                     if self.chance.one_in(2) {
                         self.keep_alive(due[0].0);
                     }
@@ -261,14 +261,14 @@ fn run(seeds: std::ops::Range<u64>, interval: Option<u64>) -> Counts {
 #[test]
 fn no_lease_ends_early_with_checkpoints() {
     let counts = run(0..60, Some(1_000));
-    assert!(counts.renewed > 1_000 && counts.ended > 1_000 && counts.leaders > 100, "it was worth looking");
-    assert!(counts.waited > 500, "renewals took checkpoints back: {}", counts.waited);
-    assert!(counts.shortened > 100, "leases need not begin anew: {}", counts.shortened);
+    assert!(counts.renewed > 1_000 && counts.ended > 1_000 && counts.leaders > 100, "too few cases are covered");
+    assert!(counts.waited > 500, "renewals cleared checkpoints: {}", counts.waited);
+    assert!(counts.shortened > 100, "checkpoints shortened leases: {}", counts.shortened);
 }
 
 #[test]
 fn no_lease_ends_early_without_checkpoints() {
     let counts = run(100..140, None);
-    assert!(counts.renewed > 1_000 && counts.ended > 500 && counts.leaders > 100, "it was worth looking");
+    assert!(counts.renewed > 1_000 && counts.ended > 500 && counts.leaders > 100, "too few cases are covered");
     assert_eq!((counts.waited, counts.shortened), (0, 0));
 }

@@ -1,5 +1,4 @@
-//! The write-ahead log as stories: what was synced is there, what was torn is
-//! cut, what was damaged is named.
+//! Tests of the write-ahead log: synced data survives, a torn tail is truncated, and corruption is reported.
 
 use bytes::Bytes;
 use disk::{Disk, SegmentReader, SegmentWriter, SimDisk, SimFaults, Standing};
@@ -35,7 +34,7 @@ fn run(first: u64, last: u64, term: u64) -> Append {
 }
 
 fn create(disk: &SimDisk) -> Log<SimDisk> {
-    Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES).expect("an empty disk takes a log")
+    Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES).expect("the log is created")
 }
 
 fn reopen(disk: &SimDisk) -> (Log<SimDisk>, Recovered) {
@@ -47,7 +46,7 @@ fn indexes(recovered: &Recovered) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn what_was_appended_comes_back_with_its_owner_and_hard_state() {
+fn entries_identity_and_hard_state_are_recovered() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     let mark = log.append(&[run(1, 3, 1), run(4, 5, 2)]).unwrap();
@@ -63,7 +62,7 @@ fn what_was_appended_comes_back_with_its_owner_and_hard_state() {
 }
 
 #[test]
-fn a_new_leader_overwrites_what_was_never_committed() {
+fn a_new_leader_overwrites_uncommitted_entries() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 6, 1)]).unwrap();
@@ -74,7 +73,7 @@ fn a_new_leader_overwrites_what_was_never_committed() {
 }
 
 #[test]
-fn a_snapshot_starts_the_log_anew() {
+fn a_snapshot_resets_the_log() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 4, 1)]).unwrap();
@@ -88,7 +87,7 @@ fn a_snapshot_starts_the_log_anew() {
 }
 
 #[test]
-fn released_segments_are_gone_and_the_rest_knows_where_it_begins() {
+fn released_segments_are_removed_and_the_base_is_recovered() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     for index in 1..=400 {
@@ -109,7 +108,7 @@ fn released_segments_are_gone_and_the_rest_knows_where_it_begins() {
 }
 
 #[test]
-fn an_overwrite_across_released_segments_keeps_its_place() {
+fn an_overwrite_across_released_segments_is_recovered() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 200, 1)]).unwrap();
@@ -124,8 +123,8 @@ fn an_overwrite_across_released_segments_keeps_its_place() {
 }
 
 #[test]
-fn a_crash_at_any_operation_keeps_what_was_acknowledged() {
-    // First count the operations of the whole story, then die at each of them.
+fn a_crash_at_any_operation_keeps_acknowledged_entries() {
+    // Count the disk operations of the workload, then crash at each of them.
     let story = |disk: &SimDisk, acknowledged: &mut u64| -> Result<(), member::Fault> {
         let mut log = Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES)?;
         for index in 1..=60 {
@@ -147,23 +146,23 @@ fn a_crash_at_any_operation_keeps_what_was_acknowledged() {
         assert!(story(&disk, &mut acknowledged).is_err(), "the disk died at {dies_at}");
         let disk = disk.restart();
         if !Log::exists(&disk, DIR).unwrap() {
-            assert_eq!(acknowledged, 0, "a log that answered has not vanished (died at {dies_at})");
+            assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (died at {dies_at})");
             continue;
         }
         let (mut log, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES)
             .unwrap_or_else(|fault| panic!("died at {dies_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
         assert!(last >= acknowledged, "died at {dies_at}: {acknowledged} were acknowledged, {last} are there");
-        assert!(last <= acknowledged + 1, "died at {dies_at}: {last} entries, {acknowledged} acknowledged: invented");
+        assert!(last <= acknowledged + 1, "died at {dies_at}: {last} entries, {acknowledged} acknowledged");
         log.append(&[run(last + 1, last + 1, 1)]).unwrap();
         drop(log);
         let (_, again) = reopen(&disk);
-        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {dies_at}: goes on after");
+        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {dies_at}: appending continues");
     }
 }
 
 #[test]
-fn a_flipped_bit_in_a_closed_segment_is_named_with_file_and_offset() {
+fn a_flipped_bit_in_a_closed_segment_is_reported_with_file_and_offset() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     for index in 1..=200 {
@@ -172,12 +171,12 @@ fn a_flipped_bit_in_a_closed_segment_is_named_with_file_and_offset() {
     drop(log);
     let path = format!("{DIR}/{}", disk.list(DIR).unwrap()[0]);
     disk.flip_bit(&path, 700, 4).unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("damage is not passed over").to_string();
+    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("corruption is detected").to_string();
     assert!(words.contains(&path) && words.contains("corrupt at offset"), "{words}");
 }
 
 #[test]
-fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
+fn an_append_to_a_full_disk_fails_and_can_be_retried() {
     for over_quota in [false, true] {
         let faults = SimFaults { capacity_bytes: Some(3_000), over_quota, ..SimFaults::default() };
         let disk = SimDisk::new(3, faults);
@@ -192,14 +191,14 @@ fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
         assert!(refused.is_full(), "{refused}");
         assert!(written > 0);
         disk.set_faults(SimFaults::default());
-        log.append(&[run(written + 1, written + 1, 1)]).expect("the same batch again, now with room");
+        log.append(&[run(written + 1, written + 1, 1)]).expect("the retry succeeds with free space");
         drop(log);
         let (_, recovered) = reopen(&disk);
         assert_eq!(recovered.entries.len() as u64, written + 1, "each entry once");
     }
 }
 
-/// The next segment cannot even be created: the open one grows on, and gets its successor when there is room.
+/// If the next segment cannot be created, the open one keeps growing until there is free space.
 #[test]
 fn a_segment_that_cannot_be_created_is_made_later() {
     let disk = quiet_disk();
@@ -209,8 +208,8 @@ fn a_segment_that_cannot_be_created_is_made_later() {
         log.append(&[run(index, index, 1)]).unwrap();
     }
     assert_eq!(disk.list(DIR).unwrap().len(), 1);
-    assert!(disk.stats().no_space > 0, "the change of segments was tried in vain");
-    // Not for ever: offsets end at 4 GiB.
+    assert!(disk.stats().no_space > 0, "creating the next segment failed");
+    // The growth is limited, because offsets end at 4 GiB.
     let mut next = 301;
     let refused = loop {
         match log.append(&[run(next, next, 1)]) {
@@ -221,7 +220,7 @@ fn a_segment_that_cannot_be_created_is_made_later() {
     assert!(refused.is_full(), "{refused}");
     assert!((300..2_000).contains(&next), "{next}");
     disk.set_faults(SimFaults::default());
-    log.append(&[run(next, next, 1)]).expect("the same batch again, now with room");
+    log.append(&[run(next, next, 1)]).expect("the retry succeeds with free space");
     assert_eq!(disk.list(DIR).unwrap().len(), 2);
     drop(log);
     assert_eq!(reopen(&disk).1.entries.len() as u64, next);
@@ -238,7 +237,7 @@ fn a_missing_segment_between_others_is_corruption() {
     let names = disk.list(DIR).unwrap();
     assert!(names.len() > 3);
     disk.remove(&format!("{DIR}/{}", names[1])).unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a hole is not passed over").to_string();
+    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("the gap is detected").to_string();
     assert!(words.contains(&names[1]), "{words}");
 }
 
@@ -250,7 +249,7 @@ fn a_loss_of_power_while_segments_are_released_leaves_no_hole() {
         for index in 1..=400 {
             log.append(&[run(index, index, 1)]).unwrap();
         }
-        // Dies while it removes, or right after.
+        // Crash during the removal or right after it.
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + seed % 12), ..SimFaults::default() });
         let _ = log.release(350);
         disk.kill();
@@ -259,9 +258,9 @@ fn a_loss_of_power_while_segments_are_released_leaves_no_hole() {
     }
 }
 
-/// Found by the fuzz target `wal_frames`: a frame is whole, but what it says cannot be.
+/// Found by the fuzz target `wal_frames`: a frame with a valid checksum and impossible contents.
 #[test]
-fn a_term_that_falls_is_corruption_with_file_and_offset() {
+fn a_decreasing_term_is_reported_with_file_and_offset() {
     let disk = quiet_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 2, 5)]).unwrap();
@@ -283,6 +282,6 @@ fn a_term_that_falls_is_corruption_with_file_and_offset() {
         writer.append(&[(kind, &[&body])]).unwrap();
     }
     writer.sync().unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a term that falls is not taken").to_string();
-    assert!(words.contains(&path) && words.contains("entry 2 of term 4 behind one of term 5"), "{words}");
+    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a decreasing term is rejected").to_string();
+    assert!(words.contains(&path) && words.contains("entry 2 of term 4 after one of term 5"), "{words}");
 }

@@ -1,4 +1,4 @@
-//! Chance, split into streams: a new fault does not change what clients ask.
+//! Separate random streams, so that adding a fault does not change the clients' requests.
 
 use fastrand::Rng;
 
@@ -7,11 +7,11 @@ use fastrand::Rng;
 pub struct Chances {
     /// Delays and losses.
     pub net: Rng,
-    /// How long disks take.
+    /// Disk latencies.
     pub disk: Rng,
-    /// What clients ask.
+    /// Client requests.
     pub load: Rng,
-    /// What goes wrong and when.
+    /// Faults and their times.
     pub faults: Rng,
     /// Seeds of members and their disks.
     pub births: Rng,
@@ -25,12 +25,12 @@ impl Chances {
     }
 }
 
-/// Whether something with this probability happens now.
+/// Returns true with the given probability.
 pub fn happens(rng: &mut Rng, probability: f64) -> bool {
     rng.f64() < probability
 }
 
-/// A time between two, with a long tail now and then.
+/// Returns a random duration in the range. One in 64 is eight times longer, to model tail latency.
 pub fn between(rng: &mut Rng, least: u64, most: u64) -> u64 {
     let base = rng.u64(least..=most);
     if rng.u8(..) < 4 { base * 8 } else { base }

@@ -1,4 +1,4 @@
-//! The promises, one file each, over the record of a run.
+//! The checkers, one file per guarantee. They inspect the record of a run.
 
 pub mod agree;
 pub mod answers;
@@ -23,7 +23,7 @@ use store::{Entry, EntryKind, Refusal, View};
 /// Checks everything.
 ///
 /// # Panics
-/// When a promise is broken; the words say which.
+/// If a guarantee is violated. The message names it.
 pub fn all(record: &Record, views: Vec<View<SimDisk>>) {
     agree::check(&views);
     for (expected, &index) in (record.begins_with.0 + 1..).zip(record.committed.keys()) {
@@ -33,11 +33,11 @@ pub fn all(record: &Record, views: Vec<View<SimDisk>>) {
     agree::with_model(&views, &model);
 }
 
-/// Checks that nothing false was ever said, which is all that can be checked of a cluster that has lost too much to come to
-/// rest. What the committed log comes to.
+/// Checks that all responses were correct, and returns the model after the committed log. Nothing more can be checked
+/// in a cluster that cannot recover.
 ///
 /// # Panics
-/// When a promise is broken.
+/// If a guarantee is violated.
 pub fn said(record: &Record) -> Model {
     let (index, mut model) = record.begins_with.clone();
     let mut reads = reads::Reads::new(record);
@@ -56,7 +56,7 @@ pub fn said(record: &Record) -> Model {
     model
 }
 
-/// What the committed log comes to at an index.
+/// Returns the model after the committed log up to `index`.
 pub fn upto(record: &Record, index: u64) -> Model {
     let (_, mut model) = record.begins_with.clone();
     for entry in record.committed.range(..=index).map(|(_, entry)| entry) {
@@ -65,11 +65,11 @@ pub fn upto(record: &Record, index: u64) -> Model {
     model
 }
 
-/// Checks a cluster that may have lost too much: nothing false was ever said, and each member that runs holds what the
-/// committed log says up to where it is, or says that it cannot read it.
+/// Checks a cluster that may be unable to recover. All responses must be correct. Each running member must match the
+/// model at its applied index, or fail the read.
 ///
 /// # Panics
-/// When a promise is broken.
+/// If a guarantee is violated.
 pub fn served(record: &Record, views: Vec<View<SimDisk>>) {
     said(record);
     let mut waiting: BTreeMap<u64, Vec<View<SimDisk>>> = BTreeMap::new();
@@ -81,16 +81,15 @@ pub fn served(record: &Record, views: Vec<View<SimDisk>>) {
             agree::so_far(&view, &model);
         }
     }
-    assert!(waiting.keys().all(|index| *index == 0), "members stand at what nobody committed: {:?}", waiting.keys());
+    assert!(waiting.keys().all(|index| *index == 0), "members have applied uncommitted indexes: {:?}", waiting.keys());
 }
 
-/// What a committed entry does to the model; its request id and answer, if it
-/// is a command.
+/// Applies a committed entry to the model. Returns its request id and response, if it is a command.
 fn carry_out(record: &Record, model: &mut Model, entry: &Entry) -> Option<(u64, Result<Said, Refusal>)> {
     if entry.kind != EntryKind::Normal || entry.data.is_empty() {
         return None;
     }
-    let request = InternalRaftRequest::decode(entry.data.clone()).expect("the load proposes what decodes");
+    let request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
     let id = request.header.as_ref().map_or(0, |header| header.id);
     ends::check(&record.ends, model, id, &request);
     Some((id, model.apply(&request)))

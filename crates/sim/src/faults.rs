@@ -1,116 +1,116 @@
-//! What goes wrong, and when: drawn per run, so that each seed has its own mix.
+//! The kinds of faults and their schedule. Each seed draws its own mix.
 
 use crate::chance::between;
 use crate::time::Micros;
 use fastrand::Rng;
 
-/// One thing going wrong.
+/// One fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// The machine of a member loses power now.
     PowerLoss(usize),
     /// The machine of a member loses power at one of its next disk operations.
     PowerLossSoon(usize, u64),
-    /// The process of a member is killed; its machine lives.
+    /// The process of a member is killed. Its machine keeps running.
     Kill(usize),
     /// All machines lose power at once.
     AllPowerLoss,
-    /// The network falls into two.
+    /// The network splits into two partitions.
     Split(Vec<usize>),
-    /// One direction between two members carries nothing.
+    /// One direction between two members drops all messages.
     OneWay(usize, usize),
-    /// The network is whole again.
+    /// All network faults end.
     Heal,
-    /// A member does nothing for a while, as a stopped process.
+    /// A member's process is suspended for this time.
     Pause(usize, Micros),
     /// The log of a member takes much longer for a while.
     SlowDisk(usize, Micros),
-    /// Applying takes much longer for a while: what is committed piles up.
+    /// Applying is slow for this time, so committed entries accumulate.
     SlowStore(usize, Micros),
-    /// A member hears nobody and nobody hears it.
+    /// A member is cut off from all peers.
     Isolate(usize),
     /// The next syncs or writes of a member's disk fail; its process must end.
     BadDisk(usize),
-    /// A member is asked to lead.
+    /// Leadership is transferred to this member.
     Transfer(usize),
-    /// The process dies before or after one of the next things it gives out.
+    /// The process is killed at its n-th next output.
     KillSoon(usize, u32),
-    /// The link between two members comes and goes so many times.
+    /// The link between two members goes down or up this many times.
     Flap(usize, usize, u32),
-    /// What one member sends another arrives only after so long.
+    /// Messages from one member to another are held back for this time.
     Clog(usize, usize, Micros),
-    /// Connections between two members break: what is on its way is lost.
+    /// The connections between two members are reset. Messages in flight are lost.
     Reset(usize, usize),
-    /// Everything the disk is asked takes until then.
+    /// The disk completes no operation for this time.
     Stall(usize, Micros),
-    /// No room for another byte for so long.
+    /// The disk is full for this time.
     FullDisk(usize, Micros),
     /// Reads of the disk fail now and then; the process must end.
     BadReads(usize),
-    /// Clients reach a member no more for so long; answers are lost.
+    /// Clients cannot reach a member for this time. Responses are lost.
     ClientsCut(usize, Micros),
-    /// A process is asked to end, and does so in order.
+    /// A process shuts down gracefully.
     Stop(usize),
-    /// From now on a tick takes so long.
+    /// From now on a member's tick has this length.
     ClockDrift(usize, Micros),
-    /// A member's clock stands still for so long; messages still come.
+    /// A member's clock stops for this time. Messages still arrive.
     ClockFrozen(usize, Micros),
     /// The disk is lost with all that is on it; the member is replaced.
     DiskLost(usize),
-    /// Bits turn in what is written, until the member is replaced.
+    /// Bits flip in written data until the member is replaced.
     BitFlips(usize),
-    /// Writes land elsewhere, until the member is replaced.
+    /// Writes go to wrong offsets until the member is replaced.
     Misdirected(usize),
-    /// The NOSPACE alarm is raised, or taken back.
+    /// The NOSPACE alarm is raised or cleared.
     Alarm(usize, bool),
     /// The machine loses power right after the member has given its next vote.
     PowerLossAtVote(usize),
-    /// All links are slow for so long: a message takes up to half a second.
+    /// All links add up to half a second of delay for this time.
     SlowNetwork(Micros),
-    /// A member answers its clients, but no answer arrives for so long.
+    /// A member's responses to clients are lost for this time.
     AnswersLost(usize, Micros),
-    /// A process ends again so many times, each soon after its start.
+    /// A process crashes this many more times, each soon after its start.
     CrashLoop(usize, u32),
-    /// All members but one stand still for so long.
+    /// All members but one are suspended for this time.
     PauseOthers(usize, Micros),
-    /// The machine of whoever leads loses power.
+    /// The leader's machine loses power.
     LeaderPowerLoss,
-    /// Sectors are read as they once were, until the member is replaced.
+    /// Reads return stale sectors until the member is replaced.
     StaleReads(usize),
-    /// Reads bring what lies elsewhere, until the member is replaced.
+    /// Reads return data from wrong offsets until the member is replaced.
     MisdirectedReads(usize),
     /// Each member reaches its two neighbours only.
     Ring,
     /// Two halves, and one member that reaches both.
     Bridge(usize),
-    /// What one member sends another trickles, one message after the other, for so long.
+    /// One direction between two members delivers one message at a time for this time.
     SlowDrain(usize, usize, Micros),
-    /// Messages come again, seconds later, for so long.
+    /// For this time, some messages are delivered again seconds later.
     Echoes(Micros),
-    /// Three messages in ten are lost for so long.
+    /// 30 % of messages are lost for this time.
     LossyNetwork(Micros),
-    /// All links of one member are slow for so long, and nothing of it is lost.
+    /// All links of one member are slow for this time, without loss.
     SlowMember(usize, Micros),
-    /// Whoever leads hears all and is heard by nobody.
+    /// The leader receives messages but cannot send any.
     LeaderMuted,
-    /// Whoever leads is heard by all and hears nobody.
+    /// The leader sends messages but cannot receive any.
     LeaderDeaf,
-    /// Whoever leads stands still for so long.
+    /// The leader is suspended for this time.
     LeaderPaused(Micros),
     /// The machines of all but the leader lose power at once.
     FollowersPowerLoss,
-    /// All processes are asked to end, and do so in order.
+    /// All processes shut down gracefully.
     StopAll,
     /// The links of all members to their clients break.
     AllClientsCut(Micros),
-    /// Of one member nothing is done in time: log, store and disk are slow together.
+    /// The log, store and disk of one member are all slow for this time.
     SlowMachine(usize, Micros),
 }
 
-/// Kinds of faults.
+/// The number of fault kinds. A kind is the position of a variant in [`Fault`].
 pub const KINDS: usize = 49;
 
-/// Their names, in the order of the enum.
+/// The name of each kind.
 pub const NAMES: [&str; KINDS] = [
     "PowerLoss",
     "PowerLossSoon",
@@ -163,17 +163,17 @@ pub const NAMES: [&str; KINDS] = [
     "SlowMachine",
 ];
 
-/// Those that cut links, by their place in the enum.
+/// The kinds that cut links.
 pub const PARTITIONS: [usize; 8] = [4, 5, 10, 14, 36, 37, 42, 43];
 
-/// The place in the enum of a disk that is lost.
+/// The kind of [`Fault::DiskLost`].
 pub const DISK_LOST: usize = 24;
 
-/// Its place in the enum: the end of other faults, which does not count as one itself.
+/// The kind of [`Fault::Heal`], which ends other faults and does not count as one.
 pub const HEAL: usize = 6;
 
 impl Fault {
-    /// Its kind: its place in the enum.
+    /// Returns the position of the variant in the enum.
     pub fn kind(&self) -> usize {
         let words = format!("{self:?}");
         let name = words.split('(').next().unwrap_or_default();
@@ -181,19 +181,19 @@ impl Fault {
     }
 }
 
-/// Whether faults of two kinds can overlap in a run: [`Fault::Heal`] ends others, and one disk at a time is not to be
-/// believed but in runs beyond what is promised.
+/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `beyond` corrupt more than one
+/// disk at a time.
 pub fn can_meet(one: usize, other: usize, beyond: bool) -> bool {
     one != other && one != HEAL && other != HEAL && (beyond || !(ROT.contains(&one) && ROT.contains(&other)))
 }
 
-/// Those that leave a disk which is not to be believed any more, by their place in the enum.
+/// The kinds that corrupt or lose a disk.
 const ROT: [usize; 5] = [24, 25, 26, 34, 35];
 
 /// A tick of the slowest clock.
 pub const TICK_MOST: Micros = 110_000;
 
-/// From a fault to one on its heels, at most.
+/// The maximum delay between a fault and a follow-up fault.
 pub const SOON: Micros = 300_000;
 
 /// How often faults come in a run.
@@ -203,13 +203,13 @@ pub struct Plan {
     pub every: Micros,
     /// Weights of the kinds, in the order of the enum.
     weights: [u32; KINDS],
-    /// Two kinds that are to meet: when one has had an effect, the other comes on its heels.
+    /// Two kinds that should overlap: when one has an effect, the other follows shortly.
     pair: Option<(usize, usize)>,
 }
 
 impl Plan {
-    /// The mix of a run: each kind may be absent, and two come more often than the others and together, so that any two meet in
-    /// some run.
+    /// Draws the mix of a run. Any kind may be absent. Two kinds occur more often and together, so that every pair
+    /// overlaps in some run.
     pub fn draw(rng: &mut Rng) -> Plan {
         Plan::draw_for(rng, false)
     }
@@ -222,7 +222,7 @@ impl Plan {
         Plan { every: rng.u64(300_000..4_000_000), weights, pair }
     }
 
-    /// The mix of a run in which disks may rot on any number of members: every way of it is there.
+    /// Draws the mix of a run that corrupts any number of disks. It includes every kind of corruption.
     pub fn draw_beyond(rng: &mut Rng) -> Plan {
         let mut plan = Plan::draw_for(rng, true);
         plan.every = rng.u64(200_000..1_500_000);
@@ -235,7 +235,7 @@ impl Plan {
         Plan { every: 1 << 44, weights: [0; KINDS], pair: None }
     }
 
-    /// Whether nothing goes wrong by itself.
+    /// Whether the plan injects no faults.
     pub fn is_none(&self) -> bool {
         self.weights == [0; KINDS]
     }
@@ -246,7 +246,7 @@ impl Plan {
         self.weights[1] > 0 && rng.u8(..3) == 0
     }
 
-    /// Time to the next fault; one in four comes on the heels of the one before.
+    /// Draws the time to the next fault. One in four follows its predecessor shortly.
     pub fn wait(&self, rng: &mut Rng) -> Micros {
         if !self.is_none() && rng.u8(..4) == 0 {
             return rng.u64(1_000..SOON);
@@ -254,7 +254,7 @@ impl Plan {
         between(rng, self.every / 4, self.every)
     }
 
-    /// The kind that is to meet this one in this run.
+    /// Returns the kind that is paired with `kind` in this run.
     pub fn partner(&self, kind: usize) -> Option<usize> {
         let (one, other) = self.pair?;
         (kind == one).then_some(other).or((kind == other).then_some(one))
@@ -272,12 +272,12 @@ impl Plan {
             at = at.saturating_sub(weight);
             here
         });
-        Fault::of(kind.expect("some weight holds it"), rng, count)
+        Fault::of(kind.expect("the draw is below the total weight"), rng, count)
     }
 }
 
 impl Fault {
-    /// One of a kind, in a cluster of `count`.
+    /// Draws a fault of `kind` for a cluster of `count` members.
     pub fn of(kind: usize, rng: &mut Rng, count: usize) -> Fault {
         let one = rng.usize(..count);
         let other = |rng: &mut Rng| (one + rng.usize(1..count.max(2))) % count;

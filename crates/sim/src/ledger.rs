@@ -1,8 +1,7 @@
-//! What has gone wrong, whether anything came of it, and what went wrong together.
+//! Records which faults were injected, which had an effect, and which overlapped.
 //!
-//! A fault may befall a cluster without effect: a partition over which nobody has anything to say, a disk that is full while
-//! nobody writes, a vote that nobody asks for. Such a fault is drawn and does not count. What counts is
-//! told by the place where it bites: [`Ledger::strikes`].
+//! A fault can have no effect, such as a partition that no message crosses or a full disk without writes. Such a fault
+//! does not count. The code that a fault affects reports this with [`Ledger::strikes`].
 
 use crate::faults::{HEAL, KINDS};
 use crate::time::Micros;
@@ -15,18 +14,18 @@ pub struct TroubleId(usize);
 #[derive(Debug, Default)]
 pub struct Ledger {
     troubles: Vec<Trouble>,
-    /// Kinds of those that have had their first effect since this was last asked.
+    /// The kinds of faults whose first effect came after the last call of [`Ledger::begun`].
     begun: Vec<usize>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Trouble {
     kind: usize,
-    /// Its first and its last effect.
+    /// The times of the first and the last effect.
     struck: Option<(Micros, Micros)>,
 }
 
-/// After its last effect a fault still counts for an election timeout: so long the cluster has to do with it.
+/// A fault counts as active for an election timeout after its last effect, while the cluster recovers.
 const AFTERMATH: Micros = 1_000_000;
 
 /// Faults by kind.
@@ -36,7 +35,7 @@ pub struct Kinds {
     pub drawn: [u32; KINDS],
     /// How many of those had an effect.
     pub struck: [u32; KINDS],
-    /// With which others each overlapped in time, both with effect: bit `other` of place `kind`.
+    /// Bit `other` of element `kind` is set if the effects of both kinds overlapped in time.
     pub met: [u64; KINDS],
 }
 
@@ -47,7 +46,7 @@ impl Default for Kinds {
 }
 
 impl Kinds {
-    /// Takes those of another run in.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Kinds) {
         for kind in 0..KINDS {
             self.drawn[kind] += other.drawn[kind];
@@ -73,13 +72,13 @@ impl Kinds {
 }
 
 impl Ledger {
-    /// Something goes wrong from now on.
+    /// Registers a new fault.
     pub fn begin(&mut self, kind: usize) -> TroubleId {
         self.troubles.push(Trouble { kind, struck: None });
         TroubleId(self.troubles.len() - 1)
     }
 
-    /// It has an effect, at this time.
+    /// Records an effect of a fault at time `at`.
     pub fn strikes(&mut self, trouble: TroubleId, at: Micros) {
         let Trouble { kind, struck } = self.troubles[trouble.0];
         let (first, last) = struck.unwrap_or_else(|| {
@@ -89,19 +88,19 @@ impl Ledger {
         self.troubles[trouble.0].struck = Some((first.min(at), last.max(at)));
     }
 
-    /// If it has had an effect: what came of that lasts until then.
+    /// Extends a fault's last effect to `until`, if it had one.
     pub fn outlasts(&mut self, trouble: TroubleId, until: Micros) {
         if let Some((_, last)) = &mut self.troubles[trouble.0].struck {
             *last = until.max(*last);
         }
     }
 
-    /// Kinds of faults that have had their first effect since this was last asked.
+    /// Returns the kinds of faults that had their first effect since the last call.
     pub fn begun(&mut self) -> Vec<usize> {
         std::mem::take(&mut self.begun)
     }
 
-    /// What came of it all.
+    /// Returns the statistics of the run.
     pub fn kinds(&self) -> Kinds {
         let mut kinds = Kinds::default();
         let mut struck = Vec::new();
@@ -124,26 +123,26 @@ impl Ledger {
     }
 }
 
-/// Something that lasts until then, and whose doing it is.
+/// A temporary condition, and the fault that caused it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lasting {
-    /// Until when.
+    /// The end time.
     pub until: Micros,
     by: Option<TroubleId>,
 }
 
 impl Lasting {
-    /// As a fault does it.
+    /// Creates a condition that fault `by` causes.
     pub fn new(until: Micros, by: TroubleId) -> Lasting {
         Lasting { until, by: Some(by) }
     }
 
-    /// Whether it lasts still.
+    /// Whether the condition is still active.
     pub fn lasts(&self, now: Micros) -> bool {
         self.until > now
     }
 
-    /// If it lasts still: that has an effect now.
+    /// Returns whether the condition is active, and records an effect if so.
     pub fn strikes(&self, ledger: &mut Ledger, now: Micros) -> bool {
         if let Some(by) = self.by.filter(|_| self.lasts(now)) {
             ledger.strikes(by, now);
@@ -151,7 +150,7 @@ impl Lasting {
         self.lasts(now)
     }
 
-    /// The same, and its effect lasts until its end.
+    /// Like [`Lasting::strikes`], but the effect lasts until the condition ends.
     pub fn holds_up(&self, ledger: &mut Ledger, now: Micros) -> bool {
         if let Some(by) = self.by.filter(|_| self.lasts(now)) {
             ledger.strikes(by, now);
@@ -166,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_no_effect_is_drawn_and_does_not_count() {
+    fn a_fault_without_effect_is_drawn_but_not_counted() {
         let mut ledger = Ledger::default();
         let (one, _two) = (ledger.begin(3), ledger.begin(3));
         ledger.strikes(one, 5);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn those_meet_whose_effects_overlap() {
+    fn faults_overlap_if_their_effects_do() {
         let mut ledger = Ledger::default();
         let (early, long, late) = (ledger.begin(0), ledger.begin(1), ledger.begin(2));
         let silent = ledger.begin(4);

@@ -1,27 +1,24 @@
 //! A whole cluster in one thread, from one seed.
 //!
-//! The same Core, Log, Store, Hub and Keeper as in production, over simulated
-//! disks that lose and tear what was not synced, a network that delays, drops,
-//! doubles and reorders, and crashes at any operation of a disk. Time is a
-//! number that the world moves. Every run is a function of its seed: a seed
-//! that fails is replayed, mended, and kept as a scenario.
+//! The simulator runs the same Core, Log, Store, Hub and Keeper as production. Its disks lose and tear unsynced data
+//! and can crash at any operation. Its network delays, drops, duplicates and reorders messages. Time is simulated.
+//! Every run is a function of its seed, so a failing seed can be replayed and then kept as a scenario.
 //!
 //! ```text
-//!   world ── the queue of what happens next, by (time, number)
-//!     ├── net      who can reach whom, how late, how often
-//!     ├── member   Core, Log, Store, Hub, Keeper of one life of one member
+//!   world ── the event queue, ordered by time and insertion
+//!     ├── net      partitions, delays, loss and duplication
+//!     ├── member   Core, Log, Store, Hub, Keeper of one running member
 //!     ├── load     clients: puts, deletes, transactions, ranges, leases, watches
-//!     ├── faults   when what goes wrong
-//!     ├── ledger   what came of it, and what went wrong together
-//!     └── record   what was committed, asked, answered and told
-//!            └── check   one file per promise, over the record and the model
+//!     ├── faults   the kinds of faults and their schedule
+//!     ├── ledger   which faults had an effect, and which overlapped
+//!     └── record   committed entries, responses and watch events
+//!            └── check   one file per guarantee, using the record and the model
 //! ```
 //!
-//! `scenario` tells known bugs of the field as directed runs; `mutant` breaks the
-//! driver on purpose, to see that the checkers see it.
+//! `scenario` reproduces known bugs as scripted runs. `mutant` breaks the driver on purpose to test the checkers.
 //!
-//! A run has three parts: faults and load together; then the faults end and
-//! the cluster must come to rest and agree; then the record is checked.
+//! A run has three phases. First, faults and load run together. Then the faults end, and the cluster must quiesce and
+//! converge. Finally, the record is checked.
 
 pub mod chance;
 pub mod check;

@@ -1,4 +1,4 @@
-//! What clients ask.
+//! Generates client requests.
 
 use bytes::Bytes;
 use fastrand::Rng;
@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
     PutRequest, RangeRequest, RequestOp, TxnRequest, request_op,
 };
 
-/// One thing asked.
+/// One client request.
 #[derive(Clone, Debug)]
 pub enum Ask {
     /// Goes through the log.
@@ -19,7 +19,7 @@ pub enum Ask {
     KeepAlive(i64),
 }
 
-/// How often what is asked, out of the sum of all.
+/// The relative weights of the request kinds.
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
     /// Puts.
@@ -38,7 +38,7 @@ pub struct Mix {
     pub keep_alives: u32,
     /// Leases that are revoked.
     pub revocations: u32,
-    /// Values are shorter than this and some, in bytes.
+    /// The upper bound on the padding of a value, in bytes.
     pub filler: usize,
 }
 
@@ -61,7 +61,7 @@ impl Default for Mix {
 /// Keys of a run: few, so that they collide.
 const KEYS: u32 = 24;
 
-/// Makes requests. `revision`: about where the store is; `leases`: some ids.
+/// Generates a request. `revision` is the approximate current revision, and `leases` are the ids to choose from.
 pub fn ask(rng: &mut Rng, mix: &Mix, number: u64, revision: i64, leases: &[i64]) -> Ask {
     let write = InternalRaftRequest::default();
     let Mix { puts, deletes, txns, reads, compactions, grants, keep_alives, revocations, filler } = *mix;
@@ -72,7 +72,7 @@ pub fn ask(rng: &mut Rng, mix: &Mix, number: u64, revision: i64, leases: &[i64])
         at = at.saturating_sub(weight);
         here
     });
-    let request = match kind.expect("some weight holds it") {
+    let request = match kind.expect("the draw is below the total weight") {
         0 => InternalRaftRequest { put: Some(put(rng, number, leases, filler)), ..write },
         1 => InternalRaftRequest { delete_range: Some(delete(rng)), ..write },
         2 => InternalRaftRequest { txn: Some(valid_txn(rng, number, revision)), ..write },
@@ -160,7 +160,7 @@ fn range(rng: &mut Rng, revision: i64) -> RangeRequest {
     }
 }
 
-/// A transaction that the edge would let pass.
+/// Generates a transaction that passes the edge's validation.
 fn valid_txn(rng: &mut Rng, number: u64, revision: i64) -> TxnRequest {
     for _ in 0..8 {
         let txn = txn(rng, number, revision, 2);

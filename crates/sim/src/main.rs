@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The number behind a flag, which is taken away with it.
+/// Removes a flag and its numeric value from the arguments, and returns the value.
 fn number_of(words: &mut Vec<&str>, flag: &str) -> Result<Option<u64>, ()> {
     let Some(at) = words.iter().position(|word| *word == flag) else { return Ok(None) };
     let number = words.get(at + 1).and_then(|number| number.parse().ok()).ok_or(())?;
@@ -30,7 +30,7 @@ fn number_of(words: &mut Vec<&str>, flag: &str) -> Result<Option<u64>, ()> {
     Ok(Some(number))
 }
 
-/// What was asked for; nothing if nobody knows what that is.
+/// Runs a command. Returns `None` if the arguments are invalid.
 fn told(words: &[&str], from: u64, members: Option<u64>) -> Option<ExitCode> {
     let members = match members {
         Some(members @ 1..=7) => Some(members as usize),
@@ -66,11 +66,11 @@ fn usage() -> ExitCode {
 
 fn replay(settings: Settings) -> ExitCode {
     let outcome = run(Settings { tell: true, ..settings });
-    println!("seed {} holds: {outcome:?}", settings.seed);
+    println!("seed {} passed: {outcome:?}", settings.seed);
     ExitCode::SUCCESS
 }
 
-/// One scenario, whole or with a mutant.
+/// Runs one scenario, optionally with a mutant.
 fn tell(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
     let known =
         |wanted: &str| ALL.into_iter().map(|(mutant, ..)| mutant).find(|mutant| format!("{mutant:?}") == wanted);
@@ -83,11 +83,11 @@ fn tell(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
         eprintln!("no mutant is called {mutant:?}");
         return ExitCode::from(2);
     }
-    println!("{name} holds: {:?}", scenario(Story { seed, mutant: broken }));
+    println!("{name} passed: {:?}", scenario(Story { seed, mutant: broken }));
     ExitCode::SUCCESS
 }
 
-/// What all runs together did.
+/// The totals of all runs.
 #[derive(Default)]
 struct Total {
     runs: u64,
@@ -125,8 +125,8 @@ impl Total {
     }
 }
 
-/// Runs the worlds of these seeds, on as many threads as there are cores, until all have run or the time is over. One seed in
-/// fifty runs twice and must not differ.
+/// Runs the seeds on one thread per core until all are done or the deadline passes. One seed in fifty runs twice and
+/// must produce the same trace.
 fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: impl Fn() -> bool + Sync) -> Total {
     let next = AtomicU64::new(seeds.start);
     let total = Mutex::new(Total::default());
@@ -147,9 +147,9 @@ fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: 
     total.into_inner().expect("workers have ended")
 }
 
-/// Worlds of many seeds, or of so many minutes, and figures of them.
+/// Runs a range of seeds, optionally with a time limit, and prints statistics.
 fn many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: Option<u64>) -> ExitCode {
-    // The driver of worlds may look at the clock; the worlds may not.
+    // The runner may read the real clock. Simulations may not.
     #[allow(clippy::disallowed_methods)]
     let started = std::time::Instant::now();
     let members = world(0).members;
@@ -158,11 +158,11 @@ fn many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: Opti
     let elapsed = started.elapsed().as_secs_f64();
     let counts = total.counts;
     let size = members.map_or("1 to 7".to_owned(), |members| members.to_string());
-    // Of the cores that were really had: others may use them too.
+    // Use CPU time, because other processes may share the cores.
     let spent = processor_seconds().unwrap_or(elapsed);
     println!(
-        "{} seeds of {size} members in {elapsed:.1} s ({spent:.1} s of processors): {:.0} cluster-hours per core-hour, {:.0} of them under faults; {} requests, {} answered, {} watch events, \
-         {} answers of progress, {} renewals, {} leases revoked, {} faults with effect, {} crashes, {} partitions, {} snapshots, {} elections, {} members replaced; {} violations",
+        "{} seeds of {size} members in {elapsed:.1} s ({spent:.1} s of CPU time): {:.0} cluster-hours per core-hour, {:.0} of them under faults; {} requests, {} answered, {} watch events, \
+         {} progress responses, {} renewals, {} leases revoked, {} faults with effect, {} crashes, {} partitions, {} snapshots, {} elections, {} members replaced; {} violations",
         total.runs,
         total.simulated_seconds / spent,
         total.seconds_under_faults / spent,
@@ -180,17 +180,17 @@ fn many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: Opti
         counts.replaced,
         total.failed.len(),
     );
-    println!("the most that waited inside a member: {:?}; bounds that were met: {:?}", total.most, counts.met);
+    println!("peak queue sizes: {:?}; limits reached: {:?}", total.most, counts.met);
     tell_kinds(&total.kinds, false);
     told_failures(&total, "")
 }
 
-/// Worlds in which disks rot on any number of members.
+/// Runs seeds that corrupt the disks of any number of members.
 fn beyond(seeds: Range<u64>) -> ExitCode {
     let total = run_all(|seed| Settings { beyond: true, ..Settings::of(seed) }, seeds, || false);
     let counts = total.counts;
     println!(
-        "{} worlds with disks that rot on any number of members: {} halted, {} could go on; {} requests, {} answered, \
+        "{} seeds with corrupt disks on any number of members: {} halted, {} could continue; {} requests, {} answered, \
          {} watch events, {} faults with effect, {} crashes; {} violations",
         total.runs,
         total.halted,
@@ -206,10 +206,10 @@ fn beyond(seeds: Range<u64>) -> ExitCode {
     told_failures(&total, " --beyond")
 }
 
-/// What was drawn and came to nothing, and what never went wrong together.
+/// Prints the fault kinds that had no effect and the pairs that never overlapped.
 fn tell_kinds(kinds: &Kinds, beyond: bool) {
     let named = |wanted: &dyn Fn(usize) -> bool| {
-        // What ends others is none itself.
+        // Healing is not a fault.
         let names: Vec<&str> =
             (0..KINDS).filter(|&kind| kind != HEAL && wanted(kind)).map(|kind| NAMES[kind]).collect();
         if names.is_empty() { "none".to_owned() } else { names.join(", ") }
@@ -246,19 +246,19 @@ fn told_failures(total: &Total, how: &str) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     for seed in &total.failed {
-        println!("  seed {seed} broke a promise; `cargo x sim {seed}{how}` replays it");
+        println!("  seed {seed} failed; `cargo x sim {seed}{how}` replays it");
     }
     ExitCode::FAILURE
 }
 
-/// The first seed below the bound that catches each mutant, where it is looked for.
+/// Prints the first seed below `seeds` that detects each mutant.
 fn mutants(seeds: u64, name: Option<&str>) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let mut all = true;
     for (mutant, stage, _) in
         ALL.into_iter().filter(|(mutant, ..)| name.is_none_or(|name| format!("{mutant:?}") == name))
     {
-        // The driver of worlds may look at the clock; the worlds may not.
+        // The runner may read the real clock. Simulations may not.
         #[allow(clippy::disallowed_methods)]
         let started = std::time::Instant::now();
         let caught = (0..seeds).find_map(|seed| Some((seed, stage.catches(mutant, seed)?)));
@@ -274,14 +274,14 @@ fn mutants(seeds: u64, name: Option<&str>) -> ExitCode {
     if all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// One long history, and how long it takes to check it.
+/// Generates one long history and measures how long checking it takes.
 fn history(requests: u64) -> ExitCode {
     let mut world = World::directed(Story::of(1), 3);
     world.clients_ask(Mix::default(), 2_000, None);
     while world.counts().asked < requests {
         world.go_on(1_000_000);
     }
-    // The driver of worlds may look at the clock; the worlds may not.
+    // The runner may read the real clock. Simulations may not.
     #[allow(clippy::disallowed_methods)]
     let now = std::time::Instant::now;
     let mut rested = now();
@@ -295,7 +295,7 @@ fn history(requests: u64) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Which mutants each scenario, or one, notices within so many seeds.
+/// Prints which mutants each scenario, or only one, detects within `seeds` seeds.
 fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     for (name, scenario) in scenario::ALL.into_iter().filter(|(name, _)| only.is_none_or(|only| only == *name)) {
@@ -310,18 +310,18 @@ fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The first line of what was said, and not too much of it.
+/// Returns the first line of a message, truncated.
 fn brief(words: &str) -> String {
     words.lines().next().unwrap_or_default().chars().take(140).collect()
 }
 
-/// Seconds that this process has had of processors, its own and the system's for it; where that is told.
+/// Returns the user and system CPU time of this process, if available.
 fn processor_seconds() -> Option<f64> {
     let told = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // Behind the name, which may hold anything: utime and stime are the 12th and 13th field.
+    // The process name may contain any character. After it, utime and stime are the 12th and 13th fields.
     let fields: Vec<&str> = told.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks: u64 = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
-    // Linux tells user space a hundred of them a second, whatever it counts by itself.
+    // Linux reports 100 ticks per second to user space, regardless of its internal rate.
     Some(ticks as f64 / 100.0)
 }
 
@@ -339,7 +339,7 @@ fn one(settings: Settings, total: &Mutex<Total>) {
     match outcome {
         Ok(outcome) => total.add(&outcome),
         Err(_) => {
-            eprintln!("seed {seed} broke a promise (above)");
+            eprintln!("seed {seed} failed (see above)");
             total.failed.push(seed);
         }
     }

@@ -1,4 +1,5 @@
-//! One life of one member: the owners of `member` and the queues between them, as `etcd/src/run.rs` has them on threads.
+//! One incarnation of a simulated member, from a start to the next exit: the components of crate `member` and the
+//! queues between them.
 
 mod broken;
 mod job;
@@ -29,13 +30,12 @@ use store::{AppliedEvents, LeaseChange, Settings, View};
 
 pub use job::{Done, Job};
 
-/// How the members of a run keep house. Small numbers, so that members fall
-/// behind the log and need snapshots.
+/// The tuning of the members in a run. Many values are small, so that members fall behind the log and need snapshots.
 #[derive(Clone, Copy, Debug)]
 pub struct Habits {
-    /// Entries after which the store is synced and the log may forget.
+    /// Applied entries after which the revision log is synced.
     pub sync_every: u64,
-    /// Bytes of them after which it is, whatever their number.
+    /// Applied bytes after which the revision log is synced.
     pub sync_bytes: u64,
     /// Entries kept for members that lag.
     pub catch_up_entries: u64,
@@ -43,30 +43,30 @@ pub struct Habits {
     pub log_segment_bytes: u64,
     /// Values that Store holds in memory, in bytes; others are read from the disk.
     pub resident_bytes: usize,
-    /// A watch response longer than this comes in parts.
+    /// A longer watch response is split into fragments.
     pub fragment_bytes: usize,
-    /// How much Core gathers and keeps.
+    /// Limits on Core's batches and queues.
     pub core: core::Bounds,
-    /// Revisions and bytes that one look of Hub at history may pass.
+    /// The revisions and bytes in one slice of Hub's history.
     pub slice: (i64, usize),
-    /// A frame of the revision log that has become so long is followed by another one.
+    /// The size at which the revision log starts a new frame.
     pub frame_bytes: usize,
     /// Bytes that may wait for Store.
     pub backlog_bytes: u64,
     /// Bytes that may wait to be committed.
     pub uncommitted_bytes: usize,
-    /// Bytes that may be on their way to one member.
+    /// Bytes in flight to one member.
     pub in_flight_bytes: usize,
-    /// Bytes of entries in one message to it.
+    /// Bytes of entries in one message.
     pub message_bytes: usize,
     /// Time between two checkpoints of a lease, in milliseconds; none: none are made.
     pub checkpoint_ms: Option<u64>,
-    /// What this run breaks on purpose.
+    /// The mutant of this run.
     pub mutant: Option<Mutant>,
 }
 
 impl Habits {
-    /// Habits of a run.
+    /// Draws the tuning of a run.
     pub fn draw(rng: &mut fastrand::Rng, mutant: Option<Mutant>) -> Habits {
         Habits {
             sync_every: [8, 24, 64, 64][rng.usize(..4)],
@@ -87,7 +87,7 @@ impl Habits {
         }
     }
 
-    /// With room for everything, as it ships.
+    /// Sets the limits on queues and batches to their production values.
     pub fn roomy(self) -> Habits {
         Habits {
             backlog_bytes: limits::APPLY_BACKLOG_BYTES_MAX,
@@ -103,7 +103,7 @@ impl Habits {
     }
 }
 
-/// What ships: see `member/src/limits.rs`, and `store::Settings`.
+/// The production limits on a slice of history.
 const SLICE: (i64, usize) = (limits::WATCH_CATCH_UP_REVISIONS, limits::WATCH_CATCH_UP_BYTES);
 
 /// The production limit on a frame of the revision log.
@@ -116,7 +116,7 @@ fn default_message_bytes() -> usize {
     raft::Config::new(1, 0).message_bytes_max
 }
 
-/// Each bound of Core is what ships, or so small that it is met.
+/// Draws each of Core's limits: either the production value or one so small that the run reaches it.
 fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
     let ships = core::Bounds::default();
     core::Bounds {
@@ -131,91 +131,91 @@ fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
 
 /// A member that runs.
 pub struct Member {
-    /// Decides.
+    /// The consensus component.
     pub core: Core,
     log: Log<SimDisk>,
     store: StoreDriver<SimDisk>,
-    /// Tells.
+    /// The watch hub.
     pub hub: Hub<SimDisk>,
-    /// Counts leases.
+    /// The lease driver.
     pub leases: Leases,
     disk: SimDisk,
-    /// Waiting for the log.
+    /// The queue of the write-ahead log.
     pub log_jobs: Vec<Append>,
     /// The log is writing.
     pub log_busy: bool,
-    /// Waiting for the store.
+    /// The queue of Store.
     pub store_jobs: VecDeque<Job>,
     /// The store is applying.
     pub store_busy: bool,
-    /// Waiting for the disk.
+    /// Pending syncs of the revision log.
     syncs: VecDeque<Sync<SimFile>>,
     /// The disk is syncing for Store.
     pub sync_busy: bool,
-    /// Makes request ids of this life.
+    /// Generates the request ids of this incarnation.
     pub ids: IdMaker,
     leads: Option<u64>,
-    /// When what was staged was last written.
+    /// The time of the last flush.
     flushed: Micros,
-    /// Counters of Store and Hub when they were last looked at, and batches applied since then.
+    /// The counters of Store and Hub at the last sample, and the batches applied since.
     met: Met,
     batches: u64,
-    /// What everybody reads.
+    /// The View that clients read.
     published: View<SimDisk>,
     before: View<SimDisk>,
     habits: Habits,
-    /// A mutant's: acknowledged and not written.
+    /// For a mutant: appends that are acknowledged but not written.
     unwritten: Vec<Append>,
     /// For a mutant: an effect that is executed after its successor.
     swapped: Option<Effect<SimDisk>>,
-    /// A mutant's: what Hub has not been told yet.
+    /// For a mutant: the View and events withheld from Hub.
     untold: Option<(View<SimDisk>, AppliedEvents)>,
-    /// A mutant's: what the lease driver has not been told yet.
+    /// For a mutant: the changes withheld from the lease driver.
     unheard: Vec<LeaseChange>,
-    /// A mutant's: requests that were forwarded and are not applied, each with the term in which that was.
+    /// For a mutant: forwarded requests that are not applied yet, each with its term.
     forwarded: BTreeMap<u64, (u64, bytes::Bytes)>,
-    /// A mutant's: what each stream will be told later.
+    /// For a mutant: the delayed response of each stream.
     held: BTreeMap<u64, Response>,
-    /// The next value that is put comes to be another one here.
+    /// Whether this member corrupts the value of the next put.
     pub spoils_next: bool,
-    /// Snapshots on their way to others, one to each.
+    /// Snapshots in flight, at most one per peer.
     pub under_way: BTreeMap<u64, Weak<Image>>,
     /// The chain driver.
     pub chains: ChainDriver,
     receipts: Receipts,
 }
 
-/// When a member is born.
+/// The values that differ at each start of a member.
 #[derive(Clone, Copy, Debug)]
 pub struct Born {
-    /// What its steady clock says.
+    /// The time on the member's monotonic clock.
     pub now: Micros,
-    /// A number by chance, as `etcd/src/clock.rs` draws it.
+    /// A random number from which ids are derived.
     pub birth: u64,
 }
 
-/// A snapshot on its way.
+/// A snapshot in flight.
 #[derive(Debug)]
 pub struct Image {
-    /// Which of the run's it is.
+    /// The sequence number of the snapshot within the run.
     pub number: u64,
-    /// Who sends it: the place and the life.
+    /// The slot and incarnation of the sender.
     pub sender: (usize, u32),
-    /// What it holds.
+    /// The data.
     pub content: Content,
 }
 
-/// What a snapshot holds.
+/// The data of a snapshot.
 #[derive(Clone, Debug)]
 pub struct Content {
     /// etcd's database file.
     pub bytes: Vec<u8>,
-    /// What the message brings beside it.
+    /// The data in the snapshot message itself.
     pub beside: Vec<u8>,
 }
 
 impl Member {
-    /// Opens what the disk holds, or starts anew.
+    /// Opens the member on `disk`, or creates it.
     pub fn open(
         disk: SimDisk,
         identity: Identity,
@@ -249,7 +249,7 @@ impl Member {
         };
         let Opened { core, log, mut store, .. } =
             boot::open_sized(disk.clone(), identity, start, core, settings, habits.log_segment_bytes)?;
-        // Room comes back at the very moment Store finds that there is none.
+        // Space is freed as soon as Store finds the disk full.
         let room = disk.clone();
         store.wait_when_full(Box::new(move |_| {
             room.set_faults(disk::SimFaults { capacity_bytes: None, ..room.faults() });
@@ -297,13 +297,13 @@ impl Member {
         })
     }
 
-    /// What may wait in it.
+    /// Returns the limits on the member's queues.
     pub fn bounds(&self) -> Bounds {
         let Habits { backlog_bytes, uncommitted_bytes, in_flight_bytes, .. } = self.habits;
         Bounds { backlog_bytes: backlog_bytes as usize, uncommitted_bytes, in_flight_bytes }
     }
 
-    /// What waits between its parts.
+    /// Returns the sizes of the queues between the components.
     pub fn waiting(&self) -> Waiting {
         let bytes_of = |append: &Append| append.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         let status = self.core.status();
@@ -323,7 +323,7 @@ impl Member {
         waiting
     }
 
-    /// What Core and Hub keep, which is looked at now and then.
+    /// Returns the sizes of Core's and Hub's buffers, which are sampled once per tick.
     pub fn kept(&self) -> Waiting {
         let status = self.core.raft_status();
         Waiting {
@@ -334,7 +334,7 @@ impl Member {
         }
     }
 
-    /// What has met a bound since this was last asked.
+    /// Returns the limits that were reached since the last call.
     pub fn met_bounds(&mut self) -> Met {
         let bounds = self.habits.core;
         let (frames, slices) = (self.store.store().stats().frames, self.hub.stats().cut_slices);
@@ -348,33 +348,33 @@ impl Member {
         met
     }
 
-    /// Whether a batch for Store is as large as may be.
+    /// Whether a batch for Store has reached a limit.
     pub fn is_full_batch(&self, entries: &[store::Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         entries.len() >= self.habits.core.apply_batch || bytes >= self.habits.core.apply_batch_bytes
     }
 
-    /// The moment that is published.
+    /// The published View.
     pub fn view(&self) -> View<SimDisk> {
         self.published.clone()
     }
 
-    /// The moment that Store is at; for the checkers.
+    /// Store's current View, for the checkers.
     pub fn present(&self) -> View<SimDisk> {
         self.store.store().view()
     }
 
-    /// Whether it believes to lead.
+    /// Whether this member considers itself the leader.
     pub fn leads(&self) -> bool {
         self.leads.is_some()
     }
 
-    /// Whether this run breaks a rule.
+    /// Whether this mutant is active.
     pub fn breaks(&self, rule: Mutant) -> bool {
         self.habits.mutant == Some(rule)
     }
 
-    /// Writes all that waits for the log, as one batch.
+    /// Writes all queued appends as one batch.
     pub fn write_log(&mut self, record: &mut Record) -> Result<(), Fault> {
         let mut batch = std::mem::take(&mut self.log_jobs);
         let id = self.log.identity().member_id;
@@ -409,7 +409,7 @@ impl Member {
                 batch.last().into_iter().for_each(|last| self.core.step(Input::Appended(last.mark)));
             }
             Err(fault) if fault.is_full() => {
-                // Nothing was written; the same batch again, a little later.
+                // Nothing was written. Retry the batch later.
                 batch.append(&mut self.log_jobs);
                 self.log_jobs = batch;
             }
@@ -418,22 +418,21 @@ impl Member {
         Ok(())
     }
 
-    /// An orderly stop: what waits for the log is written, and both logs are closed.
+    /// Shuts down gracefully: writes the queued appends and closes both logs.
     pub fn stop(mut self, record: &mut Record) -> Result<(), Fault> {
         self.write_log(record)?;
-        // As in production: one that could not be closed in order is told, and nothing is lost.
+        // A failure to close the log loses no data.
         let _ = self.log.close();
         self.store.store_mut().sync()?;
         Ok(())
     }
 
-    /// The log forgets.
+    /// Releases the log's entries up to `index`.
     pub fn release_log(&mut self, index: u64) -> Result<(), Fault> {
         self.log.release(index)
     }
 
-    /// Keeper learns whether this member leads; returns the term if it has
-    /// just begun to.
+    /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.
     pub fn notice_leadership(&mut self, now: Micros) -> Option<u64> {
         let leads = self.core.status().leader_term();
         if leads == self.leads {
@@ -444,7 +443,7 @@ impl Member {
         leads
     }
 
-    /// The image of a snapshot to another member, and where it stands.
+    /// Creates a snapshot for a peer. Returns its position and data.
     pub fn snapshot(&self) -> Result<(raft::SnapshotMeta, Content), Fault> {
         let view = self.store.store().view();
         let plan = view.image()?;
@@ -460,18 +459,18 @@ impl Member {
         Ok((meta, Content { bytes: image, beside: plan.beside() }))
     }
 
-    /// A read round for a renewal.
+    /// Starts a read round for a renewal.
     pub fn prove_that_it_leads(&mut self, id: u64) {
         let waits_on = self.breaks(Mutant::WaitsForItsDisk);
         self.core.step(if waits_on { Input::Read(id) } else { Input::ReadAsLeader(id) });
     }
 
-    /// A command of its own or of a client.
+    /// Proposes a request.
     pub fn propose(&mut self, id: u64, request: InternalRaftRequest, only_in: Option<u64>) {
         self.core.step(Input::Propose(Proposal::new(id, request, only_in)));
     }
 
-    /// A snapshot to another member has arrived there; false if that is not the one that is under way.
+    /// Records that a snapshot has reached a peer. Returns false if it is not the one in flight.
     pub fn has_arrived(&mut self, to: u64, number: u64) -> bool {
         let is_this = |image: &Weak<Image>| image.upgrade().is_none_or(|image| image.number == number);
         if !self.under_way.get(&to).is_some_and(is_this) {
@@ -481,7 +480,7 @@ impl Member {
         true
     }
 
-    /// Members that do not get what was on its way to them: it was lost.
+    /// Returns the peers whose snapshot in flight was lost.
     pub fn lost_snapshots(&mut self) -> Vec<u64> {
         let lost: Vec<u64> =
             self.under_way.iter().filter(|(_, image)| image.strong_count() == 0).map(|(&to, _)| to).collect();
@@ -489,13 +488,12 @@ impl Member {
         lost
     }
 
-    /// A snapshot that has come is of no use.
+    /// Discards a received snapshot.
     pub fn discard_snapshot(&mut self, index: u64) -> std::io::Result<()> {
         self.receipts.discard(&self.disk, index, self.published.applied())
     }
 
-    /// Stores a received snapshot under its name. Of one that cannot be stored nothing is left, but on a disk that removes
-    /// nothing either.
+    /// Stores a received snapshot under its final name. After a failure, tries to remove the partial file.
     pub fn receive_snapshot(&mut self, index: u64, image: &Content) -> std::io::Result<()> {
         let (part, file) = boot::begin_snapshot(&self.disk, index, 0)?;
         let stored = self.store_snapshot(index, image, &part, &file);
@@ -517,7 +515,7 @@ impl Member {
         self.receipts.name(&self.disk, part, index, &image.beside)
     }
 
-    /// What Hub has to say.
+    /// Takes Hub's ready responses.
     pub fn told(&mut self) -> Vec<(u64, Response)> {
         let mut out = Vec::new();
         self.hub.take(&mut out);

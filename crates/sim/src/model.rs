@@ -1,5 +1,5 @@
-//! etcd's promises over a plain map: what each committed command does and
-//! answers. Written for clearness, never for speed, and independent of Store.
+//! A reference model of etcd on a plain map: the effect and response of each committed command. It is written for
+//! clarity and shares no code with Store.
 
 use bytes::Bytes;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -15,8 +15,9 @@ use store::{AlarmKind, Refusal};
 
 type Key = Vec<u8>;
 
-/// What a command answers.
+/// The response to a command.
 #[derive(Clone, Debug, PartialEq)]
+// RENAME: ModelResponse
 pub enum Said {
     /// To a put.
     Put(PutResponse),
@@ -28,7 +29,7 @@ pub enum Said {
     Grant(LeaseGrantResponse),
     /// To a compaction.
     Compaction(CompactionResponse),
-    /// To the end of a lease.
+    /// To a lease revocation.
     Revoked(LeaseRevokeResponse),
     /// Nothing that clients see.
     Nothing,
@@ -50,9 +51,9 @@ pub struct Change {
 pub struct Model {
     /// The main revision.
     pub revision: i64,
-    /// Compacted to; −1 for never.
+    /// The compacted revision, or −1 before the first compaction.
     pub compacted: i64,
-    /// All it was ever compacted to.
+    /// The revisions of all compactions.
     pub compactions: BTreeSet<i64>,
     keys: BTreeMap<Key, KeyValue>,
     /// Lease → TTL in seconds.
@@ -90,7 +91,7 @@ impl Default for Model {
 }
 
 impl Model {
-    /// Carries out a committed command.
+    /// Applies a committed command.
     pub fn apply(&mut self, request: &InternalRaftRequest) -> Result<Said, Refusal> {
         self.txn_changed = false;
         let said = self.command(request);
@@ -161,7 +162,7 @@ impl Model {
         Ok(Said::Nothing)
     }
 
-    /// Whether some member is known to differ: then nothing is changed any more.
+    /// Whether a CORRUPT alarm is active. All writes are then rejected.
     pub fn is_corrupt(&self) -> bool {
         self.alarms.iter().any(|(active, _)| *active == AlarmKind::CORRUPT.0)
     }
@@ -189,8 +190,8 @@ impl Model {
             within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)
                 && within(kv.create_revision, request.min_create_revision, request.max_create_revision)
         });
-        // etcd reads no more than it needs when no order is asked for, even if
-        // a target is; what it has read is then put in order.
+        // Without a sort order, etcd applies the limit first, even if a sort target is set. It then sorts the keys that
+        // it has read.
         if request.sort_order() == SortOrder::None && !has_filters(request) {
             found.truncate(limit.saturating_add(1));
         }
@@ -198,14 +199,14 @@ impl Model {
         let more = found.len() > limit;
         found.truncate(limit);
         if request.keys_only {
-            // Keys without what hangs on them, as etcd 3.7 has it; in order of value it reads the lease along.
+            // etcd 3.7 omits values and leases. It includes the leases when it sorts by value.
             let reads = request.sort_target() == SortTarget::Value;
             found.iter_mut().for_each(|kv| (kv.value, kv.lease) = (Bytes::new(), if reads { kv.lease } else { 0 }));
         }
         Ok(RangeResponse { header: header(present), kvs: found, more, count })
     }
 
-    /// What a range held at a revision of the past, in the order of keys.
+    /// Returns a range at a past revision, ordered by key.
     fn at(&self, revision: i64, request: &RangeRequest) -> Vec<KeyValue> {
         let keys = self.changes_of.range(request.key.to_vec()..).map(|(key, _)| key);
         let keys = keys.filter(|key| covers(&request.key, &request.range_end, key));
@@ -278,7 +279,7 @@ impl Model {
 
     fn remove(&mut self, key: Key) -> KeyValue {
         self.txn_changed = true;
-        let before = self.keys.remove(&key).expect("only what exists is removed");
+        let before = self.keys.remove(&key).expect("the key exists");
         self.note(Change { revision: self.revision + 1, after: None, key });
         before
     }
@@ -289,7 +290,7 @@ impl Model {
         Path { succeeded, nested }
     }
 
-    /// All doubts of the branches taken, before the first change.
+    /// Validates the operations of the chosen branches before the first change.
     fn check(&self, txn: &TxnRequest, path: &Path) -> Result<(), Refusal> {
         let mut ops = Vec::new();
         taken(txn, path, &mut ops);
@@ -312,21 +313,21 @@ impl Model {
     fn op<'a>(&mut self, op: &RequestOp, paths: &mut impl Iterator<Item = &'a Path>) -> ResponseOp {
         use request_op::Request as Q;
         use response_op::Response as R;
-        let response = match op.request.as_ref().expect("load asks for something") {
+        let response = match op.request.as_ref().expect("the operation has a request") {
             Q::RequestPut(put) => R::ResponsePut(self.put(put)),
             Q::RequestDeleteRange(delete) => R::ResponseDeleteRange(self.delete(delete)),
             Q::RequestRange(range) => R::ResponseRange(self.range(range).expect("was checked before")),
             Q::RequestTxn(txn) => {
                 let nested = self.txn(txn, paths.next().expect("each nested one has its path"));
-                // Only the outermost header says a revision.
+                // Only the outermost header has a revision.
                 R::ResponseTxn(TxnResponse { header: Some(ResponseHeader::default()), ..nested })
             }
         };
         ResponseOp { response: Some(response) }
     }
 
-    /// Whether a comparison holds for every key of its range; an empty range
-    /// holds whatever is compared, except values.
+    /// Whether a comparison holds for every key of its range. An empty range is compared like a missing key, for which
+    /// value comparisons fail.
     fn holds(&self, compare: &Compare) -> bool {
         if compare.range_end.is_empty() {
             return self.holds_for(compare, self.keys.get(&compare.key[..]));
@@ -364,7 +365,7 @@ impl Model {
         }
     }
 
-    /// Keys that a live lease holds and that do not exist, or the like.
+    /// Returns the ids of missing leases that keys still refer to.
     pub fn orphans(&self) -> BTreeSet<i64> {
         self.keys.values().map(|kv| kv.lease).filter(|lease| *lease != 0 && !self.leases.contains_key(lease)).collect()
     }
@@ -406,8 +407,7 @@ fn has_filters(request: &RangeRequest) -> bool {
         != [0; 4]
 }
 
-/// Orders what is in the order of keys. Equal ones keep that order, also when
-/// all else descends.
+/// Sorts pairs that are ordered by key. Ties keep that order, even in a descending sort.
 fn sort(found: &mut [KeyValue], target: SortTarget, order: SortOrder) {
     let by = |left: &KeyValue, right: &KeyValue| match target {
         SortTarget::Key => left.key.cmp(&right.key),

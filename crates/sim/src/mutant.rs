@@ -1,10 +1,8 @@
-//! Mutants: the driver with one promise broken on purpose.
+//! Mutants: deliberate bugs that test the checkers.
 //!
-//! A simulator that finds nothing proves something only if it finds what is
-//! there. Each mutant breaks one rule of ARCHITECTURE.md in the simulator's
-//! own driver, never in a crate that ships, and a test demands that it is
-//! caught within a few seeds, of the world at large or of the scenario that
-//! tells its story.
+//! A passing simulation is meaningful only if the simulator can detect bugs. Each mutant breaks one rule of
+//! ARCHITECTURE.md in the simulator's own driver, never in production code. A test requires that a random run or a
+//! specific scenario detects it within a few seeds.
 
 mod detection;
 
@@ -13,21 +11,21 @@ pub use detection::{ALL, Stage};
 /// One broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// The log says "durable" first and writes with the next batch.
+    /// The log acknowledges a batch and writes it only with the next one.
     AcknowledgesBeforeWriting,
     /// The log writes and never syncs.
     SkipsSync,
     /// The log writes entries and leaves terms and votes out.
     ForgetsVotes,
-    /// Core is told that Store is durable when it has only applied.
+    /// Entries are reported to Core as durable in Store when they are only applied.
     LogForgetsEarly,
-    /// Answers and reads come from the View of one batch before.
+    /// Clients read the View of the previous batch.
     PublishesLate,
-    /// A linearizable read takes the View at once.
+    /// A linearizable read skips its read round.
     ReadsWithoutRound,
-    /// Hub is not told of one event in twenty.
+    /// Hub misses the events of one revision in twenty.
     DropsEvents,
-    /// Hub is not told that a snapshot has replaced Store.
+    /// Hub is not notified that a snapshot has replaced Store.
     SnapshotUnheard,
     /// A watch resumes one revision late.
     ResumesLate,
@@ -37,27 +35,27 @@ pub enum Mutant {
     RenewalsUnheard,
     /// One member leaves one put in fifty out.
     SkipsEntry,
-    /// A snapshot is named before its bytes are durable.
+    /// A snapshot gets its final name before it is synced.
     SnapshotUnsynced,
-    /// A watch is told some events twice (etcd #15248).
+    /// A watch receives some events twice (etcd #15248).
     DoublesEvents,
-    /// Hub is told the events of a batch backwards.
+    /// Hub receives the events of a batch in reverse order.
     SwapsEvents,
-    /// Progress leaves before the events it speaks for (etcd #15220).
+    /// A progress notification overtakes the events that it covers (etcd #15220).
     ProgressOvertakes,
     /// All but the last part of a response is lost.
     LosesFragments,
-    /// After a snapshot everybody still reads the moment before it.
+    /// Clients still read the previous View after a snapshot is installed.
     RestoreUnpublished,
-    /// One member carries an entry out again in place of the next (etcd #14685).
+    /// One member applies an entry again in place of the next (etcd #14685).
     RepeatsEntry,
     /// A renewal of a lease that has ended is answered (etcd #20615).
     RenewsTheDead,
-    /// Every life has the same birth, so ids come again.
+    /// Every start uses the same incarnation number, so ids repeat.
     WallStandsStill,
-    /// One member does not tell raft of changes of the configuration.
+    /// One member does not pass configuration changes to raft.
     ForgetsChanges,
-    /// A snapshot says one index less than it holds (etcd #13922).
+    /// A snapshot's index is one lower than that of its contents (etcd #13922).
     SnapshotMisplaced,
     /// One member leaves compactions out (etcd #17780).
     SkipsCompaction,
@@ -65,89 +63,89 @@ pub enum Mutant {
     SkipsGrant,
     /// One member leaves alarms out (etcd #14429).
     SkipsAlarm,
-    /// One member turns a bit of one value in fifty.
+    /// One member flips a bit of one value in fifty.
     FlipsBit,
-    /// Hub is not told of one deletion in four (etcd #18089).
+    /// Hub misses one deletion in four (etcd #18089).
     DropsDeletions,
-    /// A disk that is full counts as one that has written (etcd #4744).
+    /// A write to a full disk counts as successful (etcd #4744).
     FullMeansDone,
     /// One member leaves leases with negative ids out (etcd #14239).
     DropsNegativeLeases,
     /// One member leaves the ranges of transactions out (etcd #18667).
     StripsReads,
-    /// A leader that was deposed goes on ending leases (etcd #12528).
+    /// A deposed leader keeps revoking leases (etcd #12528).
     DeposedExpires,
     /// A new leader gives every lease one second (etcd #13508).
     ForgetsTtls,
-    /// A watch is not told that a compaction has ended it (etcd #17529).
+    /// A watch is not notified that a compaction has ended it (etcd #17529).
     CompactedUntold,
-    /// Keeper forgets which ends of leases it has proposed.
+    /// Keeper loses track of the revocations that it has proposed.
     EndsTwice,
-    /// A renewal is answered while a checkpoint that says less stands.
+    /// A renewal is confirmed although a checkpoint with less time remains.
     RenewsOverCheckpoints,
-    /// A checkpoint says that a lease has one second left.
+    /// Every checkpoint records one remaining second.
     CheckpointsTooLittle,
-    /// On one member an alarm that is raised again stands there twice (etcd #13475).
+    /// One member lists an alarm twice if it is raised again (etcd #13475).
     AlarmsTwice,
-    /// One member leaves out alarms that name nobody (etcd #14530).
+    /// One member ignores alarms for member 0 (etcd #14530).
     DropsAlarmsOfNobody,
-    /// A client that hears nothing asks again and takes the answer for that of the first time (etcd #14890).
+    /// A client retries after a timeout and attributes the response to its first attempt (etcd #14890).
     RetriesBlindly,
-    /// What is left of a message when its connection breaks is taken for a whole one.
+    /// A message that a connection reset has truncated is accepted as complete.
     TornMessages,
-    /// Who has lost its disk comes back under its old id, with nothing.
+    /// A member that lost its disk restarts empty under its old id.
     ComesBackEmpty,
-    /// Who has ended on a disk that rots starts on it again (etcd #14102).
+    /// A member restarts on a corrupt disk (etcd #14102).
     ComesBackRotten,
-    /// Names of segments of the write-ahead log are not made durable (etcd #6368).
+    /// The directory of the write-ahead log is not synced (etcd #6368).
     NamesUnsynced,
-    /// Names of what a sweep has made, and what it has removed, are not made durable (etcd #11613).
+    /// The directory is not synced after a sweep creates or removes files (etcd #11613).
     SweepsUnsynced,
-    /// A snapshot's position is the present one, its content that of the one before (etcd #20271).
+    /// A snapshot has the current position but the contents of the previous snapshot (etcd #20271).
     SnapshotOfBefore,
-    /// A leader whose disk stands still does not hand over (etcd #15247).
+    /// A leader with a stalled disk does not transfer leadership (etcd #15247).
     KeepsOffice,
-    /// What a watch has not read counts as read (etcd #16839).
+    /// Unread watch responses return credit (etcd #16839).
     UnboundedWatch,
-    /// A watch from revision −1 begins at the beginning (etcd #20707).
+    /// A watch from revision −1 starts at the first revision (etcd #20707).
     MinusOneIsFirst,
-    /// The end of one lease in five is never proposed.
+    /// The revocation of one lease in five is never proposed.
     ForgetsEnds,
-    /// Who has ended a lease is told that it was not there.
+    /// A successful revocation reports that the lease was not found.
     DeniesEnds,
-    /// Store may be as far behind as it likes.
+    /// Store's backlog has no limit.
     StoreUnbounded,
-    /// A sync that Store has asked for is said to be done, and is not made.
+    /// A sync of the revision log is skipped but reported as complete.
     SyncsUnwritten,
-    /// A late answer to a heartbeat counts as one to the newest (etcd #20418).
+    /// A late heartbeat response counts for the newest heartbeat (etcd #20418).
     LateAnswersCount,
     /// A lease ends as soon as its last millisecond has begun.
     EndsWithinItsLast,
-    /// A renewal is answered however old the proof is that this member leads.
+    /// A renewal is confirmed regardless of the age of its read round.
     OldProofs,
-    /// A renewal waits for the disk of a leader that another has replaced.
+    /// A renewal waits for the disk of a deposed leader.
     WaitsForItsDisk,
-    /// A watch that wants no puts, or no deletions, is told them.
+    /// Watch filters are ignored.
     IgnoresFilters,
-    /// A watch of the future begins now.
+    /// A watch from a future revision starts now.
     FutureIsNow,
-    /// A watch from now on begins with the last that happened.
+    /// A watch from "now" starts one revision early.
     NowIsBefore,
-    /// Who asks how far a stream is, is told how far the member is.
+    /// A progress response reports the revision of the View instead of the sent revision.
     ProgressOfTheView,
-    /// Values of before are left out of one event in ten.
+    /// Previous values are omitted in one revision in ten.
     ForgetsPrevious,
-    /// Parts come to who has not asked for them.
+    /// Fragments are sent to watches that did not request them.
     FragmentsAll,
-    /// Of changes of the members that come to a leader at the same time, every second one is dropped without an answer.
+    /// The leader drops every second concurrent membership change without a response.
     DropsChanges,
-    /// What is forwarded is not bound to its term: a leader of a later term may append it, too.
+    /// A forwarded proposal is not bound to its term, so a later leader may append it.
     OutlivesItsTerm,
-    /// What was forwarded is proposed anew as soon as another entry of the same term is applied.
+    /// A forwarded proposal is retried as soon as another entry of the same term is applied.
     AnewTooSoon,
-    /// Readers see a moment before Hub is told of it.
+    /// A View is published before Hub receives it.
     HubHearsLate,
-    /// A request is answered before the lease driver is told what it did to a lease.
+    /// The lease driver receives each batch of changes only with the next one, after the responses.
     LeasesHeardLate,
     /// Swaps two effects: responses are sent before the View is published.
     AnswersBeforePublish,

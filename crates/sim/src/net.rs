@@ -1,4 +1,4 @@
-//! Who can reach whom, how late and how often.
+//! The simulated network: partitions, delays, loss and duplication.
 
 use crate::chance::{between, happens};
 use crate::ledger::{Lasting, Ledger, TroubleId};
@@ -6,21 +6,21 @@ use crate::time::Micros;
 use fastrand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the network does to messages, drawn once per run.
+/// The baseline behaviour of the network, drawn once per run.
 #[derive(Clone, Copy, Debug)]
 pub struct Weather {
     /// Shortest delay of a message.
     pub delay_least: Micros,
     /// Longest usual delay.
     pub delay_most: Micros,
-    /// A message is lost.
+    /// The probability that a message is lost.
     pub loss: f64,
-    /// A message arrives twice.
+    /// The probability that a message is duplicated.
     pub double: f64,
 }
 
 impl Weather {
-    /// Weather of a run: from a quiet rack to a bad line.
+    /// Draws a profile, from a fast local network to a slow and lossy one.
     pub fn draw(rng: &mut Rng) -> Weather {
         let delay_least = rng.u64(20..500);
         Weather {
@@ -40,36 +40,36 @@ impl Weather {
 /// The links between members, by their position.
 #[derive(Debug)]
 pub struct Net {
-    /// The present weather.
+    /// The current profile.
     pub weather: Weather,
-    /// Directed links that carry nothing, and what has cut them first.
+    /// Directed links that drop all messages, with the fault that cut each first.
     cut: BTreeMap<(usize, usize), TroubleId>,
-    /// Directed links that deliver only from then on.
+    /// Directed links that hold messages back.
     clogged: BTreeMap<(usize, usize), Lasting>,
-    /// Directed links that pass one message after the other: until when, and when the last one gets through.
+    /// Directed links that deliver one message at a time, with the time of the last delivery.
     trickling: BTreeMap<(usize, usize), (Lasting, Micros)>,
-    /// Until then every message may take up to [`SLOW`] more.
+    /// While active, every message takes up to [`SLOW`] longer.
     slow: Lasting,
     /// Members whose messages, in both directions, take up to [`SLOW`] more.
     slow_members: BTreeMap<usize, Lasting>,
-    /// Until then messages may come again later.
+    /// While active, messages may be delivered again later.
     echoes: Lasting,
-    /// Until then three messages in ten are lost.
+    /// While active, 30 % of messages are lost.
     lossy: Lasting,
 }
 
-/// What of a message a link that trickles takes, at most.
+/// The maximum time per message on a throttled link.
 const TRICKLE: Micros = 60_000;
-/// What is lost of messages in a lossy network.
+/// The loss probability of a lossy network.
 const LOSSY: f64 = 0.3;
-/// How many messages come again while there are echoes, and how much later at most.
+/// The probability and the maximum delay of a late duplicate.
 const ECHO: (f64, Micros) = (0.1, 6_000_000);
 
-/// What a slow network adds to a message's way, at most.
+/// The maximum delay that a slow network adds.
 const SLOW: Micros = 500_000;
 
 impl Net {
-    /// All linked.
+    /// Creates a fully connected network.
     pub fn new(weather: Weather) -> Net {
         Net {
             weather,
@@ -83,7 +83,7 @@ impl Net {
         }
     }
 
-    /// When the copies of a message arrive, from now: none, one or a few, the last one at the end.
+    /// Returns the delay of each copy of a message. The result is empty if the message is lost.
     pub fn arrivals(&mut self, rng: &mut Rng, ledger: &mut Ledger, now: Micros, from: usize, to: usize) -> Vec<Micros> {
         if let Some(&by) = self.cut.get(&(from, to)) {
             ledger.strikes(by, now);
@@ -128,7 +128,7 @@ impl Net {
         self.cut.contains_key(&(from, to))
     }
 
-    /// Whether anything was done to links that [`Net::heal`] would end.
+    /// Whether there are no faults for [`Net::heal`] to end.
     pub fn is_whole(&self) -> bool {
         let for_now = [self.slow, self.echoes, self.lossy].iter().all(|lasting| lasting.until == 0);
         for_now
@@ -147,32 +147,32 @@ impl Net {
         links.for_each(|(from, to)| self.cut(from, to, by));
     }
 
-    /// One direction carries again.
+    /// Restores one direction.
     pub fn join(&mut self, from: usize, to: usize) {
         self.cut.remove(&(from, to));
     }
 
-    /// One direction delivers nothing before that ends.
+    /// Holds back the messages in one direction.
     pub fn clog(&mut self, from: usize, to: usize, clogged: Lasting) {
         self.clogged.insert((from, to), clogged);
     }
 
-    /// One direction passes one message after the other until then.
+    /// Limits one direction to one message at a time.
     pub fn trickle(&mut self, from: usize, to: usize, trickles: Lasting) {
         self.trickling.insert((from, to), (trickles, 0));
     }
 
-    /// All links of a member are slow until then.
+    /// Slows down all links of a member.
     pub fn slow_member(&mut self, member: usize, crawls: Lasting) {
         self.slow_members.insert(member, crawls);
     }
 
-    /// Messages may come again until then.
+    /// Delivers some messages again later.
     pub fn echo(&mut self, echoes: Lasting) {
         self.echoes = echoes;
     }
 
-    /// Many messages are lost until then.
+    /// Drops many messages.
     pub fn lose(&mut self, lossy: Lasting) {
         self.lossy = lossy;
     }
@@ -191,13 +191,13 @@ impl Net {
         self.cut_all(pairs.filter(|&(a, b)| a != middle && b != middle && left(a) != left(b)), by);
     }
 
-    /// What a member says reaches nobody, or nobody's words reach it.
+    /// Cuts a member's outgoing links if `mute` is set, otherwise its incoming links.
     pub fn one_way(&mut self, member: usize, mute: bool, count: usize, by: TroubleId) {
         let others = (0..count).filter(|other| *other != member);
         self.cut_all(others.map(|other| if mute { (member, other) } else { (other, member) }), by);
     }
 
-    /// All links are slow until then.
+    /// Slows down all links.
     pub fn slow_down(&mut self, slow: Lasting) {
         self.slow = slow;
     }
@@ -208,7 +208,7 @@ impl Net {
         self.cut_all(pairs.filter(|(a, b)| side.contains(a) != side.contains(b)), by);
     }
 
-    /// All links carry again.
+    /// Ends all network faults.
     pub fn heal(&mut self) {
         *self = Net::new(self.weather);
     }

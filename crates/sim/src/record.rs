@@ -1,4 +1,4 @@
-//! What was committed, asked, answered and told, for the checkers.
+//! The history of a run for the checkers: committed entries, responses and watch events.
 
 use crate::check::ends::Ends;
 use crate::check::once::Applied;
@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use store::chain::Link;
 use store::{Entry, EntryKind, Header, Refusal};
 
-/// Everything that the promises are about.
+/// The history of a run.
 #[derive(Debug, Default)]
 pub struct Record {
-    /// What the cluster begins with: an index, and what it holds there. That is nothing, if it was not restored from a backup.
+    /// The initial index and state. Both are empty unless the cluster was restored from a backup.
     pub begins_with: (u64, Model),
     /// Committed entries by index, as the first member to know them saw them.
     pub committed: BTreeMap<u64, Entry>,
@@ -23,15 +23,15 @@ pub struct Record {
     pub index_of: BTreeMap<u64, u64>,
     /// Where each member has applied each request.
     pub applied: Applied,
-    /// Answers to writes by request id.
+    /// Responses to writes by request id.
     pub answers: BTreeMap<u64, Answer>,
     /// Answered reads.
     pub reads: Vec<Read>,
-    /// What watches were told.
+    /// The history of each watch.
     pub watches: Vec<Watched>,
     /// Compactions that watches were cancelled for.
     pub cancelled_for: BTreeSet<i64>,
-    /// The highest revision that a stream of watches spoke of.
+    /// The highest revision in any watch response.
     pub spoken_of: i64,
     /// The highest index that some client knows to be committed.
     pub known: u64,
@@ -39,48 +39,48 @@ pub struct Record {
     pub leaders: BTreeMap<u64, u64>,
     /// When each lease was granted, or renewed, and its TTL: (at, seconds).
     pub leases: BTreeMap<i64, (u64, i64)>,
-    /// The shortest tick that a member's clock has had: so much faster than time it runs.
+    /// The shortest tick of any member's clock.
     pub fastest_tick: u64,
-    /// Leases whose end some member has applied.
+    /// Leases whose revocation some member has applied.
     pub ended: BTreeSet<i64>,
-    /// The request that has ended a lease: the first committed that wants to.
+    /// The first committed request that revokes each lease.
     pub ended_by: BTreeMap<i64, u64>,
     /// Revocations that clients have asked for.
     pub revocations: BTreeSet<u64>,
-    /// What raft's proof rests on.
+    /// The state of the raft checker.
     pub raft: Logs,
-    /// How leases ended.
+    /// The state of the revocation checker.
     pub ends: Ends,
     /// The hash chain after each entry, as the first member to apply it had it.
     pub links: BTreeMap<u64, Link>,
-    /// The most that ever waited inside a member.
+    /// The peak queue sizes of any member.
     pub most_waiting: Waiting,
-    /// Counters for the figures.
+    /// Statistics.
     pub counts: Counts,
 }
 
-/// How much a run did.
+/// The statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Requests sent by clients.
     pub asked: u64,
     /// Requests that a member named by a CORRUPT alarm has refused.
     pub refused_as_corrupt: u64,
-    /// Requests with an answer.
+    /// Requests with a response.
     pub answered: u64,
-    /// Faults that have had an effect, beside the weather's; known at the end.
+    /// Injected faults that had an effect. Set at the end of the run.
     pub faults: u64,
-    /// Losses of power and killed processes.
+    /// Power losses and killed processes.
     pub crashes: u64,
-    /// Partitions over which something was lost; known at the end.
+    /// Partitions that dropped a message. Set at the end of the run.
     pub partitions: u64,
     /// Snapshots sent between members.
     pub snapshots: u64,
     /// Leaders elected.
     pub elections: u64,
-    /// Events told to watches.
+    /// Events delivered to watches.
     pub events: u64,
-    /// Answers to watches that asked how far their stream was.
+    /// Responses to progress requests, counted per watch.
     pub progress: u64,
     /// Members replaced because their disk was lost.
     pub replaced: u64,
@@ -88,27 +88,27 @@ pub struct Counts {
     pub renewals: u64,
     /// Leases revoked by clients.
     pub revoked: u64,
-    /// Bounds that were met.
+    /// Limits that were reached.
     pub met: Met,
 }
 
-/// How often a bound was met: what is gathered was cut there, or more was turned away.
+/// How often each limit split a batch or rejected work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Met {
     /// Batches for Store.
     pub batches: u64,
     /// Frames of the revision log beyond the first of a batch.
     pub frames: u64,
-    /// Ticks at which Core kept more for members that lag than it should, and had to let go.
+    /// Ticks at which Core's entries for lagging members exceeded their byte limit.
     pub tails: u64,
-    /// Proposals turned away since too many waited for a leader.
+    /// Proposals rejected because too many waited for a leader.
     pub held: u64,
-    /// Looks of Hub at history.
+    /// Slices of Hub's history.
     pub slices: u64,
 }
 
 impl Met {
-    /// Takes others in.
+    /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Met) {
         let Met { batches, frames, tails, held, slices } = *other;
         self.batches += batches;
@@ -119,41 +119,42 @@ impl Met {
     }
 }
 
-/// A write's answer.
+/// The response to a write.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// The highest index known committed when it was asked.
+    /// The highest index known to be committed when the request was sent.
     pub known_before: u64,
-    /// Who answers, and in which term.
+    /// The responding member and its term.
     pub header: Header,
-    /// The message as it leaves, or the refusal.
+    /// The encoded response, or the error.
     pub outcome: Result<Bytes, Refusal>,
 }
 
-/// A read's answer.
+/// The response to a read.
 #[derive(Clone, Debug)]
 pub struct Read {
-    /// What was asked.
+    /// The request.
     pub request: RangeRequest,
-    /// The highest index known committed when it was asked; 0 for a
+    /// The highest index known committed when the request was sent; 0 for a
     /// serializable read, which may be stale.
     pub known_before: u64,
     /// The index of the View that answered.
     pub applied: u64,
-    /// Who answers, and in which term.
+    /// The responding member and its term.
     pub header: Header,
-    /// The message as it leaves, or the refusal.
+    /// The encoded response, or the error.
     pub outcome: Result<Bytes, Refusal>,
 }
 
-/// What one watch was told, across reconnections.
+/// The history of one watch, across reconnections.
 #[derive(Clone, Debug, Default)]
+// RENAME: WatchHistory
 pub struct Watched {
     /// First key.
     pub key: Bytes,
     /// As in a range request.
     pub range_end: Bytes,
-    /// Runs of contiguous watching: (first revision owed, events).
+    /// The uninterrupted runs of the watch.
     pub runs: Vec<Run>,
     /// Whether it asked for previous values.
     pub previous: bool,
@@ -166,18 +167,19 @@ pub struct Watched {
 /// A run of contiguous watching.
 #[derive(Clone, Debug, Default)]
 pub struct Run {
-    /// The first revision it was owed.
+    /// The first revision that the run must cover.
     pub from: i64,
-    /// All up to here has been told, as the stream itself said.
+    /// The revision up to which the stream has reported all events.
     pub upto: i64,
     /// In order: revision and the encoded event.
     pub events: Vec<(i64, Told)>,
 }
 
-/// One event as told.
+/// A received event.
 #[derive(Clone, Debug, PartialEq, Eq)]
+// RENAME: WatchEvent
 pub struct Told {
-    /// A deletion?
+    /// Whether the event is a deletion.
     pub delete: bool,
     /// Encoded KeyValue.
     pub kv: Bytes,
@@ -186,11 +188,10 @@ pub struct Told {
 }
 
 impl Record {
-    /// A member knows an entry to be committed: every member the same one at an
-    /// index.
+    /// Records an entry that a member considers committed.
     ///
     /// # Panics
-    /// When two members differ: the first promise of all is broken.
+    /// If another member has committed a different entry at that index.
     pub fn commits(&mut self, member: usize, entry: &Entry) {
         if let Some(first) = self.committed.get(&entry.index) {
             assert!(
@@ -220,7 +221,7 @@ impl Record {
     /// A member leads.
     ///
     /// # Panics
-    /// When another one has led in the same term.
+    /// If another one has led in the same term.
     pub fn leads(&mut self, term: u64, leader: u64) {
         match self.leaders.insert(term, leader) {
             Some(other) => assert_eq!(other, leader, "two leaders in term {term}"),

@@ -1,6 +1,5 @@
-//! Known bugs of the field, told as directed runs: who is cut off, who loses
-//! power, and when. Each ends as every run does, in rest and with all promises
-//! checked; what it asserts besides is that the story has really happened.
+//! Scripted runs that reproduce known bugs. Each ends with the same checks as a random run. Its own assertions verify
+//! that the intended situation occurred.
 
 pub mod alarm_of_nobody;
 pub mod alarm_then_power;
@@ -64,7 +63,7 @@ pub use variant::Story;
 /// A scenario.
 pub type Scenario = fn(Story) -> Outcome;
 
-/// All that can be run with a mutant, by name.
+/// The scenarios that can run with a mutant, by name.
 pub const ALL: [(&str, Scenario); 50] = [
     ("alarm_of_nobody", alarm_of_nobody::run),
     ("alarm_then_power", alarm_then_power::run),

@@ -1,4 +1,4 @@
-//! What happened, folded into one number, and told in words when replayed.
+//! Hashes the events of a run, and prints them during a replay.
 
 use crate::time::Micros;
 
@@ -11,13 +11,12 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// `tell`: print every line.
+    /// Creates a trace, which prints every event if `tell` is set.
     pub fn new(tell: bool) -> Trace {
         Trace { hash: 0xcbf2_9ce4_8422_2325, lines: 0, tell }
     }
 
-    /// Notes one happening. The words are made only when they are told, so
-    /// `numbers` must name what distinguishes this line from others.
+    /// Records one event. The message is formatted only for printing, so `numbers` must identify the event.
     pub fn note(&mut self, now: Micros, numbers: [u64; 3], words: impl FnOnce() -> String) {
         self.lines += 1;
         for number in [now, numbers[0], numbers[1], numbers[2]] {
@@ -33,7 +32,7 @@ impl Trace {
         self.hash
     }
 
-    /// Happenings so far.
+    /// The number of events so far.
     pub fn lines(&self) -> u64 {
         self.lines
     }

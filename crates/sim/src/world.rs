@@ -1,4 +1,4 @@
-//! The world: what happens next, to whom, until all is checked.
+//! The simulated cluster, its clients and the event loop.
 
 mod backups;
 mod beyond;
@@ -48,13 +48,13 @@ use watching::Watcher;
 
 /// The cluster's id.
 const CLUSTER: u64 = 77;
-/// Members whose first life begins within this of each other.
+/// All members first start within this time.
 const BOOT_SPREAD: Micros = 200_000;
 
-/// What a run is.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// All chance comes from here.
+    /// The source of all randomness.
     pub seed: u64,
     /// How long faults and load last.
     pub storm: Micros,
@@ -62,9 +62,9 @@ pub struct Settings {
     pub tell: bool,
     /// Break this rule on purpose.
     pub mutant: Option<Mutant>,
-    /// How many members, if not as many as the seed says.
+    /// Overrides the cluster size that the seed chooses.
     pub members: Option<usize>,
-    /// Disks may rot on any number of members.
+    /// Go beyond the fault model: corrupt the disks of any number of members.
     pub beyond: bool,
 }
 
@@ -75,40 +75,40 @@ impl Settings {
     }
 }
 
-/// What came of a run that broke no promise.
+/// The result of a run without violations.
 #[derive(Clone, Copy, Debug)]
 pub struct Outcome {
-    /// Folded from everything that happened.
+    /// The hash of all traced events.
     pub trace_hash: u64,
-    /// Things that happened.
+    /// The number of traced events.
     pub happenings: u64,
-    /// Simulated time until rest.
+    /// The total simulated time.
     pub simulated: Micros,
     /// How much of it was under faults and load.
     pub under_faults: Micros,
     /// Members of the cluster.
     pub members: usize,
-    /// What was done.
+    /// Statistics.
     pub counts: Counts,
-    /// What went wrong, by kind.
+    /// Fault statistics by kind.
     pub kinds: Kinds,
-    /// The most that ever waited inside a member.
+    /// The peak queue sizes of any member.
     pub most_waiting: Waiting,
-    /// A majority had ended for good at the end, which happens only beyond what is promised.
+    /// Whether a majority was permanently down at the end. This happens only beyond the fault model.
     pub halted: bool,
 }
 
 /// Runs a seed to its end.
 ///
 /// # Panics
-/// When a promise is broken. The words say which; the seed replays it.
+/// If a guarantee is violated. The message names it, and the seed reproduces it.
 pub fn run(settings: Settings) -> Outcome {
     let mut world = World::new(settings);
     world.storm();
     if settings.beyond { world.end_beyond() } else { world.finish() }
 }
 
-/// A cluster, its clients and what befalls them.
+/// A cluster, its clients and its faults.
 pub struct World {
     now: Micros,
     queue: Queue,
@@ -117,52 +117,52 @@ pub struct World {
     plan: Plan,
     habits: Habits,
     mix: Mix,
-    /// Longest rest of a client between two requests.
+    /// The longest pause of a client between two requests.
     client_rest: Micros,
-    /// After this a client gives up.
+    /// The request timeout of clients.
     patience: Micros,
-    /// Where clients ask, if not anywhere.
+    /// The slot that clients use, or `None` for a random one.
     clients_at: Option<usize>,
-    /// The leases that they ask about, if not the newest.
+    /// The leases that clients use. If empty, they use recent ones.
     leases: Vec<i64>,
-    /// Where watches connect, if not anywhere.
+    /// The slot that watches connect to, or `None` for a random one.
     watches_at: Option<usize>,
     slots: Vec<Slot>,
     first_changes: Vec<bytes::Bytes>,
     clients: Vec<Client>,
     watchers: Vec<Watcher>,
     next_stream: u64,
-    /// Who waits for a request or read of a member.
+    /// The waiting client, by slot and request id.
     pending: BTreeMap<(usize, u64), usize>,
-    /// Changes of the members that scenarios have asked for.
+    /// Membership changes that scenarios have requested.
     changes: Changes,
     storm_ends: Micros,
     calm: bool,
-    /// Disks may rot on any number of members, and who has ended on one that does stays down.
+    /// Any number of disks may be corrupted, and a member that exits on one stays down.
     beyond: bool,
-    /// Who stops is back soon.
+    /// Members restart after 50 ms.
     quick_restarts: bool,
-    /// The checker of chains does not look, so that the members must find out by themselves.
+    /// Disables the chain checker, so that the members must detect divergence themselves.
     chains_unwatched: bool,
-    /// Snapshots on their way, some of which have arrived.
+    /// Snapshots in flight. Some may already have arrived.
     images: Vec<Weak<Image>>,
-    /// A mutant's: the last snapshot that was made.
+    /// For a mutant: the previous snapshot.
     content_before: Option<Content>,
-    /// A mutant's: requests that were asked again, and the first of each.
+    /// For a mutant: the original id of each retried request.
     asked_before: BTreeMap<u64, u64>,
-    /// A mutant's: what the newest heartbeat of each member said.
+    /// For a mutant: the context of each member's newest heartbeat.
     newest_heartbeats: BTreeMap<usize, bytes::Bytes>,
-    /// What streams were told that no watcher has.
+    /// The responses of streams that belong to no simulated client.
     apart: BTreeMap<u64, Vec<Response>>,
     record: Record,
     trace: Trace,
-    /// What has gone wrong.
+    /// The injected faults.
     ledger: Ledger,
-    /// Until then the pair of the run is left alone: it has just met.
+    /// No follow-up fault is scheduled before this time.
     pair_rests: Micros,
-    /// Whoever was last told to lead, until when that may have an effect.
+    /// The period in which the last requested leadership transfer can have an effect.
     transfer: Lasting,
-    /// Alarms on their way through the log: the request, when it was made, and by what.
+    /// Proposed alarms: the request, its time and the fault.
     alarms_asked: Vec<(u64, Micros, TroubleId)>,
 }
 
@@ -245,7 +245,7 @@ impl World {
         world
     }
 
-    /// Faults and load together.
+    /// Runs the phase with faults and load.
     fn storm(&mut self) {
         while let Some((at, event)) = self.queue.pop_before(self.storm_ends) {
             self.now = at;
@@ -262,7 +262,7 @@ impl World {
         if let Some(slot) = event.concerns()
             && self.slots[slot].paused.lasts(self.now)
         {
-            // A stopped process: everything waits for it.
+            // The events of a suspended process are postponed.
             let place = &self.slots[slot];
             if place.alive.is_some() {
                 place.paused.holds_up(&mut self.ledger, self.now);
@@ -297,14 +297,14 @@ impl World {
         }
     }
 
-    /// The member in a slot, if it is still in this life.
+    /// Returns the member in a slot, if this incarnation is still running.
     fn life(&mut self, slot: usize, life: u32) -> Option<&mut Member> {
         let slot = &mut self.slots[slot];
         if slot.life == life { slot.alive.as_deref_mut() } else { None }
     }
 }
 
-/// The entry that adds a first member.
+/// Returns the entry that adds an initial member.
 fn first_change(id: u64) -> bytes::Bytes {
     let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"name":"m{id:x}"}}"#);
     let change = raftpb::ConfChange { node_id: id, context: context.into(), ..raftpb::ConfChange::default() };

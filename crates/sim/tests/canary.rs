@@ -1,10 +1,10 @@
-//! The checkers see what there is to see: every mutant is caught, by one of a few seeds.
+//! Tests the checkers: each mutant must be detected within a few seeds.
 
 use sim::mutant::{ALL, Mutant};
 
 #[test]
 fn every_mutant_is_caught() {
-    // A caught mutant panics; its words would only hide those of a real test.
+    // A detected mutant panics. Silence these messages, which would hide real failures.
     std::panic::set_hook(Box::new(|_| {}));
     let escaped: Vec<Mutant> = ALL
         .into_iter()

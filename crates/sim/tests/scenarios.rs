@@ -1,4 +1,4 @@
-//! Known bugs of the field, each in a few variations.
+//! Runs each scenario with a few seeds.
 
 use sim::scenario::{self, Scenario, Story};
 use sim::{Settings, run};
@@ -10,22 +10,22 @@ fn holds(scenario: Scenario) {
 }
 
 #[test]
-fn a_member_alone_answers_only_for_what_its_disk_holds() {
+fn a_single_member_acknowledges_only_durable_writes() {
     holds(scenario::answer_before_disk::run);
 }
 
 #[test]
-fn applied_index_and_data_are_one() {
+fn applied_index_and_data_are_stored_atomically() {
     holds(scenario::applied_apart_from_data::run);
 }
 
 #[test]
-fn a_compaction_that_is_cut_short_loses_nothing() {
+fn an_interrupted_compaction_loses_nothing() {
     holds(scenario::compaction_cut_short::run);
 }
 
 #[test]
-fn deletions_near_a_compaction_are_told() {
+fn deletions_near_a_compaction_are_delivered() {
     holds(scenario::deletion_near_compaction::run);
 }
 
@@ -50,17 +50,17 @@ fn two_snapshots_close_together_leave_one_whole_state() {
 }
 
 #[test]
-fn a_watch_goes_on_across_a_snapshot() {
+fn a_watch_continues_across_a_snapshot() {
     holds(scenario::watch_across_snapshot::run);
 }
 
 #[test]
-fn a_snapshot_that_is_cut_short_is_installed_whole_or_not_at_all() {
+fn an_interrupted_snapshot_installation_is_atomic() {
     holds(scenario::snapshot_cut_short::run);
 }
 
 #[test]
-fn what_was_deleted_stays_deleted_when_a_sweep_is_cut_short() {
+fn deleted_keys_stay_deleted_after_an_interrupted_sweep() {
     holds(scenario::sweep_cut_short::run);
 }
 
@@ -75,7 +75,7 @@ fn a_snapshot_and_a_sweep_do_not_disturb_each_other() {
 }
 
 #[test]
-fn leases_with_odd_ids_are_the_same_everywhere() {
+fn leases_with_extreme_ids_are_equal_on_all_members() {
     holds(scenario::negative_lease_ids::run);
 }
 
@@ -85,7 +85,7 @@ fn a_renewal_right_after_the_grant_finds_the_lease() {
 }
 
 #[test]
-fn an_alarm_moves_the_applied_index_like_all_else() {
+fn an_alarm_advances_the_applied_index() {
     holds(scenario::alarm_then_power::run);
 }
 
@@ -105,20 +105,20 @@ fn a_renewal_is_never_answered_after_the_end() {
 }
 
 #[test]
-fn a_renewal_is_not_answered_with_a_proof_of_before_a_pause() {
+fn a_renewal_is_not_confirmed_by_a_read_round_from_before_a_pause() {
     holds(scenario::renewal_after_pause::run);
 }
 
-/// In enough variations for the disk to stop at any moment of an election timeout.
+/// Uses enough seeds for the disk to stall at any point of an election timeout.
 #[test]
-fn leases_that_are_renewed_outlive_the_disk_of_their_leader() {
+fn renewed_leases_survive_a_stalled_leader_disk() {
     for seed in 0..24 {
         scenario::renewals_on_a_hung_disk::run(Story::of(seed));
     }
 }
 
 #[test]
-fn leases_outlive_leader_after_leader() {
+fn leases_survive_repeated_leader_changes() {
     holds(scenario::leases_over_leaders::run);
 }
 
@@ -128,19 +128,19 @@ fn a_lease_lives_to_the_end_of_its_last_millisecond() {
 }
 
 #[test]
-fn a_replaced_member_learns_and_is_promoted_for_good() {
+fn a_replacement_member_stays_promoted() {
     holds(scenario::member_replaced::run);
 }
 
 #[test]
-fn changes_that_are_asked_for_at_once_are_all_answered() {
+fn concurrent_membership_changes_all_get_responses() {
     for seed in 0..4 {
         scenario::changes_at_once::run(Story::of(seed));
     }
 }
 
 #[test]
-fn what_a_survivor_holds_is_there_when_it_goes_on_alone_and_others_join_it() {
+fn force_new_cluster_keeps_the_survivors_data() {
     for seed in 0..4 {
         scenario::survivor_alone::run(Story::of(seed));
     }
@@ -167,7 +167,7 @@ fn five_members_killed_at_once_lose_nothing() {
 }
 
 #[test]
-fn a_lost_answer_is_not_a_lost_write_and_no_second_one() {
+fn a_lost_response_neither_loses_nor_repeats_a_write() {
     holds(scenario::answers_lost::run);
 }
 
@@ -184,37 +184,37 @@ fn a_new_leader_reads_nothing_before_its_first_commit() {
 }
 
 #[test]
-fn a_slow_watch_is_told_nothing_twice() {
+fn a_slow_watch_receives_no_duplicates() {
     holds(scenario::doubled_events::run);
 }
 
 #[test]
-fn a_watch_that_was_compacted_away_is_told_so_exactly() {
+fn a_compacted_watch_is_cancelled_with_the_compacted_revision() {
     holds(scenario::slow_watch_and_compaction::run);
 }
 
 #[test]
-fn a_full_disk_holds_a_member_up_and_loses_nothing() {
+fn a_full_disk_blocks_a_member_and_loses_nothing() {
     holds(scenario::full_disk::run);
 }
 
 #[test]
-fn bits_that_turn_are_never_served() {
+fn flipped_bits_are_never_served() {
     holds(scenario::rotten_disk::run);
 }
 
 #[test]
-fn a_leader_whose_disk_stands_still_is_replaced() {
+fn a_leader_with_a_stalled_disk_is_replaced() {
     holds(scenario::stalled_leader::run);
 }
 
 #[test]
-fn a_connection_that_breaks_in_a_message_loses_no_more_than_that() {
+fn a_connection_reset_loses_only_messages_in_flight() {
     holds(scenario::broken_connections::run);
 }
 
 #[test]
-fn a_member_that_differs_in_one_byte_is_named_within_a_second() {
+fn a_member_that_differs_in_one_byte_is_identified_within_a_second() {
     for members in [2, 3, 5] {
         for seed in 0..6 {
             let time = scenario::one_byte_differs::noticed_after(seed, members);
@@ -224,7 +224,7 @@ fn a_member_that_differs_in_one_byte_is_named_within_a_second() {
 }
 
 #[test]
-fn what_a_member_alone_has_answered_is_there_when_its_disk_moves_again() {
+fn acknowledged_writes_survive_a_restart_on_a_stalled_disk() {
     holds(scenario::rest_after_stall::run);
 }
 
@@ -234,46 +234,46 @@ fn reads_that_wait_for_a_snapshot_are_not_answered_from_before_it() {
 }
 
 #[test]
-fn a_cluster_restored_from_a_backup_holds_what_the_old_one_held() {
+fn a_restored_cluster_has_the_data_of_the_backup() {
     for seed in 0..4 {
         scenario::restored_from_backup::run(Story::of(seed));
     }
 }
 
 #[test]
-fn what_waits_for_a_slow_store_is_bounded_in_bytes() {
+fn the_queue_of_a_slow_store_is_bounded_in_bytes() {
     holds(scenario::store_behind::run);
 }
 
 #[test]
-fn nobody_votes_twice_in_a_term() {
+fn no_member_votes_twice_in_a_term() {
     holds(scenario::votes_forgotten::run);
 }
 
 #[test]
-fn a_cluster_that_has_lost_its_majority_halts_and_says_nothing_false() {
+fn a_cluster_without_a_majority_halts_without_wrong_responses() {
     for seed in 0..4 {
         scenario::majority_lost::run(Story::of(seed));
     }
 }
 
 #[test]
-fn an_alarm_that_names_nobody_outlives_a_loss_of_power_and_is_taken_back() {
+fn an_alarm_for_member_zero_survives_power_loss_and_can_be_cleared() {
     holds(scenario::alarm_of_nobody::run);
 }
 
 #[test]
-fn what_a_lease_has_left_is_never_less_than_its_last_renewal_said() {
+fn a_checkpoint_never_shortens_a_renewed_lease() {
     holds(scenario::checkpoints_over_leaders::run);
 }
 
 #[test]
-fn what_waits_for_a_watch_that_does_not_read_is_bounded_in_bytes() {
+fn the_queue_of_a_slow_watch_is_bounded_in_bytes() {
     holds(scenario::watch_bytes::run);
 }
 
 #[test]
-fn every_watch_is_told_what_it_has_asked_for() {
+fn every_watch_receives_the_events_it_requested() {
     holds(scenario::watches_of_every_kind::run);
 }
 
@@ -283,7 +283,7 @@ fn a_watch_from_minus_one_is_refused() {
 }
 
 #[test]
-fn with_rotten_disks_on_any_number_of_members_nothing_false_is_said() {
+fn corrupt_disks_on_any_number_of_members_cause_no_wrong_response() {
     let (mut halted, mut answered) = (0, 0);
     for seed in 0..24 {
         let outcome = run(Settings { beyond: true, ..Settings::of(seed) });

@@ -3,7 +3,7 @@
 use sim::{Settings, run};
 
 #[test]
-fn some_seeds_hold() {
+fn some_seeds_pass() {
     let mut answered = 0;
     for seed in 0..12 {
         answered += run(Settings::of(seed)).counts.answered;

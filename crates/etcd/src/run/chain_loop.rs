@@ -1,7 +1,7 @@
-//! Comparing the hash chains of the members, twice a second; the rules are `member/src/corruption.rs`.
+//! Fetches the hash chains of the peers twice a second and executes the effects of `member/src/chain_driver.rs`.
 //!
-//! A member that differs gets the alarm CORRUPT through the log, as etcd raises it: from then on every member refuses
-//! writes, and the one that is named refuses reads as well (`rpc/answer.rs`).
+//! A diverged member gets a CORRUPT alarm through the log, as in etcd. From then on all members reject writes, and the
+//! corrupt member also rejects reads.
 
 use super::store_door::StoreDoor;
 use super::store_loop::StoreJob;
@@ -24,7 +24,7 @@ pub async fn drive(handle: Handle, store: Arc<StoreDoor>) {
             match effect {
                 Effect::Undecided(index) => tracing::warn!(
                     index,
-                    "members differ in what they hold; members that are silent could tell who is right, and are waited for"
+                    "hash chains differ; waiting for unresponsive members to identify the corrupt one"
                 ),
                 Effect::Adopt(adoption) => {
                     if store.put(StoreJob::Adopt(adoption)).is_err() {
@@ -35,12 +35,12 @@ pub async fn drive(handle: Handle, store: Arc<StoreDoor>) {
                     tracing::error!(
                         "member-id" = %format!("{member:x}"),
                         index,
-                        "what this member holds differs from what the majority holds; a member id of 0 means that nobody can say which"
+                        "member data differs from the majority; member id 0 means the corrupt member is unknown"
                     );
                     if let Some(alarm) = alarm
                         && let Err(error) = handle.propose(*alarm).await
                     {
-                        tracing::warn!(error = %error, "the alarm is not raised yet; it is tried again");
+                        tracing::warn!(error = %error, "failed to raise the CORRUPT alarm; will retry");
                     }
                 }
             }

@@ -1,8 +1,7 @@
-//! Going on alone with the data of a member whose cluster has lost its majority (`--force-new-cluster`).
+//! Turns a member whose cluster has lost its quorum into a single-member cluster (`--force-new-cluster`).
 //!
-//! Everything in the log counts as committed: a majority may have had it, and its clients may have been told so. Then the
-//! other members are removed, in entries of the log like any other change of the members. They can never come back with
-//! their old data.
+//! All entries in the log count as committed, because a majority may have stored them and clients may have received
+//! responses. Ordinary configuration entries then remove the other members, which can never rejoin with their old data.
 
 use crate::Fault;
 use crate::core;
@@ -13,7 +12,7 @@ use proto::raftpb::{self, ConfChangeType as Kind};
 use raft::{Append, AppendMark, Entry, EntryKind};
 use store::{Store, roster};
 
-/// Entries that Store is given at once.
+/// The number of entries that Store applies in one batch.
 const APPLIED_AT_ONCE: usize = 1_000;
 
 /// Makes this member the only one. Does nothing if it is.
@@ -41,7 +40,7 @@ pub(super) fn make<D: Disk>(log: &mut Log<D>, store: &mut Store<D>, recovered: &
     Ok(())
 }
 
-/// Applies what is not applied yet.
+/// Applies the entries that Store has not applied yet.
 fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> {
     let (applied, _) = store.applied();
     let new: Vec<store::Entry> =
@@ -52,11 +51,11 @@ fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> 
     Ok(())
 }
 
-/// What makes this member a voter, and then removes all others.
+/// Returns the changes that make this member a voter and then remove all others.
 fn changes(roster: &roster::Roster, me: u64) -> Result<Vec<Vec<u8>>, Fault> {
     let Some(known) = roster.get(me) else {
         return Err(Fault::Mismatch(format!(
-            "member {me:x} does not belong to its cluster any more, so it cannot go on with its data: restore a snapshot"
+            "member {me:x} was removed from its cluster, so its data cannot start a new one: restore a snapshot"
         )));
     };
     let change = |kind: Kind, node_id: u64, context: Vec<u8>| {

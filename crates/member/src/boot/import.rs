@@ -1,21 +1,21 @@
-//! Taking over the data directory of an etcd member, once.
+//! Imports the data directory of an etcd member, once.
 //!
 //! ```text
 //!   member/snap/db  ─────────────────▶ member/store
 //!   member/wal      ─ vote, entries ─▶ member/log
-//!        └───────── then both aside ─▶ member/before-import/
+//!        └───────── then both moved ─▶ member/before-import/
 //! ```
 //!
-//! The member keeps its identity, its vote and every entry behind the position of its database. etcd's files are only read
-//! until ours are whole and durable. Two marks say how far it is:
+//! The member keeps its identity, its vote and every entry after the applied index of its database. etcd's files stay
+//! in place until the new ones are complete and durable. Two marker files record the progress:
 //!
-//! | there is | after a crash |
+//! | marker | after a crash |
 //! |---|---|
-//! | no mark | nothing has begun |
-//! | `import.begun` | ours are of no use: they are removed and written anew |
-//! | `import.done` | ours count; etcd's go aside |
+//! | none | the import has not started |
+//! | `import.begun` | the new files are removed and written again |
+//! | `import.done` | the new files are valid; etcd's files are archived |
 //!
-//! This module must never change a byte of etcd's files. Whether etcd still runs on them is the caller's to find out.
+//! This module must never modify etcd's files. The caller must check that etcd is not running on them.
 
 pub mod wal;
 
@@ -36,55 +36,58 @@ use store::snapshot::{Published, Reader};
 pub const DATABASE: &str = "member/snap/db";
 /// etcd's write-ahead log.
 pub const WAL: &str = "member/wal";
-/// Where the caller's disk has an older log that etcd has left when its log moved to another directory. It only goes aside.
+/// The path, on the caller's disk, of an older log that etcd left when its log moved to another directory. It is only
+/// archived.
 pub const OLD_WAL: &str = "member/wal.before-wal-dir";
-/// Where etcd's files go.
+/// The directory to which etcd's files are moved.
+// RENAME: ARCHIVE
 pub const ASIDE: &str = "member/before-import";
 
 const BEGUN: &str = "member/import.begun";
 const DONE: &str = "member/import.done";
 
-/// What lies in a data directory, as far as etcd is concerned.
+/// Which etcd files a data directory contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// Nothing of etcd.
+    /// No etcd files.
     Nothing,
-    /// A member of etcd, to be taken over.
+    /// An etcd member that can be imported.
     Member,
-    /// A member of etcd without its database or without its log.
+    /// An etcd member without its database or without its log.
     Incomplete {
-        /// What is there,
+        /// The path that exists.
         present: &'static str,
-        /// and what is not.
+        /// The path that is missing.
         missing: &'static str,
     },
-    /// Files of etcd beside the data of a member of ours, which is none that was taken over.
+    /// etcd files next to the data of a Quorate member that was not imported from them.
+    // RENAME: Mixed
     Beside(&'static str),
 }
 
-/// What was taken over.
+/// The result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
-    /// Who it is.
+    /// The identity of the member.
     pub identity: Identity,
     /// The last entry that the database had applied.
     pub applied: Index,
     /// The last entry of the log.
     pub last: Index,
-    /// Where the log's end was torn by a crash, as (file, offset). What was there had not been acknowledged.
+    /// The file and offset of a torn tail of the log. The torn data was never acknowledged.
     pub torn: Option<(String, u64)>,
 }
 
-/// Looks at a data directory. Changes nothing.
+/// Inspects a data directory. Changes nothing.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If it cannot be read.
 pub fn find<D: Disk>(disk: &D) -> Result<Found, Fault> {
     let (has_database, has_log) = (exists(disk, DATABASE)?, !wal::files(disk, WAL)?.is_empty());
     if exists(disk, DONE)? {
         return Ok(Found::Member);
     }
-    // Without a mark, what we have is a member of its own, perhaps one that has lost a part.
+    // Without a marker, Quorate's files belong to an independent member, which may have lost one of its logs.
     let has_ours = !exists(disk, BEGUN)? && (Log::exists(disk, dirs::LOG)? || Store::exists(disk, dirs::STORE)?);
     Ok(match (has_database, has_log) {
         (false, false) => Found::Nothing,
@@ -95,10 +98,10 @@ pub fn find<D: Disk>(disk: &D) -> Result<Found, Fault> {
     })
 }
 
-/// Whose data it is that is to be taken over. Changes nothing.
+/// Returns the identity of the member to import. Changes nothing.
 ///
 /// # Errors
-/// When etcd's log cannot be read, or does not say so.
+/// If etcd's log cannot be read or has no identity record.
 pub fn identity<D: Disk>(disk: &D) -> Result<Identity, Fault> {
     if exists(disk, DONE)?
         && let Some(identity) = Log::identity_in(disk, dirs::LOG)?
@@ -108,15 +111,16 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Identity, Fault> {
     Ok(Said::read(disk, Index::MAX)?.identity)
 }
 
-/// Who an etcd member is, and the entries of its log behind the one that its database has applied. Changes nothing.
+/// Returns the identity of an etcd member and its log entries after `applied`. Changes nothing.
 ///
 /// # Errors
-/// When the log cannot be read.
+/// If the log cannot be read.
+// RENAME: entries_after
 pub fn entries_behind<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
     let said = Said::read(disk, applied)?;
     if said.snapshot.index > applied {
         return Err(Fault::Mismatch(format!(
-            "the database of etcd is at index {applied}, and a snapshot of index {} from a leader is not in its place yet: \
+            "etcd's database is at index {applied}, and a snapshot of index {} from a leader is not installed yet: \
              start the member once, and stop it",
             said.snapshot.index
         )));
@@ -124,14 +128,14 @@ pub fn entries_behind<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Ve
     Ok((said.identity, said.entries))
 }
 
-/// Takes a member of etcd over ([`Found::Member`]). None when that was done before, and only the files had to go aside.
+/// Imports an etcd member ([`Found::Member`]). Returns `None` if an earlier import only left files to archive.
 ///
 /// # Errors
-/// When the disk refuses, or etcd's files are damaged or hold what we cannot keep. Then they are as they were, and etcd can
-/// go on with them.
+/// If a disk operation fails, or etcd's files are corrupt or contain unsupported data. The files are then unchanged,
+/// and etcd can still use them.
 pub fn import<D: Disk>(disk: &D, settings: store::Settings) -> Result<Option<Imported>, Fault> {
     if exists(disk, DONE)? && !has_moved(disk)? {
-        // All of etcd's files are in their place, so etcd may have been started on them since. Ours has not run.
+        // All of etcd's files are still in place, so etcd may have run on them since. The imported member has not run.
         rename(disk, DONE, BEGUN)?;
     }
     let imported = if exists(disk, DONE)? { None } else { Some(write(disk, settings)?) };
@@ -140,7 +144,7 @@ pub fn import<D: Disk>(disk: &D, settings: store::Settings) -> Result<Option<Imp
     Ok(imported)
 }
 
-/// Writes our logs, and makes them count. A failure leaves nothing of them, if the disk allows.
+/// Writes both logs and marks them as valid. Tries to remove them after a failure.
 fn write<D: Disk>(disk: &D, settings: store::Settings) -> Result<Imported, Fault> {
     let (said, image) = consistent(disk)?;
     let clear_all = || clear(disk, dirs::LOG).and_then(|()| clear(disk, dirs::STORE));
@@ -148,7 +152,7 @@ fn write<D: Disk>(disk: &D, settings: store::Settings) -> Result<Imported, Fault
     clear_all()?;
     let written = write_logs(disk, settings, said, image);
     if written.is_err() && clear_all().is_ok() {
-        // If the mark stays, the next start clears again.
+        // If the marker remains, the next start cleans up again.
         let _ = remove(disk, BEGUN);
     }
     let imported = written?;
@@ -173,17 +177,17 @@ fn write_logs<D: Disk>(
     Ok(Imported { identity, applied, last, torn })
 }
 
-/// The database, and what the log says beside and behind it. All doubts are out before anything is written.
+/// Reads the log and opens the database. Checks that they are consistent before anything is written.
 fn consistent<D: Disk>(disk: &D) -> Result<(Said, Image<D::File>), Fault> {
     let mut path = DATABASE.to_owned();
     let (mut applied, mut term) = position(disk, &path)?;
     let mut said = Said::read(disk, applied)?;
     if said.snapshot.index > applied {
-        // A leader's snapshot had come, and was not yet put in the place of the database.
+        // etcd received a snapshot from the leader but did not replace its database with it.
         path = format!("member/snap/{:016x}.snap.db", said.snapshot.index);
         if !exists(disk, &path)? {
             return Err(Fault::Mismatch(format!(
-                "{DATABASE} of etcd is at index {applied}, its log at a snapshot of index {}, and {path} is missing",
+                "etcd's {DATABASE} is at index {applied}, its log at a snapshot of index {}, and {path} is missing",
                 said.snapshot.index
             )));
         }
@@ -194,16 +198,16 @@ fn consistent<D: Disk>(disk: &D) -> Result<(Said, Image<D::File>), Fault> {
     if said.hard_state.commit > last {
         let commit = said.hard_state.commit;
         return Err(Fault::Mismatch(format!(
-            "the log of etcd ends at index {last}, but index {commit} was committed: its end is missing"
+            "etcd's log ends at index {last}, but index {commit} was committed: its end is missing"
         )));
     }
     if said.entries.first().is_some_and(|first| first.term < term) {
-        return Err(Fault::Mismatch(format!("{path} and the log of etcd are not of one member at one time")));
+        return Err(Fault::Mismatch(format!("{path} and etcd's log come from different members or different times")));
     }
     for entry in &said.entries {
         crate::core::understood(entry).map_err(|why| {
             let index = entry.index;
-            Fault::Mismatch(format!("entry {index} in the log of etcd cannot be carried out here: {why}"))
+            Fault::Mismatch(format!("entry {index} in etcd's log is not supported: {why}"))
         })?;
     }
     Ok((said, open(disk, &path)?))
@@ -215,23 +219,23 @@ fn position<D: Disk>(disk: &D, path: &str) -> Result<(Index, Term), Fault> {
     Ok((reader.facts().applied, reader.facts().term))
 }
 
-/// What the log of an etcd member says to who has applied it up to a position.
+/// The contents of etcd's log, relative to an applied index.
 struct Said {
     identity: Identity,
     hard_state: HardState,
-    /// Behind that position, without gaps.
+    /// The entries after the applied index, without gaps.
     entries: Vec<Entry>,
     /// The newest snapshot that was committed.
     snapshot: walpb::Snapshot,
-    /// Raft's configuration at the newest snapshot up to that position.
+    /// Raft's configuration in the newest snapshot at or before the applied index.
     conf_state: Option<raftpb::ConfState>,
     published: Published,
     torn: Option<(String, u64)>,
 }
 
 impl Said {
-    /// Entries are missing between `applied` and a leader's snapshot that is not in the database yet. Then there are none in
-    /// what this returns, and its `snapshot` is ahead of `applied`.
+    /// Reads the log. It can have a gap between `applied` and a snapshot that is not installed yet. The result then has
+    /// no entries, and its `snapshot` is ahead of `applied`.
     fn read<D: Disk>(disk: &D, applied: Index) -> Result<Said, Fault> {
         let (mut identity, mut hard_state): (Option<Identity>, HardState) = Default::default();
         let (mut entries, mut snapshots): (Vec<Entry>, Vec<walpb::Snapshot>) = Default::default();
@@ -240,7 +244,7 @@ impl Said {
         let torn = wal::read(disk, WAL, &mut |record| {
             match record {
                 wal::Record::Identity(found) if identity.is_some_and(|known| known != found) => {
-                    return Err(Fault::Corrupt(format!("{WAL} of etcd is of two members")));
+                    return Err(Fault::Corrupt(format!("etcd's {WAL} was written by two different members")));
                 }
                 wal::Record::Identity(found) => identity = Some(found),
                 wal::Record::HardState(state) => hard_state = state,
@@ -265,7 +269,7 @@ impl Said {
             Ok(())
         })?;
         let Some(identity) = identity else {
-            return Err(Fault::Corrupt(format!("{WAL} of etcd does not say which member wrote it")));
+            return Err(Fault::Corrupt(format!("etcd's {WAL} has no member id")));
         };
         let newest = |upto: Index| {
             let fitting = snapshots.iter().filter(|snapshot| snapshot.index <= upto);
@@ -274,7 +278,7 @@ impl Said {
         let (snapshot, known) = (newest(hard_state.commit), newest(applied));
         if let Some((last, index)) = gap {
             if snapshot.index <= applied {
-                return Err(Fault::Corrupt(format!("{WAL} of etcd has entry {index} behind entry {last}")));
+                return Err(Fault::Corrupt(format!("etcd's {WAL} has entry {index} after entry {last}")));
             }
             entries.clear();
         }
@@ -292,8 +296,8 @@ fn is_request_of_v2(data: &[u8]) -> bool {
     data.first() == Some(&0x08)
 }
 
-/// What etcd has kept beside its database at a snapshot: nothing, if the file is missing or damaged. Only etcd 3.5 says
-/// something there that the database does not have, and members say it again when they start.
+/// Returns the data of etcd's `.snap` file, or `None` if the file is missing or corrupt. Only etcd 3.5 stores data
+/// there that the database lacks, and members publish that data again when they start.
 fn snapshot_data<D: Disk>(disk: &D, of: &walpb::Snapshot) -> Result<Option<Bytes>, Fault> {
     let path = format!("member/snap/{:016x}-{:016x}.snap", of.term, of.index);
     if !exists(disk, &path)? {
@@ -308,9 +312,9 @@ fn snapshot_data<D: Disk>(disk: &D, of: &walpb::Snapshot) -> Result<Option<Bytes
     Ok(sealed.and_then(|sealed| raftpb::Snapshot::decode(sealed.data).ok()).map(|snapshot| snapshot.data))
 }
 
-/// Moves etcd's files out of the way. Goes on where a crash has ended it.
+/// Moves etcd's files to the archive directory. Can resume after a crash.
 fn put_aside<D: Disk>(disk: &D) -> Result<(), Fault> {
-    // The older log first: when the other one has gone, the caller no longer knows which is which.
+    // Move the older log first. Once the current one is gone, the caller cannot distinguish them.
     for dir in [OLD_WAL, WAL, dirs::SNAPSHOTS] {
         if !exists(disk, dir)? {
             continue;
@@ -329,7 +333,7 @@ fn put_aside<D: Disk>(disk: &D) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether a file of etcd's log, which goes before its database, has gone aside.
+/// Whether any file of etcd's log is archived. The log is archived before the database.
 fn has_moved<D: Disk>(disk: &D) -> Result<bool, Fault> {
     for dir in [format!("{ASIDE}/wal"), format!("{WAL}/before-import")] {
         match disk.list(&dir) {
@@ -354,7 +358,7 @@ fn move_files<D: Disk>(disk: &D, from: &str, to: &str) -> std::io::Result<()> {
     disk.sync_dir(from)
 }
 
-/// Removes what an import that did not finish has left; the newest first, so that what remains is never a whole log.
+/// Removes the files of an unfinished import. Removes the newest first, so that the remainder is never a complete log.
 fn clear<D: Disk>(disk: &D, dir: &str) -> Result<(), Fault> {
     if !exists(disk, dir)? {
         return Ok(());

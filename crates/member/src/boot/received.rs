@@ -1,7 +1,7 @@
-//! The files of snapshots that other members have sent, until Store has installed them.
+//! Manages the files of received snapshots until Store has installed them.
 //!
 //! ```text
-//!   INDEX.snap.db.N.part  ──whole, durable, checked──▶  INDEX.snap.v2, INDEX.snap.db  ──▶  installed, or of no use: removed
+//!   INDEX.snap.db.N.part  ──complete, durable, checked──▶  INDEX.snap.v2, INDEX.snap.db  ──▶  installed or discarded: removed
 //! ```
 
 use super::dirs;
@@ -15,17 +15,17 @@ pub fn snapshot_path(index: Index) -> String {
     format!("{}/{index:016x}.snap.db", dirs::SNAPSHOTS)
 }
 
-/// The file beside it with what etcd 3.5 says in the snapshot's message: its
-/// v2 store, which has the members' names and client URLs.
+/// The sidecar file of a received snapshot. It holds the data of the snapshot message. etcd 3.5 puts its v2 store
+/// there, which has the members' names and client URLs.
 pub fn beside_path(index: Index) -> String {
     format!("{}/{index:016x}.snap.v2", dirs::SNAPSHOTS)
 }
 
-/// Opens an empty file for a snapshot that is coming in, and says where it is. What an earlier life has left there goes.
-/// `number` tells apart those of the same moment.
+/// Creates an empty file for an incoming snapshot and returns it with its path. Replaces a file from before a restart.
+/// `number` distinguishes snapshots of the same index.
 ///
 /// # Errors
-/// When the disk refuses.
+/// If a disk operation fails.
 pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::Result<(String, D::File)> {
     disk.create_dir(dirs::SNAPSHOTS)?;
     let part = format!("{}.{number}.part", snapshot_path(index));
@@ -33,20 +33,20 @@ pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::
     Ok((part, file))
 }
 
-/// Gives a received snapshot that lies whole and durable at `part` its name, and the same to what came beside it (nothing
-/// is something too). Durable when this returns.
+/// Renames the complete and synced snapshot at `part` to its final name, and writes its sidecar, even an empty one.
+/// Both are durable on return.
 ///
-/// What comes beside has its name first, so whoever finds the snapshot finds both. A file that had a name before is
-/// replaced: at no moment, and after no crash, is there a snapshot with nothing beside it.
+/// The sidecar is renamed first, and existing files are replaced atomically. A snapshot therefore always has a sidecar,
+/// even after a crash.
 ///
 /// # Errors
-/// When the disk refuses. Then either name may be of before or of now.
+/// If a disk operation fails. Each name may then refer to the old or the new file.
 pub fn name_snapshot<D: Disk>(disk: &D, part: &str, index: Index, beside: &[u8]) -> std::io::Result<()> {
     let beside_part = format!("{part}.beside");
     let file = create_anew(disk, &beside_part)?;
     let written = file.write_at(0, &[&seal_beside(beside)]).and_then(|()| file.sync());
     if let Err(error) = written.and_then(|()| disk.rename(&beside_part, &beside_path(index))) {
-        // What cannot be removed goes at the next start.
+        // If this fails, the next start removes the file.
         let _ = disk.remove(&beside_part);
         return Err(error);
     }
@@ -59,21 +59,23 @@ fn create_anew<D: Disk>(disk: &D, path: &str) -> std::io::Result<D::File> {
     disk.open(path, OpenMode::Create)
 }
 
-/// The bytes of the file beside a snapshot: what came, and its CRC-32C in four bytes, little endian.
+/// Encodes a sidecar file: the data, followed by its CRC-32C as four little-endian bytes.
 fn seal_beside(beside: &[u8]) -> Vec<u8> {
     [beside, &crc32c::crc32c(beside).to_le_bytes()].concat()
 }
 
-/// How often each snapshot has come, whole and under its name, and was not turned down by Core. One moment may come from two
-/// senders, or twice from one, and the files are the same: they go with the last receipt.
+/// Reference counts of stored snapshots that Core has not rejected. A snapshot of one index can arrive from two
+/// senders, or twice from one. The copies share their files, which are removed with the last reference.
 #[derive(Debug, Default)]
+// RENAME: ReceivedSnapshots
 pub struct Receipts(BTreeMap<Index, usize>);
 
 impl Receipts {
-    /// [`name_snapshot`], and one receipt more. A failure leaves nothing behind that nobody stands on.
+    /// Calls [`name_snapshot`] and adds a reference. A failure leaves no unreferenced files.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If a disk operation fails.
+    // RENAME: add
     pub fn name<D: Disk>(&mut self, disk: &D, part: &str, index: Index, beside: &[u8]) -> std::io::Result<()> {
         let named = name_snapshot(disk, part, index, beside);
         match &named {
@@ -86,12 +88,13 @@ impl Receipts {
         named
     }
 
-    /// One receipt is of no use.
+    /// Drops one reference, and removes the files if it was the last.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If a disk operation fails.
     pub fn discard<D: Disk>(&mut self, disk: &D, index: Index, applied: Index) -> std::io::Result<()> {
-        // What Store has passed, it has removed, and will not install: a receipt of that does not keep files.
+        // Store has removed the snapshots up to `applied` and will not install them, so their references no longer
+        // count.
         self.0.retain(|&of, _| of > applied);
         let left = self.0.remove(&index).map_or(0, |count| count - 1);
         if left > 0 {
@@ -102,7 +105,7 @@ impl Receipts {
     }
 }
 
-/// Nothing, if there is no file: versions before this one made none when nothing came beside the snapshot.
+/// Reads a sidecar. A missing file counts as empty, because data directories of older versions have no empty sidecars.
 pub(super) fn read_beside<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, Fault> {
     let path = beside_path(index);
     let fault = |source| Fault::Log { path: path.clone(), source };
@@ -116,8 +119,8 @@ pub(super) fn read_beside<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, Fa
     let check = bytes.split_off(bytes.len().saturating_sub(4));
     if check != crc32c::crc32c(&bytes).to_le_bytes() {
         return Err(Fault::Mismatch(format!(
-            "{path} does not match its checksum, so the disk has changed it; \
-             this member must be removed and added anew"
+            "{path} does not match its checksum and is corrupt; \
+             this member must be removed and added again"
         )));
     }
     Ok(bytes)
@@ -128,25 +131,24 @@ pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::
     let file = disk.open(&path, OpenMode::Read).map_err(|error| {
         let disk::Told { file, reason } = disk::told(&path, &error);
         Fault::Mismatch(format!(
-            "the log stands on a snapshot at index {index}, but its file {file} cannot be opened: {reason}; \
-             this member must be removed and added anew"
+            "the log starts from a snapshot at index {index}, but its file {file} cannot be opened: {reason}; \
+             this member must be removed and added again"
         ))
     })?;
     Ok(Image(file))
 }
 
-/// Reads a received snapshot's file from end to end, before anything depends
-/// on it. `beside` came with it, and tells what it must hold.
+/// Verifies a whole received snapshot before anything depends on it. `beside` describes the expected contents.
 ///
 /// # Errors
-/// When it is not a whole snapshot, or another one than was sent.
+/// If the snapshot is incomplete or differs from the one that was sent.
 pub fn check_image<D: Disk>(disk: &D, path: &str, beside: &[u8]) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: path.to_owned(), source };
     let file = disk.open(path, OpenMode::Read).map_err(fault)?;
     Ok(store::snapshot::check(Image(file), beside)?)
 }
 
-/// Removes received snapshots up to `index`; they are of no use any more.
+/// Removes the received snapshots up to `index`.
 pub(super) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: dirs::SNAPSHOTS.to_owned(), source };
     let names = match disk.list(dirs::SNAPSHOTS) {
@@ -157,14 +159,14 @@ pub(super) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
     for name in names {
         let Some((stem, _)) = name.split_once(".snap.") else { continue };
         if u64::from_str_radix(stem, 16).is_ok_and(|of| of <= index) {
-            // Whoever is storing one may have taken it back meanwhile.
+            // The thread that stores a snapshot may have removed the file meanwhile.
             disk.remove_if_there(&format!("{}/{name}", dirs::SNAPSHOTS)).map_err(fault)?;
         }
     }
     Ok(())
 }
 
-/// Removes the files of a received snapshot that nobody stands on.
+/// Removes the files of an unreferenced snapshot.
 fn discard_snapshot<D: Disk>(disk: &D, index: Index) -> std::io::Result<()> {
     let image = disk.remove_if_there(&snapshot_path(index));
     let beside = disk.remove_if_there(&beside_path(index));

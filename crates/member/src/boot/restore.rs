@@ -1,4 +1,4 @@
-//! A member of a new cluster that begins with a backup.
+//! Creates a member of a new cluster from a backup.
 
 use super::{dirs, raft_conf_state};
 use crate::Fault;
@@ -10,14 +10,15 @@ use raft::{Append, AppendMark, HardState, SnapshotMeta};
 use store::Store;
 use store::snapshot::Beginning;
 
-/// Writes the two logs of a member whose store is that of a backup. The log is empty and stands on the position that the
-/// store begins at, so that members who join later are sent the store, and not only the entries since.
+/// Writes the two logs of a member from a backup. The write-ahead log is empty and starts at the store's position, so
+/// members that join later receive a snapshot and not only the later entries.
 ///
-/// All first members vote for the first of them in that term, as those that `etcdutl` has restored: both kinds can form one
-/// cluster.
+/// All initial members record a vote for the first voter, as members restored by etcd's `etcdutl` do. Both kinds can
+/// therefore form one cluster.
 ///
 /// # Errors
-/// When the disk refuses, holds a member already, or the image is not a whole one. Then what was written is of no use.
+/// If a disk operation fails, the disk already holds a member, or the image is incomplete. The written files are then
+/// unusable.
 pub fn restore<D: Disk, S: ReadAt>(
     disk: &D,
     identity: Identity,
@@ -34,7 +35,7 @@ pub fn restore<D: Disk, S: ReadAt>(
     Ok(store)
 }
 
-/// Writes a log that stands on a position that the store has already.
+/// Writes a log that starts at a position that the store has already reached.
 pub(super) fn begin_log<D: Disk>(
     disk: &D,
     identity: Identity,

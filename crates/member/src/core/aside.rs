@@ -1,6 +1,7 @@
-//! Proposals of other members that come while leadership is handed over.
+//! Queues proposals that peers forward during a leadership transfer.
 //!
-//! Raft takes none then, and who sent them does not send them again: they are put aside until somebody leads.
+//! Raft accepts no proposals during a transfer, and the senders do not resend them. They wait here until the transfer
+//! ends and there is a leader.
 
 use super::Bounds;
 use raft::Message;
@@ -13,7 +14,7 @@ pub(super) struct Aside {
 }
 
 impl Aside {
-    /// Keeps a message, or drops it when too much is kept, as raft would have dropped it.
+    /// Queues a message. If the queue is full, drops it as raft would have.
     pub fn put(&mut self, message: Message, now_ticks: u64, bounds: &Bounds) {
         let bytes = bytes(&message);
         let has_room =
@@ -24,7 +25,7 @@ impl Aside {
         }
     }
 
-    /// Forgets those whose clients have stopped waiting.
+    /// Drops the messages that have timed out.
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) {
         while let Some((late, _)) = self.messages.pop_front_if(|(_, since)| now_ticks - *since > u64::from(hold_ticks))
         {
@@ -32,7 +33,7 @@ impl Aside {
         }
     }
 
-    /// The next, in the order in which they came.
+    /// Removes the oldest message.
     pub fn next(&mut self) -> Option<Message> {
         let (message, _) = self.messages.pop_front()?;
         self.bytes -= bytes(&message);

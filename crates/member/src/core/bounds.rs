@@ -1,8 +1,9 @@
-//! How much Core gathers and keeps.
+//! Limits on Core's batches and queues.
 
 use crate::limits;
 
-/// How much Core gathers and keeps: by default what `limits` says. A simulated member has less, so that each bound is met.
+/// Limits on Core's batches and queues. The defaults come from [`limits`]. The simulator lowers them so that runs reach
+/// each one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// See [`limits::APPLY_BATCH_MAX`].

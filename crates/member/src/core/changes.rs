@@ -1,8 +1,8 @@
-//! Changes of the configuration that wait for the one in progress.
+//! Queues configuration changes while another one is in progress.
 //!
-//! Raft takes one at a time and would put an empty entry in the place of a second one, whose client would then wait until
-//! its time is over. A leader therefore keeps changes until the one before is applied, whether they are its own or come
-//! from other members. A member that does not lead passes its own on as soon as it knows a leader.
+//! Raft accepts one change at a time and replaces a second one with an empty entry, so its client would time out. A
+//! leader therefore queues local and forwarded changes until the previous one is applied. A follower forwards its
+//! changes as soon as it knows a leader.
 
 use super::{Bounds, TurnedBack};
 use crate::ids::RequestId;
@@ -12,18 +12,18 @@ use proto::raftpb::{self, ConfChangeType};
 use raft::{EntryKind, MemberId, Message};
 use std::collections::VecDeque;
 
-/// A change that shall go into the log.
+/// A change to propose.
 #[derive(Debug)]
 pub(super) enum Change {
     /// From a client of this member.
     Own {
-        /// The id of the request that gets the answer.
+        /// The id of the request that gets the response.
         request: RequestId,
         /// How it is encoded.
         kind: EntryKind,
         /// The encoded change.
         data: Bytes,
-        /// Propose only as the leader: what was checked holds there alone.
+        /// Propose only as the leader, because the checks of the request are valid only there.
         as_leader: bool,
     },
     /// From another member.
@@ -33,31 +33,30 @@ pub(super) enum Change {
 /// What a change does to the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alters {
-    /// There is one more, or a learner becomes one.
+    /// Adds a voter or promotes a learner.
     Adds(MemberId),
-    /// There is one less, unless it is a learner.
+    /// Removes a member, which may be a learner.
     Removes(MemberId),
-    /// They stay as they are.
+    /// Leaves the voters unchanged.
     Nothing,
 }
 
-/// One that waits.
+/// A queued change.
 #[derive(Debug)]
 struct Waiting {
     change: Change,
     since_ticks: u64,
-    /// Another one was in progress when it came.
+    /// Another change was in progress when this one arrived.
     is_late: bool,
 }
 
-/// The changes that wait, oldest first.
+/// The queued changes, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Changes(VecDeque<Waiting>);
 
 impl Changes {
-    /// Keeps a change. One of this member that finds no room is returned: its client gets an answer. One of another member
-    /// is dropped then, as raft would have dropped it.
-    /// `is_late`: another one is in progress.
+    /// Queues a change. `is_late` is true if another change is in progress. If the queue is full, returns the rejection
+    /// for a local change, and drops a forwarded one as raft would have.
     pub fn put(
         &mut self,
         change: Change,
@@ -77,13 +76,13 @@ impl Changes {
         self.0.is_empty()
     }
 
-    /// The next one that may be made now. `may` is asked of those that have waited.
+    /// Removes the next change that can be proposed. A change that had to wait must also satisfy `may`.
     pub fn next(&mut self, may: impl Fn(Alters) -> bool) -> Option<Change> {
         let at = self.0.iter().position(|waiting| !waiting.is_late || may(waiting.change.alters()))?;
         self.0.remove(at).map(|waiting| waiting.change)
     }
 
-    /// Forgets those whose clients have stopped waiting, and says which of them were this member's.
+    /// Drops the changes that have timed out, and returns rejections for the local ones.
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) -> Vec<(RequestId, TurnedBack)> {
         let is_over = |waiting: &mut Waiting| now_ticks - waiting.since_ticks > u64::from(hold_ticks);
         let over = std::iter::from_fn(|| self.0.pop_front_if(is_over));
@@ -92,7 +91,7 @@ impl Changes {
 }
 
 impl Change {
-    /// What it does to the voters. Nothing, if it cannot be read: Store refuses it then.
+    /// Returns the effect on the voters. An undecodable change has none, because Store rejects it.
     fn alters(&self) -> Alters {
         let data = match self {
             Change::Own { data, .. } => data,
@@ -109,7 +108,7 @@ impl Change {
         }
     }
 
-    /// The answer for the client, if it is one of this member.
+    /// Returns the rejection for the client, if the change is local.
     fn answer(&self, why: TurnedBack) -> Option<(RequestId, TurnedBack)> {
         match self {
             Change::Own { request, .. } => Some((*request, why)),

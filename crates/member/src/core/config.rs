@@ -5,25 +5,26 @@ use crate::ids::MemberId;
 use crate::limits;
 use std::time::Duration;
 
-/// What Core is told at birth.
+/// The configuration of Core.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// raft's own settings.
     pub raft: raft::Config,
-    /// Entries kept in memory behind the applied ones, for members that lag.
+    /// Applied entries that stay in memory for lagging members.
     pub catch_up_entries: u64,
-    /// Ticks after which an unanswered read round is asked again (etcd: 500 ms).
+    /// Ticks after which an unconfirmed read round is retried.
     pub read_retry_ticks: u32,
     /// Ticks that a proposal may wait for a leader.
     pub hold_ticks: u32,
-    /// Bytes of entries that may wait for Store; what comes on top of that was in the log by then.
+    /// Bytes of unapplied entries beyond which no new entries are accepted. Entries that are already in the log can
+    /// exceed it.
     pub backlog_bytes_max: u64,
-    /// A change of the members that has waited for another one is made only while enough voters answer for it.
+    /// Whether a membership change that waited for another one is delayed until it would leave a quorum of active
+    /// voters.
     pub checks_changes: bool,
-    /// How much is gathered and kept.
+    /// Limits on batches and queues.
     pub bounds: Bounds,
-    /// Another number at each start, drawn by chance: read rounds of two lives
-    /// never share a number.
+    /// A random number that differs at each start, so that read round numbers are not reused after a restart.
     pub birth: u64,
 }
 

@@ -1,42 +1,46 @@
-//! The order in which what Core gives out is handed on.
+//! The order in which Core's outputs are dispatched.
 //!
 //! ```text
-//! send (to others) ─▶ append ─▶ send (the rest) ─▶ apply ─▶ files ─▶ answers
+//! send (to peers) ─▶ append ─▶ send (the rest) ─▶ apply ─▶ files ─▶ responses
 //! ```
 //!
-//! Other members come first: what they write has the longer way, and the thread that writes the own log, once woken, may take
-//! the processor. A lone entry is written while a second member is told. The threads of crate `etcd` and the loop of crate `sim`
-//! are executors.
+//! Messages come first, because replication takes longer than the local write, and the log thread may take the CPU once
+//! it is woken. A single entry is written locally while it is sent to the second peer. The threads of crate `etcd` and
+//! the loop of crate `sim` implement [`Executor`].
 
 use super::{Apply, Outputs, Strange, TurnedBack};
 use crate::ids::{Index, ReadId, RequestId};
 use raft::{Append, Message};
 use std::vec::Drain;
 
-/// What carries out the outputs of Core, in the order in which its methods are called.
+/// Executes the outputs of Core in the order in which its methods are called.
 pub trait Executor {
-    /// Send these to other members.
+    /// Sends messages to peers.
     fn send(&mut self, messages: Drain<'_, Message>);
-    /// Write these to the write-ahead log.
+    /// Writes to the write-ahead log.
     fn append(&mut self, appends: Vec<Append>);
-    /// A job for Store.
+    /// Passes a job to Store.
     fn apply(&mut self, apply: Apply);
-    /// The file of a received snapshot is of no use.
+    /// Discards a received snapshot.
     fn discard_snapshot(&mut self, index: Index);
-    /// The write-ahead log may forget entries up to here.
+    /// Lets the write-ahead log release the entries up to `index`.
     fn release(&mut self, index: Index);
-    /// A read round has ended: the read can be answered, or must be asked for again.
+    /// Completes a read, which can now be served or has failed.
     fn read(&mut self, id: ReadId, ended: Result<(), TurnedBack>);
-    /// A proposal did not get into the log.
+    /// Reports that a proposal was not appended to the log.
+    // RENAME: rejected
     fn turned_back(&mut self, id: RequestId, why: TurnedBack);
-    /// A proposal that still has no answer is [overtaken](TurnedBack::Overtaken).
+    /// Reports that a proposal is [superseded](TurnedBack::Overtaken), unless it already has a response.
+    // RENAME: superseded
     fn overtaken(&mut self, id: RequestId);
-    /// A message was refused.
+    /// Reports an invalid message.
+    // RENAME: invalid_message
     fn strange(&mut self, strange: Strange);
 }
 
 impl Outputs {
-    /// Hands everything on. The vectors are empty then, and can be used again.
+    /// Dispatches all outputs. Leaves the vectors empty for reuse.
+    // RENAME: dispatch
     pub fn hand_on(&mut self, to: &mut impl Executor) {
         // Each field is named, so that a new one does not compile until it has its place in the order.
         let Outputs {

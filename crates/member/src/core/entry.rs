@@ -1,14 +1,15 @@
-//! An entry as raft has it and as Store takes it.
+//! Converts raft's entries to Store's type.
 
-/// Whether this version can carry out what another member wants to have in the log.
+/// Checks that this version can apply an entry from another member.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// The reason why it cannot.
+// RENAME: check_supported
 pub fn understood(entry: &raft::Entry) -> Result<(), String> {
     store::understood(&store_entry(entry.clone()))
 }
 
-/// The same entry, as Store takes it.
+/// Converts an entry to Store's type.
 pub(crate) fn store_entry(entry: raft::Entry) -> store::Entry {
     store::Entry {
         index: entry.index,

@@ -1,4 +1,4 @@
-//! Proposals that wait: for the next round, or for a leader.
+//! Queues proposals until the next round, or until there is a leader.
 
 use super::TurnedBack;
 use crate::ids::{RequestId, Term};
@@ -14,9 +14,8 @@ pub struct Proposal {
     pub id: RequestId,
     /// An encoded `InternalRaftRequest`.
     pub data: Bytes,
-    /// Propose only as leader of this term, never forward: what Keeper
-    /// proposes must not be carried on by a member that has been deposed
-    /// without noticing (etcd #12528, #15247).
+    /// If set, propose only as the leader of this term and never forward. Keeper's proposals must not take effect if
+    /// this member was deposed without noticing (etcd #12528, #15247).
     pub only_in: Option<Term>,
 }
 
@@ -34,7 +33,7 @@ pub(super) struct Held {
     queue: VecDeque<(Proposal, u64)>,
     /// What is in the queue, in bytes.
     bytes: usize,
-    /// Ids handed to raft in the present attempt.
+    /// The ids passed to raft in the current attempt.
     attempt: Vec<RequestId>,
     pub turned_back: Vec<(RequestId, TurnedBack)>,
 }
@@ -66,8 +65,8 @@ impl Held {
         self.turned_back.extend(self.queue.drain(..).map(|(proposal, _)| (proposal.id, why)));
     }
 
-    /// Nobody leads: clients wait for a leader as they do with etcd, Keeper
-    /// does not, and beyond so many, or so many bytes, nobody does.
+    /// Trims the queue while there is no leader. Client proposals wait, as in etcd. Keeper's proposals and those beyond
+    /// the limits are rejected.
     pub fn hold(&mut self, count_max: usize, bytes_max: usize) {
         let (bytes, turned_back) = (&mut self.bytes, &mut self.turned_back);
         self.queue.retain(|(proposal, _)| {
@@ -85,7 +84,7 @@ impl Held {
         }
     }
 
-    /// Gives up on proposals whose clients have stopped waiting.
+    /// Rejects the proposals that have timed out.
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) {
         while let Some((late, _)) = self.queue.pop_front_if(|(_, since)| now_ticks - *since > u64::from(hold_ticks)) {
             self.bytes -= late.data.len();
@@ -93,9 +92,8 @@ impl Held {
         }
     }
 
-    /// Takes the next that may be proposed, `leads` being the term in which
-    /// this member is leader: as many as have no more than `bytes_max` bytes
-    /// together, but at least one. False when there are none.
+    /// Fills `batch` with proposals of at most `bytes_max` bytes in total, but at least one. `leads` is the term in
+    /// which this member is the leader. Returns false if there is nothing to propose.
     pub fn take_some(&mut self, leads: Option<Term>, bytes_max: usize, batch: &mut Vec<Bytes>) -> bool {
         let mut bytes = 0;
         while let Some((next, _)) = self.queue.front() {
@@ -103,7 +101,7 @@ impl Held {
             if !batch.is_empty() && bytes + size > bytes_max {
                 break;
             }
-            let (proposal, _) = self.queue.pop_front().expect("there is a front");
+            let (proposal, _) = self.queue.pop_front().expect("the queue is not empty");
             self.bytes -= size;
             if proposal.only_in.is_some() && proposal.only_in != leads {
                 self.turned_back.push((proposal.id, TurnedBack::NotLeader));
@@ -116,7 +114,7 @@ impl Held {
         !batch.is_empty()
     }
 
-    /// Raft has taken the attempt; its ids. The vector is given back with [`Held::reuse`].
+    /// Returns the ids of an attempt that raft accepted. Return the vector with [`Held::reuse`].
     pub fn proposed(&mut self) -> Vec<RequestId> {
         std::mem::take(&mut self.attempt)
     }
@@ -126,7 +124,7 @@ impl Held {
         self.attempt = ids;
     }
 
-    /// raft dropped the attempt.
+    /// Returns rejections for an attempt that raft dropped.
     pub fn dropped(&mut self) -> Vec<(RequestId, TurnedBack)> {
         self.attempt.drain(..).map(|id| (id, TurnedBack::TooMany)).collect()
     }

@@ -1,9 +1,7 @@
 //! Linearizable reads: many reads share one round of heartbeats.
 //!
-//! A round has a number that is never used twice, not by a retry and not by a
-//! later life of this member or by another member, so a delayed answer can only confirm the round
-//! it belongs to (etcd #20418). A read is ready when the round's index has
-//! been applied here.
+//! A round's number is never reused: not by a retry, after a restart or by another member. A delayed response can
+//! therefore only confirm its own round (etcd #20418). A read is ready when this member has applied the round's index.
 
 use super::TurnedBack;
 use crate::ids::{IdMaker, Index, ReadId};
@@ -11,16 +9,16 @@ use bytes::Bytes;
 use raft::Raft;
 use std::collections::BTreeMap;
 
-/// Rounds under way at once; a new one starts while others travel.
+/// The maximum number of concurrent rounds.
 const ROUNDS_MAX: usize = 4;
 
-/// A read that waits.
+/// A pending read.
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
     id: ReadId,
-    /// The tick since which it waits.
+    /// The tick at which the read arrived.
     since: u64,
-    /// It is of use only while this member leads.
+    /// The read needs this member to be the leader.
     as_leader: bool,
 }
 
@@ -29,13 +27,13 @@ pub(super) struct Reads {
     numbers: IdMaker,
     retry_ticks: u32,
     waiting: Vec<Waiting>,
-    /// Some of those that wait may be of use only while this member leads.
+    /// Whether any pending read may need this member to be the leader.
     any_as_leader: bool,
     rounds: BTreeMap<u64, Round>,
     /// Index that must be applied → reads.
     confirmed: BTreeMap<Index, Vec<Waiting>>,
     pub failed: Vec<(ReadId, TurnedBack)>,
-    /// Rounds that ended with the leader that was asked.
+    /// Rounds that a leader change aborted.
     pub lost: u64,
 }
 
@@ -63,14 +61,14 @@ impl Reads {
         self.waiting.push(Waiting { id, since: now_ticks, as_leader: false });
     }
 
-    /// A read whose answer is of use only while this member leads.
+    /// Queues a read that needs this member to be the leader.
     pub fn ask_as_leader(&mut self, id: ReadId, now_ticks: u64) {
         self.waiting.push(Waiting { id, since: now_ticks, as_leader: true });
         self.any_as_leader = true;
     }
 
-    /// This member does not lead. Reads that need a leader are refused at once, so that their clients ask the new leader; here
-    /// they could wait for a disk that hangs.
+    /// Rejects the reads that need this member to be the leader, so that their clients retry at the new one. Here they
+    /// could wait for a stalled disk.
     pub fn follow(&mut self) {
         if !std::mem::take(&mut self.any_as_leader) {
             return;
@@ -85,8 +83,8 @@ impl Reads {
         self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
-    /// Takes unanswered rounds back, so that their reads join a new round
-    /// with a new number, and gives up on reads that nobody waits for.
+    /// Aborts overdue rounds, so that their reads join a round with a new number. Rejects the reads that have timed
+    /// out.
     pub fn tick(&mut self, now_ticks: u64, hold_ticks: u32) {
         let retry = u64::from(self.retry_ticks);
         let late: Vec<u64> = self
@@ -96,7 +94,7 @@ impl Reads {
             .map(|(&number, _)| number)
             .collect();
         for number in late {
-            let round = self.rounds.remove(&number).expect("just seen");
+            let round = self.rounds.remove(&number).expect("it was found above");
             self.waiting.extend(round.reads);
         }
         let failed = &mut self.failed;
@@ -107,7 +105,7 @@ impl Reads {
             }
             stays
         });
-        // Store may stand still, on a full disk for example.
+        // Store may stall, for example on a full disk.
         self.confirmed.retain(|_, reads| {
             reads.retain(|&Waiting { id, since, .. }| {
                 let stays = now_ticks - since <= u64::from(hold_ticks);
@@ -120,7 +118,7 @@ impl Reads {
         });
     }
 
-    /// Starts a round for all that wait. Without a leader they go on waiting.
+    /// Starts a round for all queued reads. Without a leader they stay queued.
     pub fn start(&mut self, raft: &mut Raft, now_ticks: u64) {
         if self.waiting.is_empty() || self.rounds.len() >= ROUNDS_MAX || raft.leader_id() == 0 {
             return;
@@ -144,7 +142,7 @@ impl Reads {
         !self.confirmed.is_empty()
     }
 
-    /// Hands out what may be read at `applied`.
+    /// Moves the reads whose index is at most `applied` to `ready`.
     pub fn release(&mut self, applied: Index, ready: &mut Vec<ReadId>) {
         while let Some(first) = self.confirmed.first_entry() {
             if *first.key() > applied {
@@ -154,7 +152,7 @@ impl Reads {
         }
     }
 
-    /// Rounds asked of the old leader may never be answered: their reads join a new round, which the new leader confirms.
+    /// The old leader may never confirm its rounds, so their reads join a new round.
     pub fn leader_changed(&mut self) {
         for round in std::mem::take(&mut self.rounds).into_values() {
             self.lost += 1;

@@ -1,22 +1,24 @@
 //! The reasons for which Core rejects a request.
 
-/// Why a read or a proposal is turned back by this member, just now.
+/// Why this member currently rejects a read or a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+// RENAME: Rejection
 pub enum TurnedBack {
-    /// Nobody leads.
+    /// There is no leader.
     NoLeader,
-    /// A later leader has taken over, and what was proposed before was never decided: it can be proposed again.
+    /// A later term began without committing the proposal. It is safe to propose it again.
+    // RENAME: Superseded
     Overtaken,
-    /// Too much is committed and not yet applied, or waits to be proposed.
+    /// Too many entries are unapplied, or too many proposals are queued.
     TooMany,
-    /// Only the leader may, and this member is not.
+    /// The request needs this member to be the leader.
     NotLeader,
-    /// How far a read must wait is known, but Store does not get there.
+    /// The read index is known, but Store did not reach it in time.
     NotApplied,
     /// No member has this id.
     NoSuchMember,
     /// The learner lacks too much of the log.
     LearnerNotReady,
-    /// Too few voters have started for one more.
+    /// Too few voters have started to add another one.
     TooFewStarted,
 }

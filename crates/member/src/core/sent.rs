@@ -1,29 +1,30 @@
-//! Proposals that raft has taken, until it is certain what comes of them.
+//! Tracks the proposals that raft has accepted until their outcome is certain.
 //!
-//! Each is bound to a term: only the leader of that term appends it, and no member hands it on ([`raft::Raft::binding_term`]).
-//! Terms never fall along a log. Once an entry of a later term has been applied here, a proposal is therefore either applied as
-//! well or never will be, and its client can propose it again under the same id.
+//! Each proposal is bound to a term: only the leader of that term appends it, and no other member relays it
+//! ([`raft::Raft::binding_term`]). Terms never decrease along a log. Once this member has applied an entry of a later
+//! term, the proposal is therefore either applied or never will be. In the second case it can be retried under the same
+//! id.
 //!
-//! Which of them have been applied is known to those who wait for an answer: Store answers before it reports how far it has
-//! applied. So only ids are kept here, and ids that nothing waits for any more do no harm.
+//! Store responds before it reports its applied index, so an applied proposal no longer has a waiter. This module keeps
+//! only ids; reporting an id without a waiter is harmless.
 
 use crate::ids::{Index, RequestId, Term};
 use std::collections::VecDeque;
 
-/// Those of one term that were proposed in the same tick.
+/// Proposals of the same term and tick.
 #[derive(Debug)]
 struct Batch {
     term: Term,
     tick: u64,
-    /// With this index applied, all of them are. Unknown if another member leads.
+    /// The index of the last proposal. `Index::MAX` on a follower, where it is unknown.
     last: Index,
     ids: Vec<RequestId>,
 }
 
-/// The ids of proposals that are under way.
+/// The ids of the proposals in flight.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
-    /// Oldest first, so terms never fall.
+    /// Oldest first, so terms never decrease.
     batches: VecDeque<Batch>,
     /// The term of the last entry that was given to Store.
     handed_term: Term,
@@ -34,7 +35,7 @@ pub(super) struct Sent {
 }
 
 impl Sent {
-    /// Raft has taken these. `last`: the index of the last one, if this member has appended them.
+    /// Records proposals that raft accepted. `last` is the index of the last one, if this member appended them.
     pub fn note(&mut self, term: Term, tick: u64, last: Option<Index>, ids: impl Iterator<Item = RequestId>) {
         let last = last.unwrap_or(Index::MAX);
         match self.batches.back_mut() {
@@ -46,12 +47,12 @@ impl Sent {
         }
     }
 
-    /// Forgets those whose clients have stopped waiting.
+    /// Drops the proposals that have timed out.
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) {
         while self.batches.pop_front_if(|batch| now_ticks - batch.tick > u64::from(hold_ticks)).is_some() {}
     }
 
-    /// An entry goes to Store.
+    /// Records that an entry was passed to Store.
     pub fn handed(&mut self, index: Index, term: Term) {
         if term > self.handed_term {
             self.handed_term = term;
@@ -59,7 +60,7 @@ impl Sent {
         }
     }
 
-    /// A snapshot takes the place of all entries up to one of this term. What was proposed up to that term may be part of it.
+    /// Records a snapshot that ends in `term`. It may contain proposals up to that term, so these are never retried.
     pub fn replaced(&mut self, term: Term) {
         self.handed_term = self.handed_term.max(term);
         self.applied_term = self.handed_term;
@@ -67,13 +68,14 @@ impl Sent {
         while self.batches.pop_front_if(|batch| batch.term <= term).is_some() {}
     }
 
-    /// Whether some can be proposed again as soon as Store reports what it has applied.
+    /// Whether some proposals can be retried as soon as Store reports its applied index.
     pub fn wait_for_applied(&self) -> bool {
         let oldest = self.batches.front().map(|batch| batch.term);
         self.first_of_term.back().is_some_and(|(_, term)| oldest.is_some_and(|oldest| oldest < *term))
     }
 
-    /// Store has applied all up to `applied`. The ids of those that can no longer be applied, and of some that have been.
+    /// Records Store's applied index. Collects the ids of proposals that can no longer be applied, which may include
+    /// applied ones.
     pub fn applied(&mut self, applied: Index, overtaken: &mut Vec<RequestId>) {
         while let Some((_, term)) = self.first_of_term.pop_front_if(|(index, _)| *index <= applied) {
             self.applied_term = term;
@@ -81,7 +83,7 @@ impl Sent {
                 overtaken.extend(batch.ids);
             }
         }
-        // Of an earlier term, these indexes have entries that another leader has kept in place of this member's.
+        // The term must match: another leader may have kept entries of an earlier term at these indexes.
         let term = self.applied_term;
         while self.batches.pop_front_if(|batch| batch.last <= applied && batch.term == term).is_some() {}
     }
@@ -98,12 +100,12 @@ mod tests {
     }
 
     #[test]
-    fn only_an_applied_entry_of_a_later_term_overtakes() {
+    fn only_an_applied_entry_of_a_later_term_supersedes() {
         let mut sent = Sent::default();
         sent.handed(10, 3);
         sent.note(3, 1, None, [1, 2].into_iter());
         sent.note(3, 1, None, [3].into_iter());
-        assert_eq!(overtaken(&mut sent, 10), [0; 0], "an entry of the same term says nothing");
+        assert_eq!(overtaken(&mut sent, 10), [0; 0], "an entry of the same term proves nothing");
         sent.note(4, 2, None, [4].into_iter());
         assert!(!sent.wait_for_applied());
         sent.handed(11, 4);
@@ -117,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_snapshot_may_contain_is_not_proposed_again() {
+    fn proposals_that_a_snapshot_may_contain_are_not_retried() {
         let mut sent = Sent::default();
         sent.note(3, 1, None, [1].into_iter());
         sent.note(5, 2, None, [2].into_iter());
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn finished_ones_are_forgotten() {
+    fn finished_proposals_are_dropped() {
         let mut sent = Sent::default();
         // Appended here, as the leader: their indexes are known.
         sent.note(3, 1, Some(11), [1].into_iter());
@@ -146,7 +148,7 @@ mod tests {
         sent.handed(10, 3);
         assert_eq!(overtaken(&mut sent, 11), [0; 0]);
         assert_eq!(sent.batches.len(), 1);
-        // Proposed elsewhere, by clients that have stopped waiting.
+        // A forwarded proposal times out.
         sent.note(3, 3, None, [3].into_iter());
         sent.expire(13, 10);
         assert_eq!(sent.batches.len(), 1);

@@ -1,5 +1,5 @@
-//! Who is behind reads history, many in one pass, in slices; so do all that
-//! are synced, together, when Hub was shown a View without its events.
+//! Reads history in slices for watchers that are behind, many in one pass. Does the same for the synced watchers after
+//! Hub received a View without its events.
 
 use super::{Delivered, End, Hub, Response, WatchId, WatcherId, delivered};
 use crate::Fault;
@@ -7,8 +7,8 @@ use crate::limits;
 use disk::Disk;
 use std::collections::BTreeMap;
 
-/// Event bytes of several revisions in one response: with its other fields it is below the 4 MiB that gRPC clients take if
-/// they are not told otherwise. A larger revision comes alone.
+/// The event bytes of several revisions in one response. With the other fields it stays below 4 MiB, the default limit
+/// of gRPC clients. A larger revision gets its own response.
 const TOGETHER_BYTES_MAX: usize = (4 << 20) - 1024;
 
 impl<D: Disk> Hub<D> {
@@ -17,25 +17,24 @@ impl<D: Disk> Hub<D> {
         self.lags() || self.behind.iter().any(|(stream, _)| self.streams[stream].has_room())
     }
 
-    /// Moves all that are synced, and some watchers that are behind, by one
-    /// slice of history. Bounded in revisions, bytes and watchers, so that
-    /// live events are not delayed.
+    /// Advances all synced watchers, and some that are behind, by one slice of history. The slice is limited in
+    /// revisions, bytes and watchers, so that live events are not delayed.
     ///
     /// # Errors
-    /// When history cannot be read.
+    /// If history cannot be read.
     pub fn catch_up(&mut self) -> Result<(), Fault> {
         self.catch_up_synced()?;
         self.catch_up_behind()
     }
 
-    /// Tells what the View shows and those who are synced have not been told.
+    /// Sends the View's unsent revisions to the synced watchers.
     fn catch_up_synced(&mut self) -> Result<(), Fault> {
         if !self.lags() {
             return Ok(());
         }
         let present = self.view.revision();
         if self.told + 1 < self.view.compacted() {
-            // Each learns by itself what is left of its history.
+            // Each watcher's cursor must be checked against the compacted revision.
             self.all_fall_behind();
         }
         if self.nobody_is_synced() {
@@ -81,8 +80,7 @@ impl<D: Disk> Hub<D> {
         Ok(())
     }
 
-    /// Watchers with room on their stream, beginning where the last slice
-    /// ended.
+    /// Selects watchers whose stream has capacity, starting after the previous batch.
     fn next_batch(&mut self) -> Vec<WatcherId> {
         let ready = |id: &&WatcherId| self.streams[&id.0].has_room();
         let after = self.behind.range((std::ops::Bound::Excluded(self.turn), std::ops::Bound::Unbounded)).filter(ready);
@@ -94,8 +92,8 @@ impl<D: Disk> Hub<D> {
         batch
     }
 
-    /// Reads [from, upto], or less if it grows too large, and returns what
-    /// each watcher is owed of it and the last revision read.
+    /// Reads the revisions `from..=upto`, or fewer if the byte limit is reached. Returns the events of each watcher and
+    /// the last revision read.
     #[allow(clippy::type_complexity)]
     fn gather(
         &self,
@@ -106,7 +104,7 @@ impl<D: Disk> Hub<D> {
         let mut gathered: BTreeMap<WatcherId, Vec<Delivered>> = BTreeMap::new();
         let bytes_max = self.settings.catch_up_bytes.min(TOGETHER_BYTES_MAX);
         let mut bytes = 0;
-        // Of one revision.
+        // The matches in the current revision.
         let mut found: Vec<(WatcherId, Delivered)> = Vec::new();
         let wide = reading.iter().any(|id| self.watchers[id].end != End::Single);
         let mut keys: BTreeMap<&[u8], Vec<WatcherId>> = BTreeMap::new();
@@ -155,7 +153,7 @@ impl<D: Disk> Hub<D> {
             }
             match gathered.remove(&id) {
                 Some(events) => self.deliver(id, cursor, reached, present, events),
-                None => self.watchers.get_mut(&id).expect("reading").cursor = reached + 1,
+                None => self.watchers.get_mut(&id).expect("the watcher exists").cursor = reached + 1,
             }
             if reached == present {
                 self.synced(id);
@@ -170,8 +168,8 @@ impl<D: Disk> Hub<D> {
         self.matching.insert(id, &watcher.key, &watcher.end);
     }
 
-    /// What the watcher is owed is gone: it ends, and is told from where
-    /// history can be had (02 §5: no reason, header revision 0).
+    /// Cancels a watcher whose next revision is compacted. As in etcd, the response has the compacted revision, no
+    /// reason, and header revision 0.
     fn end_compacted(&mut self, id: WatcherId, compacted: i64) {
         assert!(self.forget(id), "watcher {id:?} exists");
         let (stream, watch_id): (_, WatchId) = id;

@@ -1,4 +1,4 @@
-//! Which synced watchers an event concerns.
+//! Finds the synced watchers that match an event.
 
 mod spans;
 
@@ -7,8 +7,8 @@ use bytes::Bytes;
 use spans::Spans;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Watchers by what they watch: single keys by look-up, ranges in a tree, both
-/// in a time that hardly grows with those that are not concerned.
+/// An index of watchers: a map for single keys and an interval tree for ranges. Watchers that do not match add only
+/// logarithmic time.
 #[derive(Debug, Default)]
 pub(super) struct Matching {
     singles: BTreeMap<Bytes, BTreeSet<WatcherId>>,
@@ -21,7 +21,7 @@ impl Matching {
             End::Single => self.singles.entry(key.clone()).or_default().insert(id),
             _ => self.spans.insert(id, key, end),
         };
-        assert!(new, "watcher {id:?} is matched once");
+        assert!(new, "watcher {id:?} is indexed once");
     }
 
     pub fn remove(&mut self, id: WatcherId, key: &Bytes, end: &End) {
@@ -29,7 +29,7 @@ impl Matching {
             End::Single => self.remove_single(id, key),
             _ => self.spans.remove(id, key, end),
         };
-        assert!(gone, "watcher {id:?} was matched");
+        assert!(gone, "watcher {id:?} was indexed");
     }
 
     /// Calls `found` for every watcher whose range holds `key`.

@@ -1,15 +1,15 @@
-//! What a watch stream is told, before the edge gives it a header.
+//! Watch responses, before the edge adds their header.
 
 use bytes::Bytes;
 
 /// One message to a watch stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Response {
-    /// The watch; −1 for an answer that concerns the whole stream.
+    /// The watch; −1 for a response that concerns the whole stream.
     pub watch_id: i64,
     /// For the header; 0 only when a watch ends because of a compaction.
     pub revision: i64,
-    /// The answer to a create request.
+    /// The response to a create request.
     pub created: bool,
     /// The watch is gone.
     pub canceled: bool,

@@ -1,4 +1,4 @@
-//! Hub told as stories, over a real Store on a simulated disk.
+//! Tests of Hub with a real Store on a simulated disk.
 
 mod catching_up;
 mod creating;
@@ -18,13 +18,13 @@ const INTERVAL_MS: Millis = 1_000;
 const FRAGMENT_BYTES: usize = 400;
 const STREAM: StreamId = 1;
 
-/// A Store, the Hub behind it, and what its streams have been told.
+/// A Store, its Hub, and the responses that the streams have received.
 struct Story {
     disk: SimDisk,
     store: Store<SimDisk>,
     hub: Hub<SimDisk>,
     told: Vec<(StreamId, Response)>,
-    /// Streams that read what they are told; others give no credit.
+    /// Whether the streams read their responses and return credit.
     reads: bool,
 }
 
@@ -32,7 +32,7 @@ impl Story {
     /// An empty store and one open stream that reads.
     fn begins() -> Story {
         let disk = SimDisk::new(3, SimFaults::default());
-        let store = Store::create(disk.clone(), "store", settings()).expect("an empty disk takes a store");
+        let store = Store::create(disk.clone(), "store", settings()).expect("the store is created");
         let hub_settings = Settings::new(INTERVAL_MS, FRAGMENT_BYTES);
         let mut hub = Hub::new(hub_settings, store.view());
         hub.open(STREAM);
@@ -52,13 +52,13 @@ impl Story {
         let (first, _) = self.store.applied();
         let entries: Vec<Entry> =
             requests.into_iter().zip(first + 1..).map(|(request, index)| entry(index, request)).collect();
-        self.store.apply(&entries, &|_| true).expect("the disk is well")
+        self.store.apply(&entries, &|_| true).expect("the disk is healthy")
     }
 
-    /// Applies a batch, and Hub hears of it.
+    /// Applies a batch and publishes it to Hub.
     fn happens(&mut self, requests: Vec<pb::InternalRaftRequest>) {
         let applied = self.apply(requests);
-        self.hub.publish(self.store.view(), &applied.events).expect("the disk is well");
+        self.hub.publish(self.store.view(), &applied.events).expect("the disk is healthy");
         self.listen();
     }
 
@@ -94,16 +94,16 @@ impl Story {
         self.listen();
     }
 
-    /// Lets those that are behind read all the history they may.
+    /// Runs catch-up until Hub has no more work.
     fn catch_up(&mut self) {
         for _ in 0..10_000 {
             if !self.hub.has_work() {
                 return;
             }
-            self.hub.catch_up().expect("the disk is well");
+            self.hub.catch_up().expect("the disk is healthy");
             self.listen();
         }
-        panic!("catching up has no end");
+        panic!("catch-up does not finish");
     }
 
     fn listen(&mut self) {
@@ -116,13 +116,12 @@ impl Story {
         }
     }
 
-    /// All that was told since the last look, in words.
+    /// Takes the received responses, formatted as text.
     fn heard(&mut self) -> Vec<String> {
         std::mem::take(&mut self.told).into_iter().map(|(stream, response)| words(stream, &response)).collect()
     }
 
-    /// The events that were told since the last look, per watch, as
-    /// `key@revision` or `key!revision` for deletions.
+    /// Takes the received events of each watch, as `key@revision`, or `key!revision` for deletions.
     fn events(&mut self) -> BTreeMap<WatchId, Vec<String>> {
         let mut all: BTreeMap<WatchId, Vec<String>> = BTreeMap::new();
         for (_, response) in std::mem::take(&mut self.told) {

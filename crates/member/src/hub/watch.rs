@@ -6,10 +6,10 @@ use bytes::Bytes;
 pub type StreamId = u64;
 /// A watch on its stream.
 pub type WatchId = i64;
-/// One watcher of all.
+/// Identifies a watcher within the member.
 pub(super) type WatcherId = (StreamId, WatchId);
 
-/// Where a watched range ends; greater when it is later.
+/// The end of a watched range. Later ends compare greater.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum End {
     /// One key.

@@ -1,7 +1,7 @@
-//! The lease driver: a [`Keeper`], the proposals that are on their way for it, and the renewals that wait for them.
+//! The lease driver: a [`Keeper`], its proposals in flight, and the renewals that wait for them.
 //!
-//! It is told what happens and says what is to be done, in order ([`LeaseDriver::next_effect`]). The threads of crate `etcd`
-//! and the loop of crate `sim` carry that out.
+//! The driver turns inputs into an ordered list of effects ([`LeaseDriver::next_effect`]). The threads of crate `etcd`
+//! and the loop of crate `sim` execute them.
 
 use super::{Granted, Keeper, Millis, NotLeading, Remaining, Renewal, Stats};
 use crate::ids::{RequestId, Term};
@@ -13,27 +13,27 @@ use store::{LeaseChange, LeaseId, View};
 /// What a proposal is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proposed {
-    /// The end of a lease.
+    /// The revocation of an expired lease.
     Revocation(LeaseId),
-    /// What leases have left.
+    /// Checkpoints of the remaining time of these leases.
     Checkpoints(Vec<LeaseId>),
     /// A checkpoint of 0, for which renewals wait.
     Clearing(LeaseId),
 }
 
-/// What a renewal is answered: the seconds that the lease has again, or none if it has ended.
+/// The response to a renewal: the TTL in seconds, or `None` if the lease is unknown or has expired.
 pub type Renewed = Result<Option<i64>, NotLeading>;
 
-/// What is to be done. `A` is how a client's renewal is answered.
+/// An action for the caller to execute. `A` identifies the waiter of a renewal.
 #[derive(Debug)]
 pub enum Effect<A> {
-    /// Propose this under a new id, in this term only. [`LeaseDriver::proposed`] is told of the id first.
+    /// Propose the request under a new id, in this term only. Pass the id to [`LeaseDriver::proposed`] first.
     Propose(Proposed, Box<InternalRaftRequest>, Term),
     /// Answer a renewal.
     Answer(A, Renewed),
 }
 
-/// See the module.
+/// Decides what to propose for leases, and when to respond to renewals.
 #[derive(Debug)]
 pub struct LeaseDriver<A> {
     keeper: Keeper,
@@ -42,17 +42,17 @@ pub struct LeaseDriver<A> {
     /// Time after which a proposal without an outcome is made again.
     retry: Millis,
     proposed: BTreeMap<RequestId, (Proposed, Millis)>,
-    /// By lease, those of them that are revocations.
+    /// The revocations in flight, by lease.
     revocations: BTreeMap<LeaseId, RequestId>,
-    /// As many revocations as may be were on their way at the last look, and one has arrived.
+    /// A revocation was applied while at least half the limit was in flight, so more leases may be waiting.
     may_revoke_more: bool,
-    /// Renewals that wait for a checkpoint to be taken back.
+    /// Renewals that wait for a checkpoint to be cleared.
     renewals: BTreeMap<LeaseId, Vec<A>>,
     effects: VecDeque<Effect<A>>,
 }
 
 impl<A> LeaseDriver<A> {
-    /// Of a member that does not lead and has no leases yet: see [`LeaseDriver::reset`].
+    /// Creates the driver of a follower without leases. [`LeaseDriver::reset`] loads them.
     pub fn new(checkpoint_interval: Option<Millis>, extend: Millis, retry: Millis) -> LeaseDriver<A> {
         LeaseDriver {
             keeper: Keeper::new(checkpoint_interval),
@@ -66,12 +66,13 @@ impl<A> LeaseDriver<A> {
         }
     }
 
-    /// The next thing to do.
+    /// Returns the next effect.
     pub fn next_effect(&mut self) -> Option<Effect<A>> {
         self.effects.pop_front()
     }
 
-    /// The term in which this member leads, if it does.
+    /// Sets the term in which this member is the leader, or `None` if it is not.
+    // RENAME: set_leader_term
     pub fn leads(&mut self, term: Option<Term>, now: Millis) {
         match term {
             Some(term) => self.keeper.lead(term, now, self.extend),
@@ -86,7 +87,7 @@ impl<A> LeaseDriver<A> {
         self.begin_anew();
     }
 
-    /// What is on its way belongs to a term, or a store, that is over.
+    /// Drops the proposals and fails the renewals of a previous term or store.
     fn begin_anew(&mut self) {
         self.proposed.clear();
         self.revocations.clear();
@@ -129,7 +130,8 @@ impl<A> LeaseDriver<A> {
         }
     }
 
-    /// Looks at the time, and says how many proposals had no outcome for too long.
+    /// Proposes the revocations and checkpoints that are due. Returns the number of proposals that timed out.
+    // RENAME: poll
     pub fn look(&mut self, now: Millis) -> usize {
         self.may_revoke_more = false;
         let late = |since: Millis| now.saturating_sub(since) > self.retry;
@@ -137,7 +139,7 @@ impl<A> LeaseDriver<A> {
             self.proposed.iter().filter(|(_, (_, since))| late(*since)).map(|(&id, _)| id).collect();
         for id in &late {
             match self.proposed.remove(id) {
-                // It may still be applied: it is not known that it is not there.
+                // The checkpoint may still be applied, so it continues to count as in flight.
                 Some((Proposed::Checkpoints(_), _)) | None => {}
                 Some((what, _)) => self.failed(what),
             }
@@ -154,7 +156,8 @@ impl<A> LeaseDriver<A> {
         late.len()
     }
 
-    /// Whether more leases can be revoked now, without waiting for the next regular look.
+    /// Whether more leases can be revoked now, before the next periodic poll.
+    // RENAME: needs_poll
     pub fn wants_look(&self) -> bool {
         self.may_revoke_more
     }
@@ -167,14 +170,15 @@ impl<A> LeaseDriver<A> {
         self.proposed.insert(request, (what, now));
     }
 
-    /// A proposal did not get into the log. False if it is none of this driver's.
+    /// Handles a rejected proposal. Returns false if this driver did not make it.
+    // RENAME: rejected
     pub fn turned_back(&mut self, request: RequestId) -> bool {
         let Some((what, _)) = self.proposed.remove(&request) else { return false };
         self.failed(what);
         true
     }
 
-    /// What was proposed did not get into the log, or that is not known.
+    /// Handles a proposal that was rejected or timed out.
     fn failed(&mut self, what: Proposed) {
         match what {
             Proposed::Revocation(id) => {
@@ -184,7 +188,7 @@ impl<A> LeaseDriver<A> {
             Proposed::Checkpoints(ids) => ids.into_iter().for_each(|id| self.keeper.not_checkpointed(id)),
             Proposed::Clearing(id) => {
                 self.keeper.not_cleared(id);
-                // The client's member asks again.
+                // The member that received the request retries it.
                 self.answer(id, Err(NotLeading));
             }
         }
@@ -198,7 +202,7 @@ impl<A> LeaseDriver<A> {
     /// As [`Keeper::remaining`].
     ///
     /// # Errors
-    /// When this member does not lead.
+    /// If this member does not lead.
     pub fn remaining(&self, id: LeaseId, now: Millis) -> Result<Option<Remaining>, NotLeading> {
         self.keeper.remaining(id, now)
     }
@@ -249,7 +253,7 @@ mod tests {
     const EXTEND: Millis = 1_000;
     const RETRY: Millis = 7_000;
 
-    /// Leads, with one lease of 10 seconds that is checkpointed every 2.
+    /// A leader with one lease of 10 seconds and a checkpoint interval of 2 seconds.
     fn driver() -> LeaseDriver<u32> {
         let mut driver = LeaseDriver::new(Some(2_000), EXTEND, RETRY);
         driver.leads(Some(3), 0);
@@ -266,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_waits_for_a_checkpoint_to_be_taken_back() {
+    fn a_renewal_waits_for_a_checkpoint_to_be_cleared() {
         let mut driver = driver();
         driver.keep_alive(7, 1, 100);
         assert_eq!(effects(&mut driver), ["answer 1 Ok(Some(10))"]);
@@ -286,7 +290,7 @@ mod tests {
         assert_eq!(effects(&mut driver)[0], "propose Revocation(7) in 3");
         driver.proposed(40, Proposed::Revocation(7), 10_001);
         assert_eq!(driver.look(10_001 + RETRY), 0);
-        assert!(effects(&mut driver).is_empty(), "it is on its way");
+        assert!(effects(&mut driver).is_empty(), "the revocation is in flight");
         assert_eq!(driver.look(10_002 + RETRY), 1);
         assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
         driver.proposed(41, Proposed::Revocation(7), 20_000);
@@ -296,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_is_told_when_another_member_leads() {
+    fn waiting_renewals_fail_when_leadership_is_lost() {
         let mut driver = driver();
         driver.look(2_200);
         driver.keep_alive(7, 1, 2_300);

@@ -3,7 +3,7 @@
 //! | kind | body (little endian) |
 //! |---|---|
 //! | 1 identity | member id u64, cluster id u64 |
-//! | 2 position | index u64, term u64: the log stands here; later entries follow it |
+//! | 2 position | index u64, term u64: the next entry follows this position |
 //! | 3 entry | index u64, term u64, entry kind u8, data |
 //! | 4 hard state | term u64, vote u64, commit u64 |
 
@@ -13,7 +13,7 @@ use bytes::{Buf, Bytes};
 use disk::{DiskFile, SegmentWriter};
 use raft::{Entry, EntryKind, HardState};
 
-/// Who a log belongs to.
+/// The member and cluster that a log belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The member that writes it.
@@ -22,7 +22,7 @@ pub struct Identity {
     pub cluster_id: u64,
 }
 
-/// What one frame says.
+/// A frame to write.
 pub(super) enum Frame<'a> {
     Identity(Identity),
     Position { index: Index, term: Term },
@@ -30,7 +30,7 @@ pub(super) enum Frame<'a> {
     HardState(HardState),
 }
 
-/// What one frame said.
+/// A decoded frame.
 pub(super) enum Read {
     Identity(Identity),
     Position { index: Index, term: Term },
@@ -83,8 +83,8 @@ fn head(frame: &Frame<'_>) -> [u8; 25] {
     bytes
 }
 
-/// Reads a frame's body back. The checksum held, so what does not parse was
-/// written by something else than this program.
+/// Decodes the body of a frame. The checksum was valid, so a body that does not parse was written by another program or
+/// version.
 pub(super) fn read(kind: u8, mut body: Bytes) -> Result<Read, Fault> {
     let length = body.len();
     let wrong = || Fault::Corrupt(format!("frame of kind {kind} with {length} bytes is not one this version writes"));

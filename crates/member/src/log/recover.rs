@@ -1,4 +1,4 @@
-//! Reading the write-ahead log back at start.
+//! Recovers the write-ahead log at startup.
 
 use super::frame::{self, Identity, Read};
 use super::segment::{Segment, path_of};
@@ -8,10 +8,10 @@ use crate::ids::{Index, Term};
 use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
 use raft::{Entry, HardState};
 
-/// What the log knew when it was opened. Everything in it is durable.
+/// The contents of the log when it was opened. All of it is durable.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// Who wrote it.
+    /// The member that wrote the log.
     pub identity: Identity,
     /// The last hard state.
     pub hard_state: HardState,
@@ -19,7 +19,8 @@ pub struct Recovered {
     pub base: (Index, Term),
     /// Contiguous after `base`.
     pub entries: Vec<Entry>,
-    /// A torn tail that was cut, as (file, offset), for the operator's log.
+    /// The file and offset at which a torn tail was truncated.
+    // RENAME: torn_tail
     pub cut: Option<(String, u64)>,
 }
 
@@ -39,8 +40,8 @@ pub(super) fn sequences<D: Disk>(disk: &D, dir: &str) -> Result<Vec<u64>, Fault>
     Ok(found)
 }
 
-/// Who wrote the log in `dir`, if there is one. Reads only the beginning of
-/// its newest segment, and repairs nothing.
+/// Returns the identity of the log in `dir`, if there is a log. Reads only the beginning of the newest segment, and
+/// repairs nothing.
 pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>, Fault> {
     let Some(&newest) = sequences(disk, dir)?.last() else { return Ok(None) };
     let path = path_of(dir, newest);
@@ -50,7 +51,7 @@ pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>,
     {
         return Ok(Some(identity));
     }
-    Err(Fault::Corrupt(format!("{path} does not say which member wrote it")))
+    Err(Fault::Corrupt(format!("{path} has no member id")))
 }
 
 /// The contents of a log, and the state that is needed to append to it.
@@ -87,10 +88,10 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
     writer.allocate(segment_bytes);
 
     let Some(identity) = replay.identity else {
-        return Err(Fault::Corrupt(format!("{path} does not say which member wrote it")));
+        return Err(Fault::Corrupt(format!("{path} has no member id")));
     };
     let Some(terms) = replay.terms else {
-        return Err(Fault::Corrupt(format!("{path} does not say where it begins")));
+        return Err(Fault::Corrupt(format!("{path} has no start position")));
     };
     let recovered = Recovered {
         identity,
@@ -109,7 +110,7 @@ struct End {
     cut: Option<u64>,
 }
 
-/// The state that reading frame after frame builds.
+/// The state that replaying the frames builds.
 #[derive(Default)]
 struct Replay {
     identity: Option<Identity>,
@@ -173,12 +174,12 @@ impl Replay {
                 let (last, term) = terms.end();
                 if last.checked_add(1) != Some(index) {
                     return Err(Fault::Corrupt(format!(
-                        "{path} at offset {offset} has entry {index} behind entry {last}"
+                        "{path} at offset {offset} has entry {index} after entry {last}"
                     )));
                 }
                 if entry.term < term {
                     return Err(Fault::Corrupt(format!(
-                        "{path} at offset {offset} has entry {index} of term {} behind one of term {term}",
+                        "{path} at offset {offset} has entry {index} of term {} after one of term {term}",
                         entry.term
                     )));
                 }
@@ -189,8 +190,8 @@ impl Replay {
         }
     }
 
-    /// The log stands at `index` now: what lies above it was overwritten, and
-    /// if it does not continue what we have, it begins anew there.
+    /// Moves the end of the log to `index` and drops later entries. If the position is not in the recovered log, the
+    /// log restarts there.
     fn position(&mut self, index: Index, term: Term) {
         let (base, _) = self.base;
         let continues = match &self.terms {
@@ -199,7 +200,7 @@ impl Replay {
         };
         if continues {
             self.entries.truncate((index - base) as usize);
-            let terms = self.terms.as_mut().expect("continues");
+            let terms = self.terms.as_mut().expect("the position is in the log");
             if index < terms.last() {
                 terms.truncate(index + 1);
             }

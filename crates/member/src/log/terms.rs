@@ -30,14 +30,14 @@ impl Terms {
     pub fn push(&mut self, index: Index, term: Term) {
         assert_eq!(index, self.last + 1, "entries are contiguous");
         let (_, newest) = self.end();
-        assert!(term >= newest, "terms never fall within a log: {newest} then {term} at {index}");
+        assert!(term >= newest, "terms never decrease within a log: {newest} then {term} at {index}");
         if term != newest {
             self.runs.push((index, term));
         }
         self.last = index;
     }
 
-    /// Forgets `index` and everything after it.
+    /// Removes `index` and all later positions.
     pub fn truncate(&mut self, index: Index) {
         assert!(index > self.runs[0].0, "cannot cut at {index}, before the first known position {}", self.runs[0].0);
         while self.runs.last().is_some_and(|run| run.0 >= index) {
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_brings_back_the_term_before_it() {
+    fn truncation_restores_the_previous_term() {
         let mut terms = Terms::from(10, 2);
         for (index, term) in [(11, 2), (12, 3), (13, 3), (14, 7)] {
             terms.push(index, term);

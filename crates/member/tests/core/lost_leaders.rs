@@ -1,11 +1,11 @@
-//! Proposals that are under way when the leader is lost: docs/decisions/010-lost-leaders.md.
+//! Proposals that are in flight when the leader is lost: docs/decisions/010-lost-leaders.md.
 
 use crate::desks::*;
 use member::core::Input;
 use raft::{Message, MessageKind, Role};
 
 #[test]
-fn what_a_dead_leader_was_sent_is_overtaken_by_the_next_one() {
+fn proposals_sent_to_a_dead_leader_are_superseded() {
     let mut office = Office::led(3);
     office.cut.push((2, 1));
     office.at(2).propose(1);
@@ -21,9 +21,9 @@ fn what_a_dead_leader_was_sent_is_overtaken_by_the_next_one() {
 }
 
 #[test]
-fn what_a_dead_leader_has_appended_is_not_overtaken() {
+fn proposals_that_a_dead_leader_replicated_are_not_superseded() {
     let mut office = Office::led(3);
-    // Only member 3 gets the entry, and nobody hears that it has it.
+    // Only member 3 receives the entry, and its acknowledgement is lost.
     office.cut.extend([(1, 2), (3, 1)]);
     office.at(2).propose(1);
     office.deliver();
@@ -36,7 +36,7 @@ fn what_a_dead_leader_has_appended_is_not_overtaken() {
 }
 
 #[test]
-fn what_a_deposed_leader_has_appended_in_vain_is_overtaken() {
+fn unreplicated_proposals_of_a_deposed_leader_are_superseded() {
     let mut office = Office::led(3);
     office.isolate(1);
     office.at(1).propose(1);
@@ -59,7 +59,7 @@ fn a_late_proposal_is_not_appended_by_the_leader_of_another_term() {
     office.heal();
     office.ticks(15);
     let leader = office.desks.values().find(|desk| desk.role() == Role::Leader).map(|desk| desk.core.status().id);
-    for to in [leader.expect("somebody leads"), 1] {
+    for to in [leader.expect("there is a leader"), 1] {
         office.at(to).step(Input::Message(Message { to, ..late.clone() }));
         office.deliver();
         office.ticks(2);
@@ -68,7 +68,7 @@ fn a_late_proposal_is_not_appended_by_the_leader_of_another_term() {
 }
 
 #[test]
-fn a_leader_that_binds_nothing_leaves_proposals_to_their_fate() {
+fn proposals_to_a_leader_without_term_binding_are_unbound() {
     let mut desk = Desk::new(1, &[1, 2, 3]);
     let heartbeat = |term, log_term| Message { from: 2, term, log_term, ..Message::new(MessageKind::Heartbeat, 1) };
     let forwarded = |desk: &mut Desk| -> Vec<u64> {
@@ -78,7 +78,7 @@ fn a_leader_that_binds_nothing_leaves_proposals_to_their_fate() {
     for term in [5, 6] {
         desk.step(Input::Message(heartbeat(term, 0)));
         desk.propose(term);
-        assert_eq!(forwarded(&mut desk), [0; 0], "a new leader may still say that it keeps to its term");
+        assert_eq!(forwarded(&mut desk), [0; 0], "a new leader may still announce term binding");
         desk.ticks(2);
         assert_eq!(forwarded(&mut desk), [0]);
     }

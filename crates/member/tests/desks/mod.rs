@@ -1,5 +1,4 @@
-//! Cores on desks: what a Core gives away stays in trays until the test moves
-//! it on.
+//! A test harness for Core. Its outputs stay in queues until the test processes them.
 
 #![allow(dead_code, reason = "each test file uses its own part")]
 
@@ -30,33 +29,33 @@ pub fn proposal(id: u64) -> Proposal {
     Proposal { id, data: Bytes::from(format!("proposal {id}")), only_in: None }
 }
 
-/// One Core and its trays.
+/// One Core and its output queues.
 pub struct Desk {
     pub core: Core,
     /// For the log, not yet durable.
     pub appends: VecDeque<Append>,
     /// For the store, not yet applied.
     pub applies: VecDeque<Apply>,
-    /// Entries applied: index and words.
+    /// The applied entries: index and command.
     pub applied: Vec<(u64, String)>,
     pub reads: Vec<u64>,
     pub failed_reads: Vec<(u64, TurnedBack)>,
     pub turned_back: Vec<(u64, TurnedBack)>,
-    /// Proposals that a later leader has overtaken, without those that have been applied here.
+    /// Superseded proposals, without those that this node has applied.
     pub overtaken: Vec<u64>,
     pub releases: Vec<u64>,
     pub sent: Vec<Message>,
     pub strange: Vec<Strange>,
     pub unwanted_snapshots: Vec<u64>,
-    /// Writes wait until the test says they are done.
+    /// Suspends writes to the log.
     pub hold_log: bool,
-    /// So does applying.
+    /// Suspends applying.
     pub hold_store: bool,
     durable: u64,
 }
 
 impl Desk {
-    /// A member of `voters` as it is before anything has happened.
+    /// Creates a member of `voters` with an empty log.
     pub fn new(id: u64, voters: &[u64]) -> Desk {
         let conf_state = ConfState { voters: voters.to_vec(), ..ConfState::default() };
         Desk::restored(
@@ -104,7 +103,7 @@ impl Desk {
         }
     }
 
-    /// Moves all on that is not held.
+    /// Processes all outputs that are not suspended.
     pub fn settle(&mut self) {
         loop {
             let mut outputs = Outputs::default();
@@ -149,14 +148,14 @@ impl Desk {
         }
     }
 
-    /// The promise of Core: never beyond min(commit, durable).
+    /// Asserts that Store receives no entry beyond min(commit, durable).
     fn check_bounds(&self, apply: &Apply) {
         let upto = match apply {
             Apply::Entries(entries) => entries.last().expect("no empty batch").index,
             Apply::Restore(meta) => meta.index,
         };
-        assert!(upto <= self.core.status().commit, "{upto} is handed on and not committed");
-        assert!(upto <= self.durable, "{upto} is handed on and durable is {}", self.durable);
+        assert!(upto <= self.core.status().commit, "{upto} is passed to Store but not committed");
+        assert!(upto <= self.durable, "{upto} is passed to Store but the durable index is {}", self.durable);
     }
 
     pub fn write_one(&mut self) -> bool {
@@ -173,7 +172,7 @@ impl Desk {
 
     pub fn apply_one(&mut self) -> bool {
         let Some(apply) = self.applies.pop_front() else { return false };
-        // The store refuses every change of the members: what is looked at here is whether it comes.
+        // This store rejects every membership change. The tests only check that the change arrives.
         let mut changes = Vec::new();
         let index = match apply {
             Apply::Entries(entries) => {
@@ -197,16 +196,16 @@ impl Desk {
         self.core.status().term
     }
 
-    /// What was applied, without a leader's empty entries.
+    /// The applied commands, without a leader's empty entries.
     pub fn words(&self) -> Vec<&str> {
         self.applied.iter().map(|(_, words)| words.as_str()).filter(|words| !words.is_empty()).collect()
     }
 }
 
-/// Some desks and the messages between them.
+/// Several nodes and the network between them.
 pub struct Office {
     pub desks: BTreeMap<u64, Desk>,
-    /// Links that carry nothing.
+    /// Directed links that drop all messages.
     pub cut: Vec<(u64, u64)>,
     /// Everything that was delivered.
     pub delivered: Vec<Message>,
@@ -233,7 +232,7 @@ impl Office {
     }
 
     pub fn at(&mut self, id: u64) -> &mut Desk {
-        self.desks.get_mut(&id).expect("a desk")
+        self.desks.get_mut(&id).expect("the node exists")
     }
 
     pub fn isolate(&mut self, id: u64) {
@@ -246,7 +245,7 @@ impl Office {
         self.cut.clear();
     }
 
-    /// Delivers until no message is on its way.
+    /// Delivers messages until none is in flight.
     pub fn deliver(&mut self) {
         for _ in 0..10_000 {
             let messages: Vec<Message> =
@@ -262,10 +261,10 @@ impl Office {
                 self.at(message.to).step(Input::Message(message));
             }
         }
-        panic!("messages have no end");
+        panic!("the nodes keep sending messages");
     }
 
-    /// Another member comes to lead while `old` hears nothing.
+    /// Ticks all members except `old` until one of them is the leader.
     pub fn elect_another(&mut self, old: u64) {
         for _ in 0..60 {
             for desk in self.desks.iter_mut().filter(|(id, _)| **id != old).map(|(_, desk)| desk) {
@@ -276,10 +275,10 @@ impl Office {
                 return;
             }
         }
-        panic!("nobody comes to lead");
+        panic!("no leader was elected");
     }
 
-    /// Ticks all desks and delivers after each tick.
+    /// Ticks all nodes and delivers after each tick.
     pub fn ticks(&mut self, count: u32) {
         for _ in 0..count {
             for desk in self.desks.values_mut() {

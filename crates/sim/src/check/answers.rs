@@ -1,5 +1,5 @@
-//! Writes: in an order that respects real time, with the answers that order
-//! gives, none lost, none invented.
+//! Checks writes: their order respects real time, their responses match that order, and every response has a committed
+//! entry.
 
 use crate::model::Said;
 use crate::record::{Answer, Record};
@@ -10,19 +10,19 @@ use proto::etcdserverpb::{
 };
 use store::{Header, Refusal};
 
-/// The answer to the request committed at `index`, if its client got one.
+/// Checks the response to the request committed at `index`, if the client received one.
 pub fn check(record: &Record, id: u64, index: u64, said: &Result<Said, Refusal>) {
     let Some(answer) = record.answers.get(&id) else { return };
     assert_eq!(record.index_of[&id], index, "request {id:x} is in the log twice");
     assert!(
         index > answer.known_before,
-        "request {id:x} was asked when index {} was known, and took effect before it, at {index}",
+        "request {id:x} was sent after index {} was known, but took effect at {index}",
         answer.known_before
     );
     match (said, &answer.outcome) {
         (Err(expected), Err(got)) => assert_eq!(got, expected, "request {id:x} at index {index}"),
         (Ok(expected), Ok(bytes)) => compare(&format!("request {id:x} at index {index}"), expected, answer, bytes),
-        (expected, got) => panic!("request {id:x} at index {index}: {got:?} was answered, {expected:?} is right"),
+        (expected, got) => panic!("request {id:x} at index {index}: got {got:?}, expected {expected:?}"),
     }
 }
 
@@ -58,10 +58,10 @@ headed! {
     PutResponse DeleteRangeResponse TxnResponse LeaseGrantResponse LeaseRevokeResponse CompactionResponse RangeResponse
 }
 
-/// What was sent is what is expected of this member, byte for byte, header and all.
+/// Compares a response with the expected one byte for byte, including the header.
 ///
 /// # Panics
-/// When it is not.
+/// If they differ.
 pub fn same_bytes<M: Headed>(place: &str, expected: &M, by: &Header, bytes: &[u8]) {
     let mut expected = expected.clone();
     let revision = expected.header().as_ref().map_or(0, |header| header.revision);
@@ -70,11 +70,11 @@ pub fn same_bytes<M: Headed>(place: &str, expected: &M, by: &Header, bytes: &[u8
     if expected.encode_to_vec() == bytes {
         return;
     }
-    assert_eq!(M::decode(bytes).expect("our own encoding"), expected, "{place}");
-    panic!("{place}: the message means what it should and is written otherwise: {bytes:?}");
+    assert_eq!(M::decode(bytes).expect("the response decodes"), expected, "{place}");
+    panic!("{place}: the message has the expected contents but another encoding: {bytes:?}");
 }
 
-/// Every answer belongs to something that was committed.
+/// Checks that every answered request is committed.
 pub fn none_invented(record: &Record) {
     for id in record.answers.keys() {
         assert!(record.index_of.contains_key(id), "request {id:x} was answered and is not in the committed log");

@@ -1,5 +1,6 @@
-//! The hash chain: after every entry all members have the same, whether they applied it, replayed it from their disk or had
-//! it from a snapshot. It covers keys with every change, leases, roster, alarms, revision and compaction.
+//! Checks that all members have the same hash chain after every entry, whether they applied it, replayed it from disk
+//! or received it in a snapshot. The chain covers every change of keys, leases, roster, alarms, revision and
+//! compaction.
 
 use crate::record::Record;
 use store::chain::Link;
@@ -7,7 +8,7 @@ use store::chain::Link;
 /// A member has applied, replayed or installed the entry at `index`.
 ///
 /// # Panics
-/// When another member had another chain there.
+/// If another member had another chain there.
 pub fn applied(record: &mut Record, member: usize, index: u64, link: Link) {
     let first = *record.links.entry(index).or_insert(link);
     assert_eq!(first.keys, link.keys, "member {member} differs in its keys after index {index}");

@@ -1,5 +1,5 @@
-//! Leases end once: not twice in effect, not told twice, and not proposed again while it is not known what came of it. That
-//! each ends at all is looked for at rest (`world/rest.rs`): nobody renews any more, so none may be left.
+//! Checks that a lease is revoked once: the revocation takes effect once, is reported once, and is not proposed again
+//! while its outcome is unknown. `world/quiesce.rs` checks that all leases expire once renewals have stopped.
 
 use crate::model::Model;
 use crate::time::{Micros, REQUEST_TIMEOUT};
@@ -7,32 +7,31 @@ use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use store::LeaseChange;
 
-/// What is known of the ends of leases.
+/// The observed lease revocations.
 #[derive(Debug, Default)]
 pub struct Ends {
-    /// By leader and lease: the last proposal of its end that is not known not to be in the log, and when it was made.
+    /// By leader and lease: the last proposed revocation with an unknown outcome, and its time.
     undecided: BTreeMap<((u64, u64), i64), (u64, Micros)>,
-    /// Where in `undecided` a proposal is.
+    /// The key in `undecided` of each proposal.
     place_of: BTreeMap<u64, ((u64, u64), i64)>,
-    /// Leases whose end a life of a member has told.
+    /// The revocations that each incarnation of a member has reported.
     told: BTreeSet<((usize, u32), i64)>,
-    /// By lease: the request that has ended it.
+    /// By lease: the request that revoked it.
     ended_by: BTreeMap<i64, u64>,
-    /// Requests that were refused, because the lease was said not to be there.
+    /// Revocations that failed when they were applied.
     refused: BTreeSet<u64>,
 }
 
-/// A leader, (member, term), proposes the end of a lease.
+/// Records that a leader, given as (member, term), proposes a revocation.
 ///
 /// # Panics
-/// When it has proposed that before in this term, and neither was it turned back nor has the time passed after which a proposal
-/// without an outcome is made again.
+/// If it has proposed the same revocation in this term, and that proposal was neither rejected nor timed out.
 pub fn proposed(ends: &mut Ends, now: Micros, leader: (u64, u64), lease: i64, request: u64) {
     if let Some((before, since)) = ends.undecided.insert((leader, lease), (request, now)) {
-        // By a clock that may run a tenth fast.
+        // The member's clock may run 10 % fast.
         assert!(
             now - since > REQUEST_TIMEOUT / 10 * 9,
-            "the end of lease {lease} is proposed again {} µs later in one term",
+            "the revocation of lease {lease} is proposed again {} µs later in one term",
             now - since
         );
         ends.place_of.remove(&before);
@@ -40,17 +39,17 @@ pub fn proposed(ends: &mut Ends, now: Micros, leader: (u64, u64), lease: i64, re
     ends.place_of.insert(request, (leader, lease));
 }
 
-/// A proposal was turned back: it is not in the log.
+/// Records that a proposal was rejected and is not in the log.
 pub fn not_proposed(ends: &mut Ends, request: u64) {
     if let Some(place) = ends.place_of.remove(&request) {
         ends.undecided.remove(&place);
     }
 }
 
-/// The member that asked has applied a request; of interest if that was for the end of a lease.
+/// Records the outcome of a request on the member that proposed it. Ignores requests other than Keeper's revocations.
 ///
 /// # Panics
-/// When it has ended the lease, and another request has ended it already.
+/// If two requests have revoked the same lease.
 pub fn decided(ends: &mut Ends, request: u64, ok: bool) {
     let Some(place) = ends.place_of.remove(&request) else { return };
     ends.undecided.remove(&place);
@@ -63,10 +62,10 @@ pub fn decided(ends: &mut Ends, request: u64, ok: bool) {
     }
 }
 
-/// A life of a member has applied a change of a lease; ids are never granted again here.
+/// Records that an incarnation of a member has applied a lease change. The workload never reuses lease ids.
 ///
 /// # Panics
-/// When it has applied that lease's end before.
+/// If that incarnation has already applied the revocation of the lease.
 pub fn told(ends: &mut Ends, life: (usize, u32), change: &LeaseChange) {
     match *change {
         LeaseChange::Revoked { id } => {
@@ -79,10 +78,10 @@ pub fn told(ends: &mut Ends, life: (usize, u32), change: &LeaseChange) {
     }
 }
 
-/// The committed log says the same: the model stands before `request`, committed under this id.
+/// Compares the outcome of a revocation with the model, which must be in the state just before `request`.
 ///
 /// # Panics
-/// When a member has said that a request ended a lease which was not there any more, or that a lease was not there which was.
+/// If revoking a missing lease succeeded, or revoking an existing one failed.
 pub fn check(ends: &Ends, model: &Model, id: u64, request: &InternalRaftRequest) {
     let Some(revoke) = &request.lease_revoke else { return };
     let lives = model.leases.contains_key(&revoke.id);
@@ -90,6 +89,6 @@ pub fn check(ends: &Ends, model: &Model, id: u64, request: &InternalRaftRequest)
         assert!(lives, "lease {} ended twice, by {id:x} the second time", revoke.id);
     }
     if ends.refused.contains(&id) {
-        assert!(!lives || model.is_corrupt(), "the end of lease {} by {id:x} was refused, and it was there", revoke.id);
+        assert!(!lives || model.is_corrupt(), "request {id:x} failed to revoke existing lease {}", revoke.id);
     }
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-/// By member and request: the index at which it was applied, and in which life of the member that was last.
+/// By member and request: the index at which it was applied, and the last incarnation that applied it.
 pub type Applied = BTreeMap<(usize, u64), (u64, u32)>;
 
-/// A life of a member has applied a request. A later life may apply it again at the same index: what the one before had
-/// applied was not durable.
+/// Records that a member has applied a request. After a restart it may apply the request again at the same index,
+/// because the earlier result was not durable.
 ///
 /// # Panics
-/// When the request has taken effect on this member before.
+/// If the request has taken effect on this member before.
 pub fn applied(applied: &mut Applied, (member, life): (usize, u32), request: u64, index: u64) {
     if let Some((before, last)) = applied.insert((member, request), (index, life)) {
         assert!(

@@ -1,12 +1,12 @@
-//! What raft's proof rests on, looked at where it happens: what the driver has made durable, which it knows by itself, against
-//! what members say, count and lose.
+//! Checks raft's safety invariants during the run. The checker tracks what each log has made durable, and compares that
+//! with what members send, commit and recover.
 //!
-//! - What is durable is there after a restart: entries, the term and the vote.
-//! - No vote and no acknowledgement leaves before what it says is durable.
-//! - A leader counts an entry as committed when it is of its own term and durable at a majority of the voters of the
-//!   configuration that it has applied by then; nothing is handed to Store that no leader has counted so.
-//! - Who comes to lead holds every entry that leaders of lower terms have counted.
-//! - Entries of the same index and term are the same.
+//! - Durable entries, terms and votes survive a restart.
+//! - A vote or acknowledgement is sent only after it is durable.
+//! - A leader commits an entry only if it is of the leader's term and durable on a majority of the voters in the
+//!   applied configuration. Store receives only entries that a leader has committed.
+//! - A new leader has every entry that leaders of lower terms committed.
+//! - Entries with the same index and term are equal.
 
 use disk::SimDisk;
 use member::boot;
@@ -15,28 +15,28 @@ use raft::{Append, EntryKind, HardState, Message, MessageKind, Role};
 use std::collections::BTreeMap;
 use store::Entry;
 
-/// What is known of all logs.
+/// The observed state of all logs.
 #[derive(Debug, Default)]
 pub struct Logs {
     /// By member.
     kept: BTreeMap<u64, Kept>,
-    /// What has been counted as committed, from index 1 on: the entry's term, and that of the leader that counted.
+    /// The committed entries from index 1: the entry's term, and the term of the leader that committed it.
     decided: Vec<(u64, u64)>,
     /// Entries by index and term.
     entries: BTreeMap<(u64, u64), (EntryKind, bytes::Bytes)>,
 }
 
-/// What the log of one member holds durably.
+/// The durable state of one member's log.
 #[derive(Debug, Default)]
 pub struct Kept {
-    /// The position before the first entry, and the terms of those from there on.
+    /// The index before the first entry of `terms`.
     before: u64,
     terms: Vec<u64>,
     term: u64,
     vote: u64,
     /// The highest index that it held while the last batch was written: a later append of a batch may replace an earlier one.
     reached: u64,
-    /// The first index that a write may have changed which came to no end.
+    /// The first index that an interrupted write may have changed.
     torn_from: Option<u64>,
 }
 
@@ -45,7 +45,7 @@ impl Kept {
         self.before + self.terms.len() as u64
     }
 
-    /// Whether it holds this entry. What is behind a snapshot was committed.
+    /// Whether the log holds this entry. Entries that a snapshot covers are committed and count as held.
     fn holds(&self, index: u64, term: u64) -> bool {
         index <= self.before || self.terms.get((index - self.before - 1) as usize) == Some(&term)
     }
@@ -59,7 +59,7 @@ impl Kept {
             if let Some(first) = append.entries.first() {
                 assert!(
                     first.index > self.before && first.index <= self.last() + 1,
-                    "a log ends at {} and goes on at {}: what lies between was never made durable",
+                    "a log ends at {} and continues at {}: the entries between were never durable",
                     self.last(),
                     first.index
                 );
@@ -74,7 +74,7 @@ impl Kept {
     }
 }
 
-/// A cluster begins with so many entries that nobody has to agree on.
+/// Records the initial entries of a cluster, which are committed without an election.
 pub fn begins(logs: &mut Logs, entries: usize) {
     logs.decided = vec![(1, 0); entries];
 }
@@ -89,15 +89,15 @@ pub fn writes(logs: &mut Logs, member: u64, batch: &[Append]) {
     kept.torn_from = batch.iter().filter_map(first).min().or(Some(u64::MAX));
 }
 
-/// It has come to its end: all of it is on the disk, or nothing.
+/// Records the end of a write. `all` is true if the whole batch was written, and false if nothing was.
 ///
 /// # Panics
-/// When an entry is another one than elsewhere at the same index and term.
+/// If an entry differs from another one with the same index and term.
 pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
     let Logs { kept, entries, .. } = logs;
     let kept = kept.entry(member).or_default();
     kept.torn_from = None;
-    // A write that need not be durable says only how far is committed.
+    // A write without a sync only updates the commit index.
     if !all || !batch.iter().any(|append| append.must_sync) {
         return;
     }
@@ -113,19 +113,19 @@ pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
     }
 }
 
-/// The log of a member has said that a batch is durable.
+/// Checks a log that has reported a batch as durable.
 ///
 /// # Panics
-/// When its disk says otherwise.
+/// If its disk has unsynced data.
 pub fn is_durable(member: u64, disk: &SimDisk) {
     let unsynced = disk.unsynced_in(boot::dirs::LOG);
-    assert_eq!(unsynced, 0, "the log of {member:x} says that all it has written is durable, and it is not");
+    assert_eq!(unsynced, 0, "the log of {member:x} reports unsynced data as durable");
 }
 
-/// A process of a member has started, on what its disk held.
+/// Checks the state that a member has recovered from its disk.
 ///
 /// # Panics
-/// When something is gone that was durable.
+/// If durable data is missing.
 pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
     let status = core.raft_status();
     let before = logs.kept.remove(&member).unwrap_or_default();
@@ -137,7 +137,7 @@ pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
     let vote_kept = status.term == before.term && (before.vote == 0 || status.vote == before.vote);
     assert!(
         status.term > before.term || vote_kept,
-        "{member:x} has lost what was durable: term {} and vote {:x}, now {} and {:x}",
+        "{member:x} has lost its durable state: term {} and vote {:x}, now {} and {:x}",
         before.term,
         before.vote,
         status.term,
@@ -155,10 +155,10 @@ pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
     logs.kept.insert(member, kept);
 }
 
-/// A message leaves.
+/// Checks an outgoing message.
 ///
 /// # Panics
-/// When it says what is not durable.
+/// If it has a vote or acknowledgement that is not durable.
 pub fn says(logs: &Logs, member: u64, message: &Message) {
     let Some(kept) = logs.kept.get(&member) else { return };
     let voted = match message.kind {
@@ -187,10 +187,10 @@ pub fn says(logs: &Logs, member: u64, message: &Message) {
     );
 }
 
-/// A member has done something. If it leads, and counts more as committed than anybody did, that is looked at.
+/// Checks a leader's commit index if it is higher than any seen before.
 ///
 /// # Panics
-/// When it may not.
+/// If the entry is of another term or not durable on a majority.
 pub fn counts(logs: &mut Logs, core: &Core) {
     let (status, known) = (core.status(), logs.decided.len() as u64);
     let commit = status.commit;
@@ -213,43 +213,43 @@ pub fn counts(logs: &mut Logs, core: &Core) {
         status.id,
         status.voters.len()
     );
-    let terms = (known + 1..=commit).map(|index| (core.term_at(index).expect("it leads and holds it"), term));
+    let terms = (known + 1..=commit).map(|index| (core.term_at(index).expect("the leader has the entry"), term));
     logs.decided.extend(terms);
 }
 
-/// A member that goes on alone counts everything that it holds as committed.
+/// Records an entry that `--force-new-cluster` has committed.
 pub fn decides_alone(logs: &mut Logs, index: u64, term: u64) {
     if index > logs.decided.len() as u64 {
         logs.decided.push((term, term));
     }
 }
 
-/// A member comes to lead.
+/// Checks a new leader.
 ///
 /// # Panics
-/// When it lacks something that a leader of a lower term has counted as committed.
+/// If it lacks an entry that a leader of a lower term has committed.
 pub fn leads(logs: &Logs, core: &Core) {
     let status = core.raft_status();
     let Some(place) = logs.decided.iter().rposition(|(_, by)| *by < status.term) else { return };
     let (index, (term, _)) = (place as u64 + 1, logs.decided[place]);
     assert!(
         index < status.first || core.term_at(index) == Some(term),
-        "{:x} comes to lead term {} without the entry at {index} of term {term}, which was committed",
+        "{:x} leads term {} without the entry at {index} of term {term}, which was committed",
         status.id,
         status.term
     );
 }
 
-/// A member hands an entry to its Store.
+/// Checks an entry that a member passes to its Store.
 ///
 /// # Panics
-/// When no leader has counted it as committed.
+/// If no leader has committed it.
 pub fn hands_on(logs: &Logs, member: usize, entry: &Entry) {
     let counted = logs.decided.get(entry.index as usize - 1).map(|(term, _)| *term);
     assert_eq!(
         counted,
         Some(entry.term),
-        "member {member} hands the entry at {} of term {} to Store: that is not what a leader has counted as committed",
+        "member {member} passes the entry at {} of term {} to Store, but no leader has committed it",
         entry.index,
         entry.term
     );

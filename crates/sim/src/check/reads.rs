@@ -1,5 +1,5 @@
-//! Reads: what the state at some index says, and for a linearizable read that
-//! index is not before what was known when it was asked.
+//! Checks that a read returns the state at some index. For a linearizable read, that index is at least the highest one
+//! that clients knew when the read was sent.
 
 use super::answers::same_bytes;
 use crate::model::Model;
@@ -18,7 +18,7 @@ impl<'a> Reads<'a> {
         for read in &record.reads {
             assert!(
                 read.applied >= read.known_before,
-                "a linearizable read was answered from index {} when {} was known before it was asked: {:?}",
+                "a linearizable read was answered from index {} when {} was known before it was sent: {:?}",
                 read.applied,
                 read.known_before,
                 read.request
@@ -28,7 +28,7 @@ impl<'a> Reads<'a> {
         Reads { waiting }
     }
 
-    /// The model stands at `index`.
+    /// Checks the reads at `index` against the model at that index.
     pub fn at(&mut self, index: u64, model: &Model) {
         for read in self.waiting.remove(&index).unwrap_or_default() {
             let expected = model.range(&read.request);
@@ -36,14 +36,14 @@ impl<'a> Reads<'a> {
                 (Ok(bytes), Ok(expected)) => same_bytes("a read", expected, &read.header, bytes),
                 (Err(got), Err(expected)) => assert_eq!(got, expected, "read at index {index}: {:?}", read.request),
                 (got, expected) => {
-                    panic!("read at index {index}: {:?}: {got:?}, but {expected:?} is right", read.request)
+                    panic!("read at index {index}: {:?}: {got:?}, expected {expected:?}", read.request)
                 }
             }
         }
     }
 
-    /// All reads have been looked at.
+    /// Asserts that all reads were checked.
     pub fn finish(self) {
-        assert!(self.waiting.is_empty(), "reads were answered from indexes that nobody committed: {:?}", self.waiting);
+        assert!(self.waiting.is_empty(), "reads were answered from uncommitted indexes: {:?}", self.waiting);
     }
 }

@@ -1,14 +1,15 @@
-//! What waits inside a member is bounded, and how much it ever was is remembered; and no snapshot is kept for nothing.
+//! Checks that a member's queues stay within their limits, and records their peak sizes. Also checks that no snapshot
+//! files leak.
 
 use disk::{Disk, SimDisk};
 use member::{boot, limits};
 
-/// What waits between the parts of a member, or on its way from it.
+/// The sizes of a member's queues and of its data in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waiting {
     /// Entries for Store.
     pub entries: usize,
-    /// Bytes of those.
+    /// Their size in bytes.
     pub entry_bytes: usize,
     /// Writes for the log.
     pub appends: usize,
@@ -16,33 +17,33 @@ pub struct Waiting {
     pub append_bytes: usize,
     /// Proposals that wait for a leader.
     pub held: usize,
-    /// Bytes of those.
+    /// Their size in bytes.
     pub held_bytes: usize,
     /// Bytes of entries that Core keeps: not durable, not committed, or for members that lag.
     pub tail_bytes: usize,
     /// Bytes that Core has sent to one member and that are not acknowledged.
     pub in_flight_bytes: usize,
-    /// Event bytes on their way to one watch stream.
+    /// Event bytes in flight to one watch stream.
     pub watch_bytes: usize,
-    /// Snapshots on their way from one member.
+    /// Snapshots in flight from one member.
     pub snapshots: usize,
-    /// Bytes of snapshots on their way in the whole cluster.
+    /// Bytes of snapshots in flight in the whole cluster.
     pub snapshot_bytes: usize,
 }
 
-/// What this run allows of what is a setting.
+/// The limits that vary between runs.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Bytes that may wait for Store before more is turned away.
+    /// Bytes queued for Store beyond which new entries are rejected.
     pub backlog_bytes: usize,
     /// Bytes that may wait to be committed.
     pub uncommitted_bytes: usize,
-    /// Bytes that may be on their way to one member.
+    /// Bytes in flight to one member.
     pub in_flight_bytes: usize,
 }
 
 impl Waiting {
-    /// Becomes the most of both in everything.
+    /// Raises each field to the maximum of both values.
     pub fn widen(&mut self, other: &Waiting) {
         let Waiting { entries, entry_bytes, appends, append_bytes, held, held_bytes, .. } = other;
         self.entries = self.entries.max(*entries);
@@ -60,41 +61,41 @@ impl Waiting {
     }
 }
 
-/// Store is never owed more: what raft lets be under way, and what was committed before it is told to stop.
+/// The most entries queued for Store: the backlog limit, plus the proposals accepted before it takes effect.
 const ENTRIES_MAX: usize = limits::APPLY_BACKLOG_MAX as usize + limits::PROPOSALS_MAX;
 
-/// The largest request here, and room to spare.
+/// The size of the largest simulated request, with a margin.
 const ONE_BYTES_MAX: usize = 256 << 10;
 
 /// A member sends each of the six others one snapshot at a time.
 const SNAPSHOTS_MAX: usize = 6;
 
-/// What snapshots on their way may come to in a whole cluster. Between processes no more than eight pieces of one are in memory;
-/// here they are whole, and states are small.
+/// The limit on snapshots in flight in a cluster. Production keeps at most eight chunks of a snapshot in memory. The
+/// simulator keeps whole snapshots, but they are small.
 const SNAPSHOT_BYTES_MAX: usize = 64 << 20;
 
-/// A stream that has room takes what one look at history may gather, or one revision.
+/// A stream just below its limit can still receive one slice of history, or one revision.
 const WATCH_BYTES_MAX: usize = limits::WATCH_BYTES_MAX + limits::WATCH_CATCH_UP_BYTES + ONE_BYTES_MAX;
 
-/// A member has handed on what it had.
+/// Checks the queue sizes of a member and updates `peak`.
 ///
 /// # Panics
-/// When more waits than is allowed.
+/// If a queue exceeds its limit.
 pub fn settled(peak: &mut Waiting, bounds: &Bounds, waiting: &Waiting) {
     let Bounds { backlog_bytes, uncommitted_bytes, in_flight_bytes } = *bounds;
     assert!(waiting.entries <= ENTRIES_MAX, "{} entries wait for Store", waiting.entries);
     assert!(waiting.held <= limits::HELD_PROPOSALS_MAX, "{} proposals are held", waiting.held);
-    assert!(waiting.snapshots <= SNAPSHOTS_MAX, "{} snapshots of one member are on their way", waiting.snapshots);
-    // What a member had in its log before its Store fell behind is committed all the same.
+    assert!(waiting.snapshots <= SNAPSHOTS_MAX, "{} snapshots of one member are in flight", waiting.snapshots);
+    // Entries that were in the log before Store fell behind are still committed.
     let entry_bytes_max = backlog_bytes + uncommitted_bytes + in_flight_bytes + ONE_BYTES_MAX;
     let bounds = [
         (waiting.entry_bytes, entry_bytes_max, "bytes wait for Store"),
-        (waiting.snapshot_bytes, SNAPSHOT_BYTES_MAX, "bytes of snapshots are on their way"),
+        (waiting.snapshot_bytes, SNAPSHOT_BYTES_MAX, "bytes of snapshots are in flight"),
         (waiting.append_bytes, uncommitted_bytes + ONE_BYTES_MAX, "bytes wait for the log"),
         (waiting.held_bytes, limits::HELD_PROPOSAL_BYTES_MAX + ONE_BYTES_MAX, "bytes of proposals are held"),
         (waiting.tail_bytes, limits::TAIL_BYTES_MAX as usize + entry_bytes_max, "bytes of entries are kept"),
-        (waiting.in_flight_bytes, in_flight_bytes + ONE_BYTES_MAX, "bytes are on their way to one member"),
-        (waiting.watch_bytes, WATCH_BYTES_MAX, "bytes are on their way to one watch stream"),
+        (waiting.in_flight_bytes, in_flight_bytes + ONE_BYTES_MAX, "bytes are in flight to one member"),
+        (waiting.watch_bytes, WATCH_BYTES_MAX, "bytes are in flight to one watch stream"),
     ];
     for (bytes, most, what) in bounds {
         assert!(bytes <= most, "{bytes} {what}, {most} are allowed");
@@ -102,12 +103,12 @@ pub fn settled(peak: &mut Waiting, bounds: &Bounds, waiting: &Waiting) {
     peak.widen(waiting);
 }
 
-/// The disk of a member of a cluster that is at rest: each snapshot that has come was installed, or was not wanted.
+/// Checks that a member of a quiescent cluster has installed or discarded every received snapshot.
 ///
 /// # Panics
-/// When a file of one is still there.
+/// If a snapshot file remains.
 pub fn at_rest(member: usize, disk: &SimDisk) {
-    // Without the directory none has come.
+    // The directory is missing if no snapshot was received.
     let left = disk.list(boot::dirs::SNAPSHOTS).unwrap_or_default();
-    assert!(left.is_empty(), "member {member} keeps snapshots that nobody wants: {left:?}");
+    assert!(left.is_empty(), "member {member} leaks snapshot files: {left:?}");
 }

@@ -1,12 +1,12 @@
-//! Watches: every event that matches, once, in order, whole revisions, with
-//! the right values, from where the watch began to where it says it is.
+//! Checks that a watch receives every matching event from its start up to its reported progress: once, in order, in
+//! whole revisions and with the right values.
 
 use crate::model::{Change, Model, covers};
 use crate::record::{Record, Run, Told, Watched};
 use prost::Message;
 use proto::mvccpb::KeyValue;
 
-/// Checks all that watches were told.
+/// Checks the responses of all watches.
 pub fn check(record: &Record, model: &Model) {
     for compaction in &record.cancelled_for {
         assert!(
@@ -16,7 +16,7 @@ pub fn check(record: &Record, model: &Model) {
     }
     assert!(
         record.spoken_of <= model.revision,
-        "a watch heard of revision {}, there are {}",
+        "a watch received revision {}, but the last one is {}",
         record.spoken_of,
         model.revision
     );
@@ -27,10 +27,10 @@ pub fn check(record: &Record, model: &Model) {
     }
 }
 
-/// Checks one run of a watch; `watched` says of what.
+/// Checks one run of the watch that `watched` describes.
 ///
 /// # Panics
-/// When an event is missing, comes twice, out of order or with another value.
+/// If an event is missing, comes twice, out of order or with another value.
 pub fn check_run(watched: &Watched, run: &Run, model: &Model) {
     let first = model.changes.partition_point(|change| change.revision < run.from);
     let expected: Vec<&Change> = model.changes[first..]
@@ -56,7 +56,7 @@ fn check_event(watched: &Watched, told: &Told, change: &Change, model: &Model) {
         ..KeyValue::default()
     });
     assert_eq!(got, expected, "the value of an event");
-    // What stood before the whole revision, if it has not been compacted.
+    // The previous value is the one before the whole revision, unless it is compacted.
     let before = model.kv_at(&change.key, change.revision - 1);
     let created = change.after.as_ref().is_some_and(|kv| kv.create_revision == change.revision);
     match &told.previous {

@@ -1,4 +1,4 @@
-//! What the mutants do to a member: each breaks a rule here, in the driver, and nowhere in what ships.
+//! The mutations of a member. They exist only in the simulator's driver, never in production code.
 
 use super::Member;
 use super::job::request_id;
@@ -12,19 +12,19 @@ use raft::MessageKind;
 use store::{Entry, EntryKind};
 
 impl Member {
-    /// Half of the members are those that a mutant makes differ.
+    /// Mutants that cause divergence affect only members with an even id.
     pub(super) fn is_even(&self) -> bool {
         self.log.identity().member_id.is_multiple_of(2)
     }
 
-    /// What the mutants do to what one member applies.
+    /// Mutates the entries that this member is about to apply.
     pub(super) fn tamper(&self, entries: &mut [Entry]) {
         if self.habits.mutant.is_none() || !self.is_even() {
             return;
         }
         let mut before = bytes::Bytes::new();
         for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty()) {
-            let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("the load proposes what decodes");
+            let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
             let own = entry.data.clone();
             let seldom = entry.index.is_multiple_of(50);
             match self.habits.mutant {
@@ -65,7 +65,7 @@ impl Member {
         }
     }
 
-    /// Keeps what this member forwards to a leader, for a mutant that proposes it anew.
+    /// Records forwarded proposals for a mutant that retries them.
     pub fn forwards(&mut self, message: &raft::Message) {
         if message.kind != MessageKind::Prop || !self.breaks(Mutant::AnewTooSoon) {
             return;
@@ -78,7 +78,7 @@ impl Member {
         }
     }
 
-    /// Proposes anew, under its own id, what was forwarded in the term of another entry that is applied.
+    /// Retries forwarded proposals under the same id as soon as another entry of their term is applied.
     pub(super) fn propose_anew(&mut self, applied: &[Entry]) {
         let Some(last) = applied.last().filter(|_| !self.forwarded.is_empty()) else { return };
         applied.iter().filter_map(|entry| request_id(&entry.data)).for_each(|id| {
@@ -90,7 +90,7 @@ impl Member {
         }
     }
 
-    /// What the mutants do to a watch that is asked for.
+    /// Mutates a request to create a watch.
     pub fn break_watch(&self, request: &mut WatchCreateRequest, present: i64, resumes: bool) {
         match self.habits.mutant {
             Some(Mutant::IgnoresFilters) => request.filters.clear(),
@@ -102,7 +102,7 @@ impl Member {
         }
     }
 
-    /// Each response with events waits until there are more, and all else goes before it.
+    /// Delays each response with events until the next one, so that other responses overtake it.
     fn held_back(&mut self, out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
         let mut told = Vec::new();
         for (stream, response) in out {
@@ -115,7 +115,7 @@ impl Member {
         told
     }
 
-    /// What the mutants do to what Hub has to say.
+    /// Mutates Hub's responses.
     pub(super) fn break_told(&mut self, mut out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
         if self.breaks(Mutant::ProgressOfTheView) {
             let revision = self.published.revision();
@@ -156,13 +156,13 @@ fn strip_reads(txn: &mut TxnRequest) {
     }
 }
 
-/// Turns a bit in the value of a put that takes effect whatever stands there; false for anything else.
+/// Flips a bit in the value of an unconditional put. Returns false for any other entry.
 pub(super) fn spoil(entry: &mut Entry) -> bool {
     if entry.kind != EntryKind::Normal || entry.data.is_empty() {
         return false;
     }
-    let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("the load proposes what decodes");
-    // Of one that cannot be refused: otherwise nothing would differ.
+    let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
+    // The put must succeed, or the member would not diverge.
     let certain = |put: &&mut PutRequest| !put.value.is_empty() && !put.ignore_lease && put.lease == 0;
     let Some(put) = request.put.as_mut().filter(certain) else { return false };
     let mut value = put.value.to_vec();

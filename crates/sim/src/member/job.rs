@@ -15,7 +15,7 @@ pub enum Job {
     Synced(Sync<SimFile>),
 }
 
-/// What the checkers want to know of one job.
+/// The results of one job, for the checkers.
 #[derive(Default)]
 pub struct Done {
     /// The hash chain after each entry.
@@ -24,7 +24,7 @@ pub struct Done {
     pub requests: Vec<(u64, u64)>,
 }
 
-/// The id of a request in the log; none in what members or operators have put there.
+/// Returns the request id of an entry, or `None` if it has no request header.
 pub(super) fn request_id(data: &[u8]) -> Option<u64> {
     InternalRaftRequest::decode(data).ok()?.header.map(|header| header.id)
 }

@@ -1,5 +1,4 @@
-//! The lease driver of a member, as `etcd/src/run/keeper_loop.rs` has it on a thread, and what the mutants do to what it is
-//! told and to what it wants.
+//! Runs the lease driver of a simulated member. Mutants alter its inputs and effects.
 
 use crate::mutant::Mutant;
 use crate::time::{ELECTION_TIMEOUT, Micros, REQUEST_TIMEOUT};
@@ -10,24 +9,24 @@ use member::keeper::{Granted, Millis};
 use proto::etcdserverpb::InternalRaftRequest;
 use store::{LeaseChange, LeaseId, View};
 
-/// To be proposed in a term.
+/// A proposal, its purpose and the term that it is bound to.
 pub type Wanted = (Term, Proposed, InternalRaftRequest);
 
 /// A client's request to renew a lease.
 type Asker = (u64, LeaseId);
 
-/// See the module.
+/// A lease driver and its completed renewals.
 pub struct Leases {
     driver: LeaseDriver<Asker>,
-    /// Renewals that have an answer: the request, the lease, its seconds if it lives.
+    /// Completed renewals: the request, the lease, and its TTL unless it has expired.
     pub renewed: Vec<(u64, LeaseId, Option<i64>)>,
-    /// Renewals that another member must be asked for.
+    /// Renewals that must be retried at the leader.
     pub turned_back: Vec<u64>,
     mutant: Option<Mutant>,
 }
 
 impl Leases {
-    /// Of a member that has just started.
+    /// Creates the driver of a member that has just started.
     pub fn new(view: &View<SimDisk>, now: Micros, checkpoint_ms: Option<Millis>, mutant: Option<Mutant>) -> Leases {
         let mut driver = LeaseDriver::new(checkpoint_ms, ELECTION_TIMEOUT / 1_000, REQUEST_TIMEOUT / 1_000);
         driver.reset(leases_of(view), now / 1_000);
@@ -39,7 +38,7 @@ impl Leases {
         self.driver.reset(leases_of(view), now / 1_000);
     }
 
-    /// This member leads in a term, or does not any more.
+    /// Sets the term in which this member is the leader, or `None` if it is not.
     pub fn leads(&mut self, term: Option<Term>, view: &View<SimDisk>, now: Micros) {
         match self.mutant {
             Some(Mutant::DeposedExpires) if term.is_none() => return,
@@ -67,12 +66,12 @@ impl Leases {
         }
         self.driver.keep_alive(lease, (request, lease), now_ms);
         if self.mutant == Some(Mutant::RenewsOverCheckpoints) {
-            // As if the checkpoint that takes the others back were applied already.
+            // Pretend that the clearing checkpoint is already applied.
             self.driver.changed(LeaseChange::Checkpointed { id: lease, remaining_seconds: 0 }, now_ms);
         }
     }
 
-    /// Looks at the time.
+    /// Polls the driver for expired leases and due checkpoints.
     pub fn look(&mut self, now: Micros) {
         let early = match self.mutant {
             Some(Mutant::ExpiresEarly) => 3_000,
@@ -87,13 +86,13 @@ impl Leases {
         self.driver.leases().len()
     }
 
-    /// Whether it is to look again at once.
+    /// Whether the driver needs another poll immediately.
     pub fn wants_look(&self) -> bool {
         self.driver.wants_look()
     }
 
-    /// The next proposal that is wanted. Answers to renewals that come before it are kept for
-    /// [`Leases::renewed`] and [`Leases::turned_back`].
+    /// Returns the next proposal. Responses to renewals that precede it are added to [`Leases::renewed`] and
+    /// `turned_back`.
     pub fn next_wanted(&mut self) -> Option<Wanted> {
         while let Some(effect) = self.driver.next_effect() {
             match effect {
@@ -111,7 +110,7 @@ impl Leases {
         None
     }
 
-    /// What the mutants make of a proposal.
+    /// Mutates or drops a proposal.
     fn broken(&self, what: &Proposed, mut request: InternalRaftRequest) -> Option<InternalRaftRequest> {
         match (self.mutant, what) {
             (Some(Mutant::ForgetsEnds), Proposed::Revocation(lease)) if lease % 5 == 0 => return None,
@@ -130,13 +129,13 @@ impl Leases {
         let is_end = matches!(what, Proposed::Revocation(_));
         self.driver.proposed(request, what, now / 1_000);
         if is_end && self.mutant == Some(Mutant::EndsTwice) {
-            // Forgets at once what it has proposed.
+            // The driver immediately loses track of the proposal.
             self.driver.turned_back(request);
         }
     }
 
-    /// A proposal was not proposed; false if it was not one of these.
-    pub fn turned_back(&mut self, request: u64) -> bool {
+    /// Handles a rejected proposal. Returns false if this driver did not make it.
+    pub fn reject(&mut self, request: u64) -> bool {
         self.driver.turned_back(request)
     }
 }

@@ -1,5 +1,4 @@
-//! The store driver of a member, as `etcd/src/run/store_loop.rs` has it on threads: its effects are carried out in the order
-//! that it gives them. The mutants change them on their way.
+//! Executes the effects of a simulated member's store driver in order. Mutants alter them first.
 
 use super::job::{Done, Job, request_id};
 use super::{Member, broken};
@@ -11,7 +10,7 @@ use member::store_driver::Effect;
 use member::{Fault, boot, limits};
 use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 
-/// What is staged is written so often, if it is not so much that it is written at once.
+/// The interval at which staged frames are written.
 const FLUSH_EVERY: Micros = limits::FLUSH_EVERY_MS * 1_000;
 
 impl Member {
@@ -20,7 +19,7 @@ impl Member {
         !self.syncs.is_empty()
     }
 
-    /// Syncs what Store has asked for first; it is told in its turn.
+    /// Performs the oldest pending sync and queues its completion for Store.
     pub fn work_sync(&mut self) -> Result<(), Fault> {
         let Some(sync) = self.syncs.pop_front() else { return Ok(()) };
         if !self.breaks(Mutant::SyncsUnwritten) {
@@ -30,7 +29,7 @@ impl Member {
         Ok(())
     }
 
-    /// Takes one job for the store. What follows from it is told by [`Member::next_effect`].
+    /// Runs one job of Store. [`Member::next_effect`] returns its effects.
     pub fn work_store(&mut self) -> Result<Done, Fault> {
         let mut done = Done::default();
         match self.store_jobs.pop_front() {
@@ -59,7 +58,7 @@ impl Member {
                         self.store.replaced(meta.index);
                         done.links.push((meta.index, self.store.store().view().link()));
                     }
-                    // As on threads: the same again, a little later.
+                    // Retry the installation later.
                     Err(fault) if fault.is_full() => self.store_jobs.push_front(Job::Apply(Apply::Restore(meta))),
                     Err(fault) => return Err(fault),
                 }
@@ -68,7 +67,7 @@ impl Member {
         Ok(done)
     }
 
-    /// The next effect of the last job, as the mutants leave it.
+    /// Returns the next effect of the last job, after any mutation.
     pub fn next_effect(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
         let Some(mut effect) = self.next_reordered()? else { return Ok(None) };
         match &mut effect {
@@ -106,7 +105,7 @@ impl Member {
         }
     }
 
-    /// Carries out an effect. Answers are the world's to give.
+    /// Executes an effect. The world sends the responses.
     pub fn carry_out(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
         match effect {
             Effect::Publish(view, events) => {
@@ -147,7 +146,7 @@ impl Member {
         Ok(())
     }
 
-    /// As on threads while too much waits for Hub, it is told now and then no more than that there is a later moment.
+    /// Passes a View to Hub. A quarter of the Views go without events, which simulates an overflow of Hub's queue.
     fn tell_hub(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
         if view.applied() / 16 % 4 == 3 {
             self.hub.refresh(view);
@@ -157,7 +156,7 @@ impl Member {
         Ok(())
     }
 
-    /// What is done when all that followed from a job was carried out.
+    /// Finishes a job after all its effects were executed.
     pub fn end_store_job(&mut self, now: Micros) -> Result<(), Fault> {
         self.flush_by_and_by(now)?;
         if self.store_jobs.is_empty() && self.core.owes_commits() {
@@ -166,7 +165,7 @@ impl Member {
         Ok(())
     }
 
-    /// Writes what is staged, if that has waited for long enough.
+    /// Writes the staged frames if the flush interval has passed.
     pub fn flush_by_and_by(&mut self, now: Micros) -> Result<(), Fault> {
         if now >= self.flushed + FLUSH_EVERY {
             self.flushed = now;
@@ -175,7 +174,7 @@ impl Member {
         Ok(())
     }
 
-    /// From here on all clients read this moment.
+    /// Publishes a View to clients.
     fn show(&mut self, view: View<SimDisk>) {
         let before = std::mem::replace(&mut self.before, view.clone());
         self.published = if self.breaks(Mutant::PublishesLate) { before } else { view };

@@ -4,16 +4,16 @@ use super::Mutant;
 use crate::scenario::{self, Scenario, Story};
 use crate::world::{Settings, run};
 
-/// Where a mutant is looked for.
+/// The kind of run that must detect a mutant.
 #[derive(Clone, Copy)]
 pub enum Stage {
-    /// The world as `cargo x sim` runs it.
+    /// A random run, as in `cargo x sim`.
     World,
     /// One scenario.
     Told(Scenario),
 }
 
-/// Those that must be caught, where, and by one of the first how many seeds.
+/// Each mutant, the run that must detect it, and the number of seeds that this may take.
 pub const ALL: [(Mutant, Stage, u64); 71] = [
     (Mutant::AcknowledgesBeforeWriting, Stage::World, 12),
     (Mutant::SkipsSync, Stage::World, 8),
@@ -89,7 +89,7 @@ pub const ALL: [(Mutant, Stage, u64); 71] = [
 ];
 
 impl Stage {
-    /// The words with which a mutant is caught by a seed; `None` if nothing was noticed.
+    /// Runs a seed with a mutant. Returns the panic message, or `None` if the mutant was not detected.
     pub fn catches(self, mutant: Mutant, seed: u64) -> Option<String> {
         let outcome = std::panic::catch_unwind(|| match self {
             Stage::World => run(Settings { mutant: Some(mutant), ..Settings::of(seed) }),
@@ -100,7 +100,7 @@ impl Stage {
         Some(words.or_else(|| panic.downcast_ref::<&str>().map(|words| (*words).to_owned())).unwrap_or_default())
     }
 
-    /// Its name.
+    /// The name for output.
     pub fn name(self) -> &'static str {
         match self {
             Stage::World => "world",

@@ -1,6 +1,6 @@
-//! etcd #14530: a CORRUPT alarm that named member 0 could not be taken back.
+//! etcd #14530: a CORRUPT alarm that named member 0 could not be cleared.
 //!
-//! Here an alarm names whom it names, and nobody in particular is a name like others.
+//! Quorate treats member 0 like any other id in an alarm.
 
 use super::Story;
 use super::setup::busy;
@@ -8,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
-/// The alarm is raised, outlives a loss of power everywhere, and is taken back.
+/// The alarm is raised, survives a power loss on all members, and is cleared.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     world.restarts_are_quick();
@@ -16,7 +16,7 @@ pub fn run(story: Story) -> Outcome {
         set(&mut world, round, true);
         world.befall(Fault::AllPowerLoss);
         world.go_on(4 * SECOND);
-        assert!((0..3).all(|slot| world.named_corrupt(slot) == [None]), "an alarm outlives a loss of power");
+        assert!((0..3).all(|slot| world.named_corrupt(slot) == [None]), "an alarm survives a power loss");
         set(&mut world, round, false);
         world.go_on(2 * SECOND);
     }
@@ -25,7 +25,7 @@ pub fn run(story: Story) -> Outcome {
     outcome
 }
 
-/// Asks one member, again if nobody leads just then, until all know it.
+/// Raises or clears the alarm through one member. Retries until all members have applied the change.
 fn set(world: &mut World, slot: usize, on: bool) {
     let expected = if on { vec![None] } else { Vec::new() };
     for _ in 0..10 {
@@ -36,7 +36,7 @@ fn set(world: &mut World, slot: usize, on: bool) {
         }
     }
     panic!(
-        "ten times asked, and the members know {:?}",
+        "after ten attempts the members have the alarms {:?}",
         (0..3).map(|slot| world.named_corrupt(slot)).collect::<Vec<_>>()
     );
 }

@@ -1,7 +1,7 @@
 //! etcd #14429: some requests about alarms did not move the applied index, and a
-//! member did not start after a loss of power.
+//! member did not start after a power loss.
 //!
-//! Here every entry moves it, in the frame that holds its change.
+//! In Quorate every entry advances the applied index, in the frame that holds its change.
 
 use super::Story;
 use super::setup::busy;
@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Alarms come and go, and after each all power is lost.
+/// Alarms are raised and cleared, and all members lose power after each change.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     for round in 0..8 {

@@ -1,6 +1,6 @@
-//! etcd #13475: an alarm that was raised again stood there twice.
+//! etcd #13475: an alarm that was raised again was listed twice.
 //!
-//! Here alarms are a set.
+//! In Quorate alarms are a set.
 
 use super::Story;
 use super::setup::busy;
@@ -8,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Every alarm is raised three times and taken back once; puts go on after it.
+/// Every alarm is raised three times and cleared once. Puts then succeed again.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     for slot in 0..3 {

@@ -1,7 +1,7 @@
 //! etcd #14140 and #14143: all members were killed at once and acknowledged writes were
 //! gone; it was never explained.
 //!
-//! Here an answer follows a majority of syncs.
+//! Quorate responds only after a majority has synced the entry.
 
 use super::Story;
 use super::setup::busy;
@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// All power is lost again and again.
+/// All members lose power repeatedly.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 5);
     for round in 0..10 {

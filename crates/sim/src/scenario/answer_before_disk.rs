@@ -1,7 +1,6 @@
-//! etcd #14370: a member alone answered before its own disk held the entry;
-//! after a loss of power the acknowledged write was gone.
+//! etcd #14370: a single member responded before the entry was on its disk, so a power loss lost an acknowledged write.
 //!
-//! Here nothing is handed on beyond what is durable, and Core asserts it.
+//! In Quorate, Store receives only durable entries.
 
 use super::Story;
 use super::setup::busy;
@@ -9,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// A cluster of one with a slow disk that loses power again and again.
+/// A cluster of one with a slow disk that loses power repeatedly.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 1);
     for round in 0..12 {

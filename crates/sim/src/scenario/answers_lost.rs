@@ -1,7 +1,6 @@
-//! etcd #14890 and #18424: a client asked again what had been done already, because the
-//! answer had been lost.
+//! etcd #14890 and #18424: a client retried an applied request because the response was lost.
 //!
-//! Here a client that hears nothing does not know, and says so.
+//! A client without a response must treat the outcome as unknown.
 
 use super::Story;
 use super::setup::busy;
@@ -9,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Links to clients break while requests are under way.
+/// Links to clients break while requests are in flight.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     for round in 0..12 {

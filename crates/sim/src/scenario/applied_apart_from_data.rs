@@ -1,8 +1,7 @@
 //! etcd #13766: the applied index was saved apart from the data; a crash in
 //! between made a member apply entries twice and differ from the others.
 //!
-//! Here both stand in one checksummed frame. The story loses power at every
-//! operation of a disk in turn.
+//! Quorate stores both in one checksummed frame. The scenario cuts the power at each disk operation in turn.
 
 use super::Story;
 use super::setup::busy;

@@ -1,7 +1,7 @@
-//! No bug of etcd by number: connections that break in the middle of a message, all the
-//! time, and links that deliver late what another session has sent again.
+//! Connections break in the middle of messages, and links deliver old messages after a new session has resent them.
+//! There is no etcd issue for this.
 //!
-//! Here acknowledgements are good only for what was sent in their session.
+//! An acknowledgement is valid only for messages of its own session.
 
 use super::Story;
 use super::setup::busy;
@@ -9,12 +9,12 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Connections break every half second, in bad order and with clogged links.
+/// A connection with delayed messages is reset every half second.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 5);
     for round in 0..40 {
         let (from, to) = (round % 5, (round + 1 + round / 5 % 4) % 5);
-        // So that there is much on its way when it breaks.
+        // Delay the links, so that many messages are in flight at the reset.
         world.befall(Fault::Clog(from, to, SECOND / 2));
         world.befall(Fault::Clog(to, from, SECOND / 3));
         world.go_on(SECOND / 4);

@@ -1,21 +1,22 @@
-//! Two operators change the members at the same time, each through another member.
+//! Two operators change the membership at the same time, through different members.
 //!
-//! Raft takes one change at a time. etcd puts an empty entry in the place of a second one, and its client waits until
-//! time is up. Here a leader keeps it until the first one is applied.
+//! Raft accepts one change at a time. etcd replaces the second with an empty entry, and its client times out. Quorate's
+//! leader queues it until the first is applied.
 
 use super::Story;
 use super::setup::busy;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// How often they ask.
+/// The number of rounds of requests.
 const ROUNDS: u64 = 12;
-/// How long each waits at most, while the same member leads.
+/// The longest time that a change may take under a stable leader.
 const PATIENCE: u64 = SECOND;
 /// A learner that never starts.
 const LEARNER: u64 = 4_711;
 
-/// One asks a follower, the other another follower or the leader: for another peer URL, and for a learner to come or go.
+/// One operator updates peer URLs through a follower. The other adds and removes a learner through another follower or
+/// the leader.
 pub fn run(story: Story) -> Outcome {
     let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
     let (mut world, leader) = busy(story, members);
@@ -28,12 +29,12 @@ pub fn run(story: Story) -> Outcome {
         asked += 3;
         world.go_on(PATIENCE);
         let (open, accepted, refused) = world.changes_asked();
-        assert_eq!(world.leader(), Some(leader), "nothing happens to the leader");
-        assert_eq!(open, 0, "{open} of {asked} changes have no answer after {} s", PATIENCE / SECOND);
-        assert_eq!(accepted + refused, asked, "each has one answer");
+        assert_eq!(world.leader(), Some(leader), "the leader does not change");
+        assert_eq!(open, 0, "{open} of {asked} changes have no response after {} s", PATIENCE / SECOND);
+        assert_eq!(accepted + refused, asked, "each has one response");
     }
     let (_, accepted, _) = world.changes_asked();
-    // The cluster's own operator may have removed the learner before the second of them did.
+    // The simulator's own operator may have removed the learner first.
     assert!(accepted >= asked * 2 / 3, "{accepted} of {asked} changes were accepted");
     world.finish()
 }

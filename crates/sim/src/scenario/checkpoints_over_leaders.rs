@@ -1,7 +1,7 @@
-//! etcd #13508 and #14253 with the gate LeaseCheckpoint: what a lease had left came from a checkpoint that a renewal had
-//! overtaken.
+//! etcd #13508 and #14253, with the gate LeaseCheckpoint: a lease's remaining time came from a checkpoint older than
+//! its last renewal.
 //!
-//! Here a renewal is answered when the checkpoint that says less has been taken back.
+//! Quorate confirms a renewal only after the checkpoint is cleared.
 
 use super::Story;
 use super::setup::busy;
@@ -11,7 +11,7 @@ use crate::member::Habits;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leadership goes round while leases are granted, renewed and checkpointed.
+/// Leadership rotates while leases are granted, renewed and checkpointed.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     world.keep_house(Habits {

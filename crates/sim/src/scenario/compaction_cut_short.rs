@@ -1,9 +1,8 @@
 //! etcd #17780 and #14685: a crash during compaction or defragmentation made
 //! the revision go back, or lost it.
 //!
-//! Here space is given back by writing aside and one swap, and the revision
-//! comes from frames alone. Members lose power at operation after operation
-//! while they compact and sweep.
+//! Quorate reclaims space by writing a new file and swapping it in, and recovers the revision from frames alone.
+//! Members lose power at successive disk operations while they compact and sweep.
 
 use super::Story;
 use super::setup::busy;
@@ -12,7 +11,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Many compactions, and a loss of power at each of many operations.
+/// Many compactions, and a power loss at each of many operations.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     let mix = Mix { puts: 40, deletes: 20, compactions: 20, reads: 20, ..Mix::default() };
@@ -21,7 +20,7 @@ pub fn run(story: Story) -> Outcome {
         world.befall(Fault::PowerLossSoon(round % 3, 3 + 2 * round as u64));
         world.go_on(3 * SECOND);
     }
-    // All compacted away, and all at once without power.
+    // Finally all members lose power at once.
     world.befall(Fault::AllPowerLoss);
     world.go_on(5 * SECOND);
     let outcome = world.finish();

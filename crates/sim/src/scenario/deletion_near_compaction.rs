@@ -1,7 +1,6 @@
-//! etcd #18089 and #19179: a watch that lagged lost a deletion because a
-//! compaction took it away under the reader.
+//! etcd #18089 and #19179: a lagging watch missed a deletion that a concurrent compaction removed.
 //!
-//! Here who is behind reads a frozen View.
+//! In Quorate a lagging watch reads an immutable View.
 
 use super::Story;
 use super::setup::busy;
@@ -10,8 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Deletions and compactions only, and watches that come back from members
-/// that were stopped.
+/// Many deletions and compactions, with watches that reconnect after their members are killed.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     let mix =

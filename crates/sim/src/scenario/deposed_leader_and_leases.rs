@@ -1,7 +1,7 @@
-//! etcd #12528 and #15247: a leader stuck in a sync was deposed, woke, and its
-//! revocations were carried on to the new leader.
+//! etcd #12528 and #15247: a leader was deposed while stuck in a sync, and then forwarded its revocations to the new
+//! leader.
 //!
-//! Here a revocation names the term in which it is meant.
+//! In Quorate a revocation is bound to its term.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -10,7 +10,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// The leader stands still while others renew what it believes has ended.
+/// The leader is suspended while its successor renews leases that it considers expired.
 pub fn run(story: Story) -> Outcome {
     let (mut world, mut leader) = busy(story, 3);
     let mix = Mix { grants: 40, keep_alives: 120, ..Mix::default() };

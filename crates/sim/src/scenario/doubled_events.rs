@@ -1,7 +1,7 @@
-//! etcd #15248, #15274 and #17247: events were told twice when a watch that had fallen
+//! etcd #15248, #15274 and #17247: events were sent twice when a watch that had fallen
 //! behind caught up.
 //!
-//! Here each watch has one cursor that only moves forward.
+//! In Quorate each watch has one cursor that only moves forward.
 
 use super::Story;
 use super::setup::busy;

@@ -1,7 +1,6 @@
-//! etcd #4744: a full disk ended the process, and what was written by half needed mending
-//! by hand.
+//! etcd #4744: a full disk crashed the process, and the partial write needed manual repair.
 //!
-//! Here the same write is tried again until there is room.
+//! Quorate retries the write until there is free space.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -10,7 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// The disks fill up one after the other, under a member that comes back and needs a snapshot too, and all at once.
+/// Disks fill up one at a time, then on a member that needs a snapshot, then all at once.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     for round in 0..9 {
@@ -32,7 +31,7 @@ pub fn run(story: Story) -> Outcome {
     world.go_on(6 * SECOND);
     let before = world.counts().answered;
     world.go_on(2 * SECOND);
-    assert!(world.counts().answered > before + 50, "with room again they go on by themselves");
+    assert!(world.counts().answered > before + 50, "the cluster recovers once there is free space");
     let outcome = world.finish();
     assert_eq!(outcome.counts.crashes, 0, "a full disk ends no process: {outcome:?}");
     assert!(outcome.counts.answered > 100 && outcome.counts.snapshots > 0, "{outcome:?}");

@@ -1,7 +1,7 @@
-//! etcd #20418, the way it really went: answers to heartbeats of before come to a leader that others have replaced, and it
-//! has reads that were asked for since.
+//! etcd #20418, in its original sequence: a deposed leader receives responses to old heartbeats while it has newer
+//! reads pending.
 //!
-//! An answer confirms what was asked before its heartbeat left, and nothing that came after.
+//! A response confirms only the reads that arrived before its heartbeat was sent.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -10,8 +10,8 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// What the others say to the leader is held up, then nobody hears it any more; another leads before it has noticed, and
-/// then all that was held up comes at once.
+/// Messages to the leader are delayed, then its outgoing links are cut. The delayed messages arrive after a new
+/// election that it has not noticed.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     let before = world.counts().elections;
@@ -29,6 +29,6 @@ pub fn run(story: Story) -> Outcome {
         world.befall(Fault::Heal);
         world.go_on(2 * SECOND);
     }
-    assert!(world.counts().elections >= before + 5, "others led: {:?}", world.counts());
+    assert!(world.counts().elections >= before + 5, "the leader changed: {:?}", world.counts());
     world.finish()
 }

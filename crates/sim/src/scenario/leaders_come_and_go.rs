@@ -1,6 +1,6 @@
 //! Clients ask a follower, and the member to which it forwards their requests is killed, paused or cut off.
 //!
-//! With etcd such a request is lost with the leader, and its client waits until time is up. Here none fails.
+//! In etcd such a request is lost with the leader, and its client times out. In Quorate none fails.
 
 use super::Story;
 use super::setup::busy_keeping;
@@ -9,15 +9,16 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
-/// Entries for members that lag: the follower needs no snapshot. What was applied elsewhere and comes in a snapshot has no answer.
+/// Enough entries for lagging members that the follower needs no snapshot. A request that arrives in a snapshot gets no
+/// response.
 const KEPT: u64 = 1_000;
-/// How many leaders go.
+/// The number of leader failures.
 const ROUNDS: u64 = 12;
-/// How long a leader is away: the others have elected another one by then.
+/// The downtime of a leader, which is long enough for an election.
 const AWAY: u64 = 3 * SECOND;
-/// From one leader that goes to the next. All members are back by then, and whatever was asked has an answer.
+/// The interval between failures. By then all members are back and all requests have responses.
 const EVERY: u64 = 6 * SECOND;
-/// How long clients wait: a little less than a member lets a request wait for a leader.
+/// The clients' timeout, slightly shorter than the time for which a member holds a request without a leader.
 const PATIENCE: u64 = 6 * SECOND;
 
 /// The follower always reaches a majority, and keeps running.
@@ -25,10 +26,10 @@ pub fn run(story: Story) -> Outcome {
     let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
     let (mut world, leader) = busy_keeping(KEPT, story, members, |_| {});
     let asked = (leader + 1) % members;
-    // Only a leader renews leases: a follower refuses that by right.
+    // No renewals, because only the leader serves them.
     world.clients_ask(Mix { keep_alives: 0, ..Mix::default() }, SECOND / 100, Some(asked));
     world.clients_wait(PATIENCE);
-    // What was asked of other members has its answer by then.
+    // Let the requests to other members complete.
     world.go_on(SECOND);
     for round in 0..ROUNDS {
         let leader = another_leads(&mut world, asked, members);
@@ -36,14 +37,14 @@ pub fn run(story: Story) -> Outcome {
             0 => world.befall(Fault::Kill(leader)),
             1 => world.befall(Fault::Pause(leader, AWAY)),
             2 => world.befall(Fault::Isolate(leader)),
-            // What was forwarded to it arrives when it follows another one.
+            // The forwarded proposals arrive after the leader is deposed.
             _ => {
                 world.befall(Fault::Clog(asked, leader, AWAY + SECOND / 2));
                 world.befall(Fault::Pause(leader, AWAY));
             }
         }
         world.go_on(AWAY);
-        // Links that deliver late go on doing so; only what was cut is joined.
+        // Heal only the partition. Delayed links stay delayed.
         if (story.seed + round) % 4 == 2 {
             world.befall(Fault::Heal);
         }
@@ -53,11 +54,11 @@ pub fn run(story: Story) -> Outcome {
     let counts = outcome.counts;
     assert!(counts.elections > ROUNDS / 2 && counts.answered > 1_000, "{outcome:?}");
     let failed = counts.asked - counts.answered;
-    assert_eq!(failed, 0, "requests to a member that serves have failed, or had no answer in time");
+    assert_eq!(failed, 0, "requests to a member that serves have failed, or had no response in time");
     outcome
 }
 
-/// Waits until a member other than this one leads, and has it step down if it leads itself.
+/// Waits for a leader other than `asked`, and transfers leadership away from it if necessary.
 fn another_leads(world: &mut World, asked: usize, members: usize) -> usize {
     for _ in 0..100 {
         match world.leader() {
@@ -67,5 +68,5 @@ fn another_leads(world: &mut World, asked: usize, members: usize) -> usize {
         }
         world.go_on(SECOND / 10);
     }
-    panic!("ten seconds of fair weather and no other member leads");
+    panic!("no other leader after ten seconds without faults");
 }

@@ -1,7 +1,7 @@
-//! etcd #13508, #14253 and #17132: what a lease had left was lost or shortened when
+//! etcd #13508, #14253 and #17132: a lease's remaining time was lost or shortened when
 //! leadership changed for the third time.
 //!
-//! Here a new leader gives every lease its whole time again.
+//! In Quorate a new leader gives every lease its full TTL.
 
 use super::Story;
 use super::setup::busy;
@@ -10,7 +10,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leadership goes round while leases are granted and renewed.
+/// Leadership rotates while leases are granted and renewed.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     let mix = Mix { grants: 40, keep_alives: 80, ..Mix::default() };

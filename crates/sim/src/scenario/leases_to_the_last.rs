@@ -1,6 +1,7 @@
-//! Found by seeds, 2000607 the first: time is counted in whole milliseconds, and a lease could end a part of one before its time.
+//! Time is counted in whole milliseconds, so rounding could expire a lease a fraction of a millisecond early (seed
+//! 2000607).
 //!
-//! Here a lease ends when the millisecond of its end is over.
+//! A lease expires only after the millisecond of its deadline is over.
 
 use super::Story;
 use super::setup::busy;
@@ -8,7 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leases by the thousand at a member alone: it hears of nobody else's clock, and what it proposes is soon applied.
+/// Thousands of leases on a single member, which has only one clock and applies its proposals quickly.
 pub fn run(story: Story) -> Outcome {
     let (mut world, leader) = busy(story, 1);
     let mix = Mix {

@@ -1,7 +1,7 @@
-//! Beyond what the protocol survives: a majority of disks is lost.
+//! Beyond the fault model: a majority of the disks is lost.
 //!
-//! Nobody can know any more what was acknowledged. What is left must halt: commit nothing, answer nothing but reads that
-//! may be stale, and say nothing false.
+//! The acknowledged writes can no longer be determined. The remaining members must commit nothing, serve only
+//! serializable reads, and give no wrong response.
 
 use super::Story;
 use super::setup::busy;
@@ -21,7 +21,7 @@ pub fn run(story: Story) -> Outcome {
     world.go_on(SECOND);
     let committed = world.committed();
     world.go_on(20 * SECOND);
-    assert_eq!(world.committed(), committed, "who has lost the majority commits nothing");
-    assert_eq!(world.leader(), None, "and nobody leads");
+    assert_eq!(world.committed(), committed, "a cluster without a majority commits nothing");
+    assert_eq!(world.leader(), None, "a cluster without a majority has no leader");
     world.end()
 }

@@ -1,7 +1,7 @@
 //! etcd #13348 and #20793: two stores of membership disagreed, and a promoted
 //! learner was a learner again after a restart.
 //!
-//! Here there is one roster, in the same frames as the keys.
+//! Quorate has one roster, stored in the same frames as the keys.
 
 use super::Story;
 use super::setup::busy;

@@ -1,7 +1,6 @@
-//! etcd #6368: a new file of the log was there and its name was not, because the
-//! directory had not been synced.
+//! etcd #6368: a new log file was missing after a power loss, because its directory was not synced.
 //!
-//! Here a segment is used only when its name is durable.
+//! Quorate uses a segment only after its directory entry is durable.
 
 use super::Story;
 use super::setup::busy;
@@ -10,7 +9,7 @@ use crate::member::Habits;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Short segments, so that every few writes make one, and losses of power.
+/// Power losses with segments so short that every few writes create one.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     world.keep_house(Habits {

@@ -1,6 +1,6 @@
 //! etcd #14239: a lease with a negative id was kept by some members and not by others.
 //!
-//! Here an id is a number like any other, in memory, on disk and in snapshots.
+//! Quorate treats negative ids like any other, in memory, on disk and in snapshots.
 
 use super::Story;
 use super::setup::busy;
@@ -8,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leases with ids from end to end, power losses and a snapshot.
+/// Leases with extreme ids, a power loss and a snapshot.
 pub fn run(story: Story) -> Outcome {
     let (mut world, leader) = busy(story, 3);
     for (slot, id) in [i64::MIN, -1, i64::MAX, -77].into_iter().enumerate() {

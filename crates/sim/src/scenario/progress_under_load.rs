@@ -1,7 +1,7 @@
-//! etcd #15220 and #17529: under load, progress notices overtook the events
-//! they spoke for, or events came out of order.
+//! etcd #15220 and #17529: under load, progress notifications overtook the events that they covered, or events arrived
+//! out of order.
 //!
-//! Here both leave by the same queue, and one assertion guards it.
+//! In Quorate both use the same queue, and an assertion guards the order of events.
 
 use super::Story;
 use super::setup::busy;

@@ -1,9 +1,8 @@
 //! etcd #20418: a leader that was stopped for a while answered reads from
-//! before the pause, because late answers to old heartbeats confirmed them.
+//! before the pause, because late responses to old heartbeats confirmed them.
 //!
-//! Here a read belongs to a round with a number of its own, and no clock
-//! speaks for it. The checker demands that each read knows what was known
-//! when it was asked.
+//! In Quorate a read belongs to a round with a unique number and does not depend on a clock. The checker requires each
+//! read to reflect all writes acknowledged before it.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -12,7 +11,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// The leader is stopped, others lead and write; then clients read from it.
+/// The leader is suspended while a new one accepts writes. Then clients read from the old leader.
 pub fn run(story: Story) -> Outcome {
     let (mut world, mut leader) = busy(story, 3);
     let before = world.counts().elections;

@@ -1,7 +1,7 @@
 //! etcd #7331 and #12762: a new leader answered reads before it had committed an entry
 //! of its own term, from a commit index that was too low.
 //!
-//! Here read rounds wait for that entry.
+//! In Quorate read rounds wait for that entry.
 
 use super::Story;
 use super::setup::{await_leader, busy};

@@ -1,7 +1,7 @@
-//! Found by seed 2007214: a leader that was stopped between its proof that it leads and its answer renewed a lease when it went
-//! on, seconds later and deposed; the next leader counted from its own beginning. etcd does likewise.
+//! A leader can be suspended between its read round and its response to a renewal (seed 2007214). If it responds
+//! seconds later, as etcd does, the new leader is already timing the lease from the start of its own term.
 //!
-//! Here an answer is given only with a proof that is no older than an election timeout.
+//! Quorate responds only if the read round is at most an election timeout old.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -11,7 +11,7 @@ use crate::net::Weather;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leaders are stopped for eight seconds to a minute while renewals are on their way through slow links, and others lead meanwhile.
+/// Leaders are suspended for 8 to 60 seconds and replaced while renewals are in flight on slow links.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     world.weather_is(Weather { delay_least: 10_000, delay_most: 40_000, loss: 0.0, double: 0.0 });
@@ -22,12 +22,12 @@ pub fn run(story: Story) -> Outcome {
         let leader = await_leader(&mut world);
         let first = 1_000_000 + 10 * round as i64;
         (first..first + 4).for_each(|lease| world.grant(leader, lease, 12));
-        // With some time to spare, or hardly any: then all are on their way when it stops.
+        // With the shorter think time, all clients have a renewal in flight when the leader is suspended.
         let rest = if pause == 8 { SECOND / 100 } else { SECOND / 10 };
         world.clients_ask(renewals, rest, Some(leader));
         world.go_on(2 * SECOND);
         world.befall(Fault::Pause(leader, pause * SECOND));
-        // Nobody else renews them, and what it says when it goes on is all there is; or others do all the time.
+        // Either the resumed leader's response is the only renewal, or the new leader renews the leases continuously.
         world.clients_ask(if pause == 8 { quiet } else { renewals }, SECOND / 10, None);
         world.go_on((pause + 20) * SECOND);
     }

@@ -1,6 +1,6 @@
 //! etcd #20615: a renewal was answered after the revocation had been applied.
 //!
-//! Here a lease that has ended, or is about to be revoked, is not renewed.
+//! Quorate does not renew a lease that has expired or is about to be revoked.
 
 use super::Story;
 use super::setup::busy;

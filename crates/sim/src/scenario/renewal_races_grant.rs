@@ -1,6 +1,6 @@
 //! etcd #13932 and #14177: a renewal raced the grant being applied.
 //!
-//! Here Keeper learns of a grant before its client does.
+//! In Quorate Keeper learns of a grant before its client does.
 
 use super::Story;
 use super::setup::busy;

@@ -1,7 +1,7 @@
-//! Found with three processes, one of them on a file system that was frozen: leases that their clients renewed had ended.
+//! Leases that clients keep renewing must not expire when the leader's file system freezes.
 //!
-//! A leader whose disk hangs applies nothing, and so answers no renewal. It transfers its leadership, and clients that wait for
-//! it ask the new leader at once.
+//! A leader with a stalled disk applies nothing, and so confirms no renewal. It transfers leadership, and waiting
+//! clients retry at the new leader immediately.
 
 use super::Story;
 use super::setup::await_leader;
@@ -10,7 +10,7 @@ use crate::load::Mix;
 use crate::time::{REQUEST_TIMEOUT, SECOND};
 use crate::world::{Outcome, World};
 
-/// Clients that only renew leases, and one write to a leader whose disk stands still from then on.
+/// Clients only renew leases. The leader's disk stalls, and one write blocks on it.
 pub fn run(story: Story) -> Outcome {
     let mut world = World::directed(story, 3);
     let nothing = Mix {

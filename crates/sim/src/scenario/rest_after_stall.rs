@@ -1,7 +1,7 @@
-//! Found by seed 1002262: a member that is alone answers a write, loses power, and is up again on a disk that stands still.
+//! A single member acknowledges a write, loses power, and restarts on a stalled disk (seed 1002262).
 //!
-//! Until its disk has written what it begins its term with, it does not know any more that the write is committed. It may not
-//! count as lost then, and nobody at rest may be without it.
+//! It does not know that the write is committed until it has written the first entry of its term. The checker must not
+//! report the write as lost before that, and the write must be present in the end.
 
 use super::Story;
 use crate::faults::Fault;
@@ -9,7 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
-/// Tells it.
+/// Runs the scenario.
 pub fn run(story: Story) -> Outcome {
     let mut world = World::directed(story, 1);
     let mix = Mix { reads: 0, grants: 0, keep_alives: 0, compactions: 0, ..Mix::default() };
@@ -19,10 +19,10 @@ pub fn run(story: Story) -> Outcome {
     assert!(world.counts().answered > 100, "writes were answered");
     world.befall(Fault::PowerLoss(0));
     world.go_on(SECOND / 5);
-    // It campaigns, and what it begins its term with is written only much later.
+    // The member campaigns, but the first entry of its term is written much later.
     world.befall(Fault::Stall(0, 30 * SECOND));
     world.go_on(6 * SECOND);
     let outcome = world.finish();
-    assert!(outcome.simulated > 30 * SECOND, "the disk has stood still until the end");
+    assert!(outcome.simulated > 30 * SECOND, "the disk was stalled until the end");
     outcome
 }

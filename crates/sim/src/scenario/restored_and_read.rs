@@ -1,6 +1,6 @@
 //! Reads that wait while a member installs a snapshot.
 //!
-//! They are answered from the snapshot or from what comes after it, never from the moment before.
+//! They are served from the snapshot or a later state, never from an earlier one.
 
 use super::Story;
 use super::setup::busy;

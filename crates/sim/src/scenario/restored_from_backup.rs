@@ -1,7 +1,7 @@
 //! A cluster is lost, and a new one begins with a backup that a client has saved while the old one was busy.
 //!
-//! The new members hold what the committed log of the old cluster comes to at that moment, with leases and history, and all
-//! promises hold from there on.
+//! The new members have the state of the old cluster at the time of the backup, with leases and history. All guarantees
+//! hold from then on.
 
 use super::Story;
 use super::setup::{busy, busy_after};
@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// By how much the revision rises in one variation of two.
+/// The revision bump for odd seeds.
 const BUMP: i64 = 1_000;
 
 /// The backup is that of the leader or of a follower.
@@ -18,7 +18,7 @@ pub fn run(story: Story) -> Outcome {
     let backup = world.back_up((leader + (story.seed / 2 % 2) as usize) % 3);
     world.end();
     let bump = if story.seed.is_multiple_of(2) { 0 } else { BUMP };
-    // Other members than before.
+    // Another seed gives other member ids.
     let story = Story { seed: !story.seed, ..story };
     let (mut world, leader) = busy_after(story, 3, |world| world.begin_with(&backup, bump));
     // A member that joins later has the data of the backup from a snapshot.

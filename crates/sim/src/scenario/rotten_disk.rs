@@ -1,7 +1,6 @@
-//! etcd #14102: a member with a damaged file came up again and again, or served what
-//! was on it.
+//! etcd #14102: a member with a corrupt file restarted repeatedly, or served the corrupt data.
 //!
-//! Here every read checks what it reads; the member ends and is replaced.
+//! Quorate verifies every read. The member exits and is replaced.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -9,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Bits turn on one member, then writes of another land elsewhere.
+/// Bits flip on one member, then the writes of another are misdirected.
 pub fn run(story: Story) -> Outcome {
     let (mut world, mut leader) = busy(story, 3);
     world.befall(Fault::BitFlips((leader + 1) % 3));

@@ -6,7 +6,7 @@ use crate::member::Habits;
 use crate::time::SECOND;
 use crate::world::World;
 
-/// Lets time pass until somebody leads.
+/// Runs until there is a leader.
 pub(super) fn await_leader(world: &mut World) -> usize {
     for _ in 0..100 {
         if let Some(leader) = world.leader() {
@@ -14,7 +14,7 @@ pub(super) fn await_leader(world: &mut World) -> usize {
         }
         world.go_on(SECOND / 10);
     }
-    panic!("ten seconds of fair weather and nobody leads");
+    panic!("no leader after ten seconds without faults");
 }
 
 /// A cluster with a leader and clients that write a lot.
@@ -22,12 +22,12 @@ pub(super) fn busy(story: Story, members: usize) -> (World, usize) {
     busy_after(story, members, |_| {})
 }
 
-/// The same, and something that comes before all else.
+/// Like [`busy`], and calls `first` before the members start.
 pub(super) fn busy_after(story: Story, members: usize, first: impl FnOnce(&mut World)) -> (World, usize) {
     busy_keeping(4, story, members, first)
 }
 
-/// The same, with another number of entries that are kept for who lags.
+/// Like [`busy_after`], with the number of entries that are kept for lagging members.
 pub(super) fn busy_keeping(
     catch_up_entries: u64,
     story: Story,

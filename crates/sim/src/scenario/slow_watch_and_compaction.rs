@@ -1,6 +1,6 @@
-//! etcd #17529: a watch that had fallen behind a compaction skipped ahead in silence.
+//! etcd #17529: a watch that had fallen behind a compaction silently skipped events.
 //!
-//! Here it ends, and says which revision is gone.
+//! Quorate cancels the watch and reports the compacted revision.
 
 use super::Story;
 use super::setup::busy;

@@ -1,6 +1,6 @@
 //! etcd #20271: a snapshot was installed while the file it replaced was defragmented.
 //!
-//! Here both are jobs of one owner, one after the other.
+//! In Quorate both are jobs of Store and run sequentially.
 
 use super::Story;
 use super::setup::busy;
@@ -9,11 +9,12 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// A member falls behind again and again while everybody compacts.
+/// A member falls behind repeatedly while all members compact.
 pub fn run(story: Story) -> Outcome {
     let (mut world, leader) = busy(story, 3);
     let mix = Mix { puts: 60, deletes: 30, compactions: 25, ..Mix::default() };
-    // Of the leader: a client that asks the one that is cut off waits for five seconds, and soon all of them would.
+    // Use only the leader. A request to the isolated member blocks for five seconds, and soon all clients would be
+    // blocked.
     world.clients_ask(mix, SECOND / 100, Some(leader));
     let apart = (leader + 1) % 3;
     for _ in 0..5 {

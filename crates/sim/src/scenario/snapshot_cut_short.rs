@@ -1,7 +1,7 @@
 //! etcd #13922: after a crash while a snapshot was installed, the applied index of
 //! the snapshot was overwritten by the older one of the member.
 //!
-//! Here a snapshot replaces the whole value, position and all, by one swap.
+//! In Quorate a snapshot atomically replaces the whole state, including the applied index.
 
 use super::Story;
 use super::setup::busy;
@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// A member that needs a snapshot loses power at operation after operation.
+/// A member that needs a snapshot loses power at successive disk operations.
 pub fn run(story: Story) -> Outcome {
     let (mut world, leader) = busy(story, 3);
     let apart = (leader + 1) % 3;

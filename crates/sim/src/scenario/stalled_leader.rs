@@ -1,6 +1,6 @@
-//! etcd #15247: a leader that hung in a sync stayed leader, and all writes with it.
+//! etcd #15247: a leader that hung in a sync stayed leader and blocked all writes.
 //!
-//! Here it hands over after an election timeout.
+//! Quorate transfers leadership after an election timeout.
 
 use super::Story;
 use super::setup::{await_leader, busy};
@@ -8,7 +8,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// The disk of each leader stands still for twenty seconds.
+/// The disk of each leader stalls for twenty seconds.
 pub fn run(story: Story) -> Outcome {
     let (mut world, mut leader) = busy(story, 3);
     for _ in 0..3 {

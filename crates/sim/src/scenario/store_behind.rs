@@ -1,6 +1,7 @@
-//! Found by reading: nothing bounded the bytes that waited for the Store of a member whose log was quicker.
+//! The bytes queued for Store must stay bounded when the log is faster than Store.
 //!
-//! A follower's Store is slow while the others go on with large values. It takes no more entries then, and catches up later.
+//! A follower's Store is slow while the others write large values. The follower stops accepting entries and catches up
+//! later.
 
 use super::Story;
 use super::setup::busy;
@@ -10,7 +11,7 @@ use crate::member::Habits;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Tells it.
+/// Runs the scenario.
 pub fn run(story: Story) -> Outcome {
     let (mut world, leader) = busy(story, 3);
     let habits = world.habits();
@@ -29,6 +30,6 @@ pub fn run(story: Story) -> Outcome {
     let before = world.counts().answered;
     world.befall(Fault::SlowStore((leader + 1) % 3, 10 * SECOND));
     world.go_on(8 * SECOND);
-    assert!(world.counts().answered > before + 200, "the others go on");
+    assert!(world.counts().answered > before + 200, "the others continue");
     world.finish()
 }

@@ -1,4 +1,5 @@
-//! A majority is lost for good, and its operator has one member go on alone (`--force-new-cluster`); then the cluster grows again.
+//! A majority is permanently lost. The operator restarts one member with `--force-new-cluster`, and the cluster grows
+//! again.
 //!
 //! etcd #3710 and others: members that were removed this way were there again after a restart.
 
@@ -8,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// The leader survives, or a follower that holds all that was acknowledged. Nothing of that may be lost.
+/// The survivor is the leader or a follower with all acknowledged writes. None of them may be lost.
 pub fn run(story: Story) -> Outcome {
     let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
     let (mut world, leader) = busy(story, members);
@@ -19,15 +20,15 @@ pub fn run(story: Story) -> Outcome {
         }
         world.go_on(SECOND / 1_000);
     }
-    assert!(world.holds_all(survivor), "a follower in fair weather has caught up at some moment of a second");
+    assert!(world.holds_all(survivor), "a follower without faults catches up within a second");
     (0..members).filter(|place| *place != survivor).for_each(|place| world.lose_disk(place));
     world.go_on(5 * SECOND);
-    assert_eq!(world.leader(), None, "who has lost the majority does not lead");
+    assert_eq!(world.leader(), None, "a cluster without a majority has no leader");
     let before = world.committed();
     world.goes_on_alone(survivor);
     world.go_on(15 * SECOND);
-    assert!(world.leader().is_some() && world.committed() > before, "the survivor goes on, and others have joined it");
-    // Who was removed stays so.
+    assert!(world.leader().is_some() && world.committed() > before, "the new cluster has a leader and commits entries");
+    // Removed members stay removed after a restart.
     world.befall(Fault::AllPowerLoss);
     world.go_on(5 * SECOND);
     world.finish()

@@ -1,7 +1,6 @@
-//! etcd #11613: a defragmentation went on with a temporary file that an earlier one
-//! had left, and deleted keys and leases were back.
+//! etcd #11613: a defragmentation reused the temporary file of an earlier one, and deleted keys and leases reappeared.
 //!
-//! Here a sweep writes aside under a new name and swaps once.
+//! In Quorate a sweep writes a file with a new name and swaps it in atomically.
 
 use super::Story;
 use super::setup::busy;
@@ -10,7 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Deletions, compactions and leases, and a loss of power at many operations.
+/// Deletions, compactions and leases, and a power loss at many operations.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     let mix = Mix { puts: 30, deletes: 30, compactions: 25, grants: 10, ..Mix::default() };

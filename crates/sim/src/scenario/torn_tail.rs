@@ -1,7 +1,7 @@
-//! etcd #14098, #15069 and #14127: a torn last record, or old bytes in room set aside,
+//! etcd #14098, #15069 and #14127: a torn last record, or old bytes in preallocated space,
 //! kept a member from starting.
 //!
-//! Here the chain of checksums tells a torn end from damage, and the end is cut.
+//! In Quorate chained checksums distinguish a torn tail from corruption, and the tail is truncated.
 
 use super::Story;
 use super::setup::busy;
@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// A member alone loses power in the middle of its writes.
+/// A single member loses power in the middle of its writes.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 1);
     for operation in 1..20 {

@@ -1,7 +1,7 @@
 //! etcd #18055: two snapshots close together; the second came while the first
 //! was being installed, and the member stopped or kept parts of both.
 //!
-//! Here a restore is one job in Store's queue, and replaces the whole value.
+//! In Quorate an installation is one job in Store's queue and replaces the whole state.
 
 use super::Story;
 use super::setup::busy;

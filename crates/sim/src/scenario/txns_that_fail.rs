@@ -1,7 +1,7 @@
-//! etcd #18667: members whose clients did not ask left the reads of a transaction out,
-//! so that it failed on some members only and was half carried out.
+//! etcd #18667: members without a waiting client skipped the reads of a transaction, so it failed on some members only
+//! and was partly applied.
 //!
-//! Here all doubts come before the first change, wanted or not.
+//! In Quorate every member validates all operations before the first change.
 
 use super::Story;
 use super::setup::busy;

@@ -2,17 +2,17 @@
 
 use crate::mutant::Mutant;
 
-/// Which variation of a scenario, and what the driver breaks in it on purpose.
+/// The seed and mutant of one run of a scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct Story {
-    /// All chance comes from here.
+    /// The source of all randomness.
     pub seed: u64,
-    /// To see that the scenario notices.
+    /// A mutant that the scenario should detect.
     pub mutant: Option<Mutant>,
 }
 
 impl Story {
-    /// With nothing broken.
+    /// Returns a variant without a mutant.
     pub fn of(seed: u64) -> Story {
         Story { seed, mutant: None }
     }

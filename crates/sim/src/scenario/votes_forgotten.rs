@@ -1,4 +1,4 @@
-//! Raft's oldest rule: a member that has voted in a term never votes for another in it, whatever happens to its machine.
+//! A member must never vote for two candidates in one term, even across a power loss.
 
 use super::Story;
 use super::setup::busy;
@@ -7,7 +7,7 @@ use crate::net::Weather;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leaders go, messages are late, and whoever votes loses power right after it.
+/// Leaders fail, messages are delayed, and each voter loses power right after its vote.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 5);
     world.weather_is(Weather { delay_least: 1_000, delay_most: 400_000, loss: 0.0, double: 0.0 });

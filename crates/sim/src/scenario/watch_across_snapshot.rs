@@ -1,7 +1,7 @@
-//! etcd #15271 and #20221: a watch on a member that caught up by a snapshot
-//! was told events again, or those of a future it had not asked for yet.
+//! etcd #15271 and #20221: after a member installed a snapshot, its watches received events again, or events before
+//! their start revision.
 //!
-//! Here each watch has a cursor, and one place moves it.
+//! In Quorate each watch has a cursor that only moves forward.
 
 use super::Story;
 use super::setup::busy;

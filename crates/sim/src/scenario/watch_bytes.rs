@@ -1,6 +1,6 @@
-//! etcd #16839: what was on its way to watch streams had no bound in bytes; twenty streams of a megabyte each took 15 GB.
+//! etcd #16839: the responses queued for watch streams had no byte limit; twenty streams of a megabyte each took 15 GB.
 //!
-//! Here a stream has room for so many bytes, and who does not read is caught up from history.
+//! In Quorate each stream has a byte limit, and a slow reader catches up from history.
 
 use super::Story;
 use super::setup::busy_after;

@@ -1,7 +1,8 @@
-//! etcd #15271, #15220 and their kin, as one story: watches of the past, of now and of the future, with filters, previous values and
-//! fragments, several on a stream, cancelled and asked how far they are, were each told something else than they had asked for.
+//! etcd #15271, #15220 and similar bugs: watches received other events than they requested. This scenario combines
+//! past, current and future start revisions, filters, previous values, fragments, shared streams, cancellations and
+//! progress requests.
 //!
-//! Here each has a cursor, and what it wants is looked at in one place.
+//! In Quorate each watch has a cursor, and one function applies its range and filters.
 
 use super::Story;
 use super::setup::busy;
@@ -10,7 +11,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Forty clients watch, while members go and come back, connections break, and compactions pass by.
+/// Forty clients watch during restarts, connection failures and compactions.
 pub fn run(story: Story) -> Outcome {
     let (mut world, _) = busy(story, 3);
     let mix =

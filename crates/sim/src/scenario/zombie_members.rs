@@ -1,7 +1,7 @@
 //! etcd #19557 and #20967: members that had been removed were back in the roster after
 //! an upgrade or a snapshot.
 //!
-//! Here a removed id never comes back, and the snapshot says which they are.
+//! In Quorate a removed id can never rejoin, and snapshots list the removed ids.
 
 use super::Story;
 use super::setup::{await_leader, busy};

@@ -1,4 +1,4 @@
-//! Backups: a cluster that begins with the data of another one.
+//! Takes backups and restores clusters from them.
 
 use super::{CLUSTER, World};
 use crate::check;
@@ -9,14 +9,14 @@ use store::Settings;
 use store::roster::Member;
 use store::snapshot::Beginning;
 
-/// The term that a restored cluster begins in, as in `offline/src/restore.rs`.
+/// The first term of a restored cluster.
 const FIRST_TERM: u64 = 1;
 
 /// The data of one member at some moment.
 pub struct Backup {
-    /// As a client gets it: etcd's database file.
+    /// The snapshot in etcd's database format.
     image: Vec<u8>,
-    /// What the committed log comes to there.
+    /// The model at the snapshot's index.
     model: Model,
     /// Requests that clients had sent.
     asked: u64,
@@ -25,14 +25,14 @@ pub struct Backup {
 impl World {
     /// A client saves a snapshot of a member that runs.
     pub fn back_up(&self, slot: usize) -> Backup {
-        let member = self.slots[slot].alive.as_ref().expect("a member that runs is asked");
+        let member = self.slots[slot].alive.as_ref().expect("the member is running");
         let (position, content) = member.snapshot().expect("a healthy disk can be read");
         let model = check::upto(&self.record, position.index);
         Backup { image: content.bytes, model, asked: self.record.counts.asked }
     }
 
-    /// Before the first start of any member: each is restored from the backup, as by `etcdutl snapshot restore`. Their revision
-    /// rises by `bump`, and what was before is compacted then.
+    /// Restores all members from the backup, like `etcdutl snapshot restore`. Call it before they start. A positive
+    /// `bump` raises the revision and compacts all earlier ones.
     pub fn begin_with(&mut self, backup: &Backup, bump: i64) {
         let mut members: Vec<Member> =
             self.slots.iter().map(|slot| Member { id: slot.id, ..Member::default() }).collect();
@@ -51,7 +51,7 @@ impl World {
             model.compacted = model.revision;
             model.compactions.insert(model.revision);
         }
-        // Leases have their whole time again.
+        // Leases restart with their full TTL.
         self.record.leases = model.leases.iter().map(|(&lease, &ttl)| (lease, (self.now, ttl))).collect();
         self.record.begins_with = (index, model);
         // Ids of leases come from this number, and none is used twice.

@@ -1,24 +1,23 @@
-//! Beyond what the protocol survives: disks rot and are lost on any number of members, and nobody replaces them.
+//! Runs beyond the fault model: any number of disks is corrupted or lost, and no member is replaced.
 //!
-//! Then two things are right: to go on with right answers, or to halt. No false answer, no two states among those that
-//! serve, nothing that was acknowledged changed under a reader; that it goes on is not demanded. A process that has ended on
-//! a disk which is not to be believed stays down. That is narrow and has a reason: a member that started again on such a
-//! disk could have lost the end of its log without a trace (sectors of zeros look like a torn tail, `docs/format.md`),
-//! and a majority of those could forget what was acknowledged. No member can know that by itself.
+//! The cluster may continue correctly or halt. It must give no wrong response, serving members must not diverge, and
+//! acknowledged writes must not change. A process that exits on a corrupt disk stays down. After a restart it could
+//! have lost the end of its log undetectably, because zeroed sectors look like a torn tail (`docs/format.md`). A
+//! majority of such members could lose acknowledged writes.
 
 use super::{Outcome, World};
 use crate::check;
 use crate::net::{Net, Weather};
 use crate::time::{Micros, SECOND};
 
-/// How long what is on its way may take to arrive, once the faults have ended.
+/// The time that messages in flight may take to arrive after the faults end.
 const SETTLES: Micros = 12 * SECOND;
 
 impl World {
-    /// The faults end, but what has rotted stays so; then all that was said is checked.
+    /// Ends all faults except disk corruption, then checks all responses.
     ///
     /// # Panics
-    /// When something false was said, members that serve differ, or something is committed without a majority.
+    /// If a response was wrong, serving members differ, or an entry is committed without a majority.
     pub(super) fn end_beyond(mut self) -> Outcome {
         self.calm = true;
         self.net = Net::new(Weather::fair());
@@ -35,14 +34,14 @@ impl World {
         let (halted, committed) = (self.has_halted(), self.committed());
         self.go_on(SETTLES);
         if halted {
-            assert_eq!(self.committed(), committed, "who has lost the majority commits nothing");
-            assert_eq!(self.leader(), None, "and nobody leads");
+            assert_eq!(self.committed(), committed, "a cluster without a majority commits nothing");
+            assert_eq!(self.leader(), None, "a cluster without a majority has no leader");
         }
         check::served(&self.record, self.views());
         self.outcome()
     }
 
-    /// Whether a majority of those that vote, as every member that runs knows them, has ended for good.
+    /// Whether too many voters are permanently down for a quorum, in the configuration of every running member.
     pub(super) fn has_halted(&self) -> bool {
         let gone = |id: &u64| self.slots.iter().any(|slot| slot.down && slot.id == *id);
         let lost = |slot: &super::Slot| {
@@ -60,13 +59,13 @@ mod tests {
     use crate::faults::Fault;
     use crate::scenario::Story;
 
-    /// A pause that ends without the ticks that were put off would leave a leader that never notices the loss.
+    /// If a pause ended without its postponed ticks, the leader would never notice the loss.
     #[test]
     fn a_leader_that_was_paused_notices_that_the_majority_is_gone() {
         for shorter in [None, Some(SECOND)] {
             let mut world = World::directed(Story::of(1), 3);
             world.go_on(5 * SECOND);
-            let leader = world.leader().expect("nothing disturbs an election");
+            let leader = world.leader().expect("a leader is elected without faults");
             world.befall(Fault::Pause(leader, 60 * SECOND));
             world.go_on(SECOND);
             shorter.into_iter().for_each(|time| world.befall(Fault::Pause(leader, time)));

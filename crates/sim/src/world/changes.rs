@@ -1,5 +1,4 @@
-//! Operators who ask a member of their choice for a change of the members, as scenarios tell them to, and one who goes on with
-//! the only member that is left.
+//! Operator actions for scenarios: membership changes through a chosen member, and `--force-new-cluster`.
 
 use super::{CLUSTER, World};
 use crate::check;
@@ -11,7 +10,7 @@ use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType};
 
 impl World {
-    /// An operator asks a member to give a place another peer URL.
+    /// Requests a new peer URL for the member in slot `place`, through the member in slot `asked`.
     pub fn ask_for_update(&mut self, asked: usize, place: usize) {
         let id = self.slots[place].id;
         let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:{}"]}}"#, self.now);
@@ -30,7 +29,7 @@ impl World {
     }
 
     fn ask_for(&mut self, asked: usize, kind: ConfChangeType, id: u64, context: String) {
-        let member = self.slots[asked].alive.as_mut().expect("an operator asks who runs");
+        let member = self.slots[asked].alive.as_mut().expect("the member is running");
         let request = member.ids.next_id();
         let change = ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
         let data = change.encode_to_vec().into();
@@ -40,21 +39,21 @@ impl World {
         self.settle(asked);
     }
 
-    /// Changes that operators still wait for, that were accepted, and that were refused.
+    /// Returns the numbers of pending, accepted and rejected changes.
     pub fn changes_asked(&self) -> (usize, u64, u64) {
         (self.changes.open.len(), self.changes.accepted, self.changes.refused)
     }
 
-    /// Whether the log of a member durably holds everything that anybody knows to be committed.
+    /// Whether all committed entries are durable in a member's log.
     pub fn holds_all(&self, slot: usize) -> bool {
         let member = self.slots[slot].alive.as_ref();
         member.is_some_and(|member| member.core.raft_status().durable >= self.committed())
     }
 
-    /// A member is started once to go on alone (`--force-new-cluster`), and is stopped; its next start is like any other.
+    /// Starts a member once with `--force-new-cluster` and stops it. Its next start is a normal one.
     ///
     /// # Panics
-    /// When it cannot, or has lost something that was committed.
+    /// If the start fails or the member has lost a committed entry.
     pub fn goes_on_alone(&mut self, slot: usize) {
         self.crash(slot, false);
         let place = &mut self.slots[slot];
@@ -62,15 +61,15 @@ impl World {
         let born = Born { now: place.steady(self.now), birth: self.chances.births.u64(..) };
         let seed = self.chances.births.u64(..);
         let opened = Member::open(place.disk.clone(), identity, Start::Alone, seed, born, self.habits);
-        opened.expect("its disk is sound");
+        opened.expect("the disk is healthy");
         place.disk = place.disk.restart_process();
         let (_, recovered) =
             Log::open(place.disk.clone(), boot::dirs::LOG, self.habits.log_segment_bytes).expect("it was just written");
         place.disk = place.disk.restart_process();
         self.trace.note(self.now, [14, slot as u64, recovered.hard_state.commit], || {
-            format!("m{slot} goes on alone from index {}", recovered.hard_state.commit)
+            format!("m{slot} forces a new cluster from index {}", recovered.hard_state.commit)
         });
-        // What nobody had counted as committed, and what removes the others.
+        // Record the newly committed entries, including those that remove the other members.
         for entry in recovered.entries {
             let kind = match entry.kind {
                 raft::EntryKind::Normal => store::EntryKind::Normal,

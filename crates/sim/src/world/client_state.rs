@@ -3,36 +3,36 @@
 use crate::time::{Micros, SECOND};
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 
-/// Who asks.
+/// A simulated client.
 #[derive(Debug, Default)]
 pub(super) struct Client {
-    /// What it waits for.
+    /// The pending request.
     pub open: Option<Open>,
 }
 
-/// A request under way.
+/// A request in flight.
 #[derive(Debug)]
 pub(super) struct Open {
     pub number: u64,
     /// The request's id.
     pub id: u64,
-    /// What is written, to be proposed again.
+    /// The write, kept for a retry.
     pub write: Option<Box<InternalRaftRequest>>,
     pub known_before: u64,
     pub read: Option<RangeRequest>,
-    /// What it renews.
+    /// Set if the request is a renewal.
     pub renewal: Option<Renewing>,
 }
 
-/// A renewal under way.
+/// A renewal in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Renewing {
     pub lease: i64,
-    /// Whether it had ended when the member last set out to prove that it leads.
+    /// Whether the lease was revoked when the latest read round started.
     pub had_ended: bool,
-    /// When that was, and what the member's steady clock showed.
+    /// The start of that round, in simulated time and on the member's monotonic clock.
     pub asked: (Micros, Micros),
 }
 
-/// After this a client gives up, not knowing what came of its request.
+/// The default request timeout of clients. The outcome of a timed-out request is unknown.
 pub(super) const PATIENCE: Micros = 5 * SECOND;

@@ -24,7 +24,7 @@ impl World {
         }
         self.record.counts.asked += 1;
         let number = self.record.counts.asked;
-        // The newest, or some of those before them, which may have ended.
+        // Use the newest leases, or older ones that may have expired.
         let older = if self.chances.load.bool() { 0 } else { self.chances.load.usize(..60) };
         let mut leases: Vec<i64> = self.record.leases.keys().rev().skip(older).take(4).copied().collect();
         if !self.leases.is_empty() {
@@ -35,7 +35,7 @@ impl World {
         let Some(member) = self.slots[slot].alive.as_mut() else { return self.at(again, Event::Ask(client)) };
         let view = member.view();
         if corruption::concerns(view.alarms(), id_here) {
-            // As the edge does (`etcd/src/rpc/admission.rs`).
+            // The edge rejects requests on a corrupt member.
             self.record.counts.refused_as_corrupt += 1;
             return self.at(again, Event::Ask(client));
         }
@@ -66,7 +66,7 @@ impl World {
                     self.record.counts.answered += 1;
                     return self.at(again, Event::Ask(client));
                 }
-                // As in `etcd/src/handle/lease.rs`: a read round proves that this member still leads.
+                // A read round confirms that this member is still the leader.
                 member.prove_that_it_leads(id);
                 let had_ended = self.record.ended.contains(&lease);
                 renewal = Some(Renewing { lease, had_ended, asked: (self.now, steady) });
@@ -96,14 +96,14 @@ impl World {
         self.at(self.now + 1, Event::Ask(client));
     }
 
-    /// A mutant's: the same again under another id, and the answer counts for the first.
+    /// For a mutant: retries a write under a new id, and attributes the response to the first attempt.
     fn ask_again(&mut self, client: usize, open: Open) {
         let slot = self.chances.load.usize(..self.slots.len());
         let Some(member) = self.slots[slot].alive.as_mut() else {
             return self.at(self.now + 1, Event::Ask(client));
         };
         let id = member.ids.next_id();
-        let write = open.write.clone().expect("only writes are asked again");
+        let write = open.write.clone().expect("only writes are retried");
         if write.lease_revoke.is_some() {
             self.record.revocations.insert(id);
         }
@@ -138,7 +138,7 @@ impl World {
         let Some(open) = self.close(slot, id) else { return };
         let Some(request) = open.read else { return };
         let header = self.header(slot);
-        let member = self.slots[slot].alive.as_ref().expect("who answers lives");
+        let member = self.slots[slot].alive.as_ref().expect("the responding member is running");
         let view = member.view();
         let outcome = match view.range(&request) {
             Ok(reply) => Ok(reply.encode(&header).into()),
@@ -154,21 +154,21 @@ impl World {
         self.record.reads.push(Read { request, known_before, applied, header, outcome });
     }
 
-    /// What the edge puts in front of an answer; the revision is the answer's own.
+    /// Returns the header that the edge adds. The response supplies the revision.
     fn header(&self, slot: usize) -> Header {
         let raft_term = self.slots[slot].alive.as_ref().map_or(0, |member| member.core.status().term);
         Header { cluster_id: CLUSTER, member_id: self.slots[slot].id, revision: 0, raft_term }
     }
 
-    pub(super) fn turned_back(&mut self, slot: usize, id: u64) {
+    pub(super) fn reject(&mut self, slot: usize, id: u64) {
         self.changes.answered(slot, id, false);
         if let Some(member) = self.slots[slot].alive.as_mut()
-            && member.leases.turned_back(id)
+            && member.leases.reject(id)
         {
             check::ends::not_proposed(&mut self.record.ends, id);
             return;
         }
-        // The client is told to try again; what it asked may not happen.
+        // The request fails, and the client continues with its next one.
         if let Some(client) = self.pending.remove(&(slot, id)) {
             self.clients[client].open = None;
             let again = self.now + 1 + self.chances.load.u64(..self.client_rest);
@@ -176,9 +176,9 @@ impl World {
         }
     }
 
-    /// A later leader has taken over. What was proposed before and still has no answer is proposed again under its own id, as
-    /// in `etcd/src/handle.rs`.
-    pub(super) fn overtaken(&mut self, slot: usize, id: u64) {
+    /// Retries a superseded proposal under the same id, if it has no response yet
+    /// (`docs/decisions/010-lost-leaders.md`).
+    pub(super) fn retry_superseded(&mut self, slot: usize, id: u64) {
         let open = self.pending.get(&(slot, id)).and_then(|client| self.clients[*client].open.as_ref());
         let write = open.filter(|open| open.id == id).and_then(|open| open.write.clone());
         if let (Some(write), Some(member)) = (write, self.slots[slot].alive.as_mut()) {
@@ -188,20 +188,20 @@ impl World {
         }
     }
 
-    /// Who waits for a renewal.
+    /// Returns a pending renewal.
     pub(super) fn renewing(&mut self, slot: usize, id: u64) -> Option<&mut Renewing> {
         let client = *self.pending.get(&(slot, id))?;
         self.clients[client].open.as_mut()?.renewal.as_mut()
     }
 
-    /// Ends a request that has an answer; the client asks again soon.
+    /// Completes a request and schedules the client's next one.
     pub(super) fn close(&mut self, slot: usize, id: u64) -> Option<Open> {
         let client = self.pending.get(&(slot, id)).copied()?;
         let place = &self.slots[slot];
         if place.clients_cut.strikes(&mut self.ledger, self.now)
             | place.answers_lost.strikes(&mut self.ledger, self.now)
         {
-            // The answer is lost; the client gives up by and by. The member has nothing more to do for it.
+            // The response is lost, and the client will time out. The member must not retry the write.
             if let Some(open) = &mut self.clients[client].open {
                 open.write = None;
             }

@@ -1,4 +1,4 @@
-//! Comparing hash chains, as `etcd/src/run/chain_loop.rs` does between processes.
+//! Collects the hash chains of reachable peers and executes the effects of the chain driver.
 
 use super::{Event, World};
 use crate::time::Micros;
@@ -8,7 +8,7 @@ use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::collections::BTreeMap;
 use store::AlarmKind;
 
-/// From one comparison of a member to its next.
+/// The interval between a member's comparisons.
 const EVERY: Micros = limits::CHAIN_CHECK_INTERVAL_MS * 1_000;
 
 impl World {
@@ -30,7 +30,7 @@ impl World {
             member.chains.compare(&member.view(), member.core.status().leader, reports);
         }
         self.at(self.now + EVERY, Event::Compare(slot, life));
-        // Without a mutant nobody ever differs, and a false alarm would stop a whole cluster.
+        // Without a mutant no member diverges, and a false alarm would stop the whole cluster.
         let may_differ = self.habits.mutant.is_some() || self.chains_unwatched;
         while let Some(member) = self.life(slot, life)
             && let Some(effect) = member.chains.next_effect(member.view().alarms())
@@ -44,13 +44,14 @@ impl World {
         }
     }
 
-    /// Raises the CORRUPT alarm that names nobody in particular, or takes it back.
+    /// Raises or clears the CORRUPT alarm for member 0.
     pub fn alarm_of_nobody(&mut self, slot: usize, on: bool) {
         let alarm = AlarmRequest { action: if on { 1 } else { 2 }, member_id: 0, alarm: AlarmKind::CORRUPT.0 };
         self.propose(slot, InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() });
     }
 
-    /// Members alone look after their chains from now on, and one of them puts another byte into the next value it applies.
+    /// Makes a member corrupt the next value that it applies. Disables the chain checker, so that the members must
+    /// detect this.
     pub fn corrupt_next(&mut self, slot: usize) {
         self.chains_unwatched = true;
         if let Some(member) = self.slots[slot].alive.as_mut() {
@@ -58,7 +59,7 @@ impl World {
         }
     }
 
-    /// Whose CORRUPT alarms a member knows, by place; `None` stands for nobody in particular.
+    /// Returns the slots in a member's CORRUPT alarms. `None` stands for member 0.
     pub fn named_corrupt(&self, slot: usize) -> Vec<Option<usize>> {
         let Some(member) = &self.slots[slot].alive else { return Vec::new() };
         let place = |id: u64| self.slots.iter().position(|slot| slot.id == id);

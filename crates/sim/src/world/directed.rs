@@ -1,4 +1,4 @@
-//! A world whose story is told from outside: for scenarios.
+//! The methods with which scenarios control a simulation.
 
 use super::{Outcome, Settings, World};
 use crate::chance::Chances;
@@ -13,20 +13,19 @@ use crate::time::Micros;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 
 impl World {
-    /// A cluster of so many members in fair weather, without faults but those
-    /// that [`World::befall`] it.
+    /// Creates a cluster of `count` members on a reliable network. Faults come only from [`World::befall`].
     pub fn directed(story: Story, count: usize) -> World {
         let settings = Settings { mutant: story.mutant, ..Settings::of(story.seed) };
         World::with(settings, Chances::new(story.seed), count, Weather::fair(), Plan::none())
     }
 
-    /// Lets so much time pass.
+    /// Runs the simulation for `time`.
     pub fn go_on(&mut self, time: Micros) {
         self.storm_ends = self.now + time;
         self.storm();
     }
 
-    /// The member that leads in the highest term, by its place.
+    /// Returns the slot of the leader with the highest term.
     pub fn leader(&self) -> Option<usize> {
         let leads = |place: &usize| {
             let status = self.slots[*place].alive.as_ref()?.core.status();
@@ -35,48 +34,48 @@ impl World {
         (0..self.slots.len()).filter(|place| leads(place).is_some()).max_by_key(leads)
     }
 
-    /// What has been done so far.
+    /// Returns the statistics so far.
     pub fn counts(&self) -> Counts {
         self.record.counts
     }
 
-    /// What clients ask from now on, how fast, and of whom (`None`: of anyone).
+    /// Sets the request mix, the longest pause between requests, and the target slot (`None` for a random one).
     pub fn clients_ask(&mut self, mix: Mix, rest: Micros, at: Option<usize>) {
         (self.mix, self.client_rest, self.clients_at) = (mix, rest, at);
     }
 
-    /// How long clients wait for an answer from now on.
+    /// Sets the request timeout of clients.
     pub fn clients_wait(&mut self, patience: Micros) {
         self.patience = patience;
     }
 
-    /// Where watches connect from now on.
+    /// Sets the slot that watches connect to.
     pub fn watches_connect(&mut self, at: Option<usize>) {
         self.watches_at = at;
     }
 
-    /// Asks a member for a lease of this id.
+    /// Requests a lease with this id from a member.
     pub fn grant(&mut self, slot: usize, lease: i64, ttl: i64) {
         let grant = LeaseGrantRequest { id: lease, ttl };
         self.propose(slot, InternalRaftRequest { lease_grant: Some(grant), ..InternalRaftRequest::default() });
     }
 
-    /// The leases that clients ask about from now on.
+    /// Sets the leases that clients use.
     pub fn clients_know(&mut self, leases: impl Iterator<Item = i64>) {
         self.leases = leases.collect();
     }
 
-    /// Whether some member has applied the end of a lease.
+    /// Whether any member has applied the revocation of a lease.
     pub fn has_ended(&self, lease: i64) -> bool {
         self.record.ended.contains(&lease)
     }
 
-    /// Watches take up to so long to read a response.
+    /// Sets the longest time that watchers take to read a response.
     pub fn watches_are_slow(&mut self, slow: Micros) {
         self.watchers.iter_mut().for_each(|watcher| watcher.slow = slow);
     }
 
-    /// The disk of a member is lost, whether the others can spare it or not.
+    /// Destroys a member's disk, even if the cluster cannot tolerate the loss.
     pub fn lose_disk(&mut self, slot: usize) {
         let by = self.ledger.begin(crate::faults::DISK_LOST);
         self.slots[slot].rotten = Some(by);
@@ -87,38 +86,38 @@ impl World {
         }
     }
 
-    /// The last entry that anybody knows to be committed.
+    /// Returns the highest committed index.
     pub fn committed(&self) -> u64 {
         self.record.committed.last_key_value().map_or(0, |(&index, _)| index)
     }
 
-    /// Ends here, and checks what was said. For a cluster that has lost too much to come to rest.
+    /// Ends the run without quiescing and checks the responses. Use it for a cluster that cannot recover.
     ///
     /// # Panics
-    /// When something false was said.
+    /// If a response was wrong.
     pub fn end(self) -> Outcome {
         check::said(&self.record);
         self.outcome()
     }
 
-    /// What the network is like from now on.
+    /// Sets the network profile.
     pub fn weather_is(&mut self, weather: Weather) {
         self.net.weather = weather;
     }
 
-    /// Who stops is back within a twentieth of a second.
+    /// Makes members restart after 50 ms.
     pub fn restarts_are_quick(&mut self) {
         self.quick_restarts = true;
     }
 
-    /// How members keep house.
+    /// Returns the tuning of the members.
     pub fn habits(&self) -> Habits {
         self.habits
     }
 
-    /// How members keep house from their next life on.
+    /// Sets the tuning that members use from their next start.
     pub fn keep_house(&mut self, habits: Habits) {
-        // What is broken stays so.
+        // The mutant stays active.
         self.habits = Habits { mutant: self.habits.mutant, ..habits };
     }
 }

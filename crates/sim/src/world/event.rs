@@ -5,39 +5,39 @@ use crate::member::Image;
 use raft::Message;
 use std::rc::Rc;
 
-/// What may happen.
+/// A scheduled event. Events for a process start with its slot and incarnation.
 pub(super) enum Event {
     Tick(usize, u32),
     Log(usize, u32),
     Store(usize, u32),
-    /// The disk has synced what a life of a member's Store has begun to sync.
+    /// A sync of the revision log completes.
     Sync(usize, u32),
     Deliver(usize, Box<Message>, Option<Rc<Image>>),
-    /// A life of a member hears that its snapshot for another has arrived, and which; or that none was made.
+    /// The sender learns the number of the snapshot that a peer has stored, or `None` if the transfer failed.
     SnapshotSent(usize, u32, u64, Option<u64>),
     Restart(usize),
     Ask(usize),
     GiveUp(usize, u64),
     Connect(usize),
-    /// A client looks at its watches.
+    /// A client requests progress or recreates a watch.
     Look(usize),
-    /// A stream of a life of a member has read a response of so many bytes.
+    /// A stream has read a response of this many bytes.
     Credit(usize, u32, u64, usize),
     Fault,
-    /// One of this kind goes wrong too.
+    /// A follow-up fault of this kind is injected.
     FaultOf(usize),
-    /// The operator looks at who belongs to the cluster.
+    /// The operator checks the membership.
     Operate,
-    /// A life of a member compares its hash chain with its neighbours'.
+    /// A member compares its hash chain with those of its peers.
     Compare(usize, u32),
-    /// A link between two members changes, so many times more.
+    /// A link goes down or up, with this many changes left.
     Flap(usize, usize, u32, TroubleId),
-    /// A full disk has room again.
+    /// A full disk has free space again.
     Room(usize, u32),
 }
 
 impl Event {
-    /// Whose process this needs.
+    /// Returns the slot whose process handles this event.
     pub fn concerns(&self) -> Option<usize> {
         match self {
             Event::Tick(slot, _)

@@ -1,9 +1,9 @@
-//! What a disk does wrong: several things at once, each of them the doing of a fault, which counts when the disk has done it.
+//! Disk faults. Several can be active at once. Each counts as effective once it has affected an operation.
 
 use crate::ledger::TroubleId;
 use disk::{SimFaults, SimStats};
 
-/// One thing that a disk does wrong.
+/// One failure mode of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Harm {
     /// Power is lost during the operation with this number.
@@ -12,19 +12,19 @@ pub(super) enum Harm {
     FailsToWrite,
     /// Reads fail.
     FailsToRead,
-    /// There is no room.
+    /// The disk is full.
     Full,
-    /// Bits turn in what is written.
+    /// Bits flip in written data.
     Flips,
-    /// Writes land elsewhere.
+    /// Writes go to wrong offsets.
     Misplaces,
-    /// Sectors are read as they once were.
+    /// Reads return stale sectors.
     ReadsStale,
-    /// Reads bring what lies elsewhere.
+    /// Reads return data from wrong offsets.
     ReadsElsewhere,
 }
 
-/// What a disk does wrong now: each harm once, whose doing it is, and how often it had been done when that was last looked at.
+/// The active failure modes of a disk, each with its fault and its number of occurrences at the last check.
 #[derive(Debug, Default)]
 pub(super) struct Harms(pub Vec<(Harm, TroubleId, u64)>);
 
@@ -33,10 +33,10 @@ impl Harm {
         std::mem::discriminant(&self) == std::mem::discriminant(&other)
     }
 
-    /// How often a disk has done this.
+    /// Returns how often this failure has occurred on a disk.
     pub fn done(self, stats: &SimStats) -> u64 {
         match self {
-            // Whose disk that was is known when the process ends.
+            // A power loss is recorded when the process exits.
             Harm::Dies(_) => 0,
             Harm::FailsToWrite => stats.write_errors + stats.sync_errors,
             Harm::FailsToRead => stats.read_errors,

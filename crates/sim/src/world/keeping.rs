@@ -1,4 +1,4 @@
-//! What the lease drivers of members propose, and the renewals that wait for that.
+//! Submits the proposals of the lease drivers and completes renewals.
 
 use super::World;
 use crate::check;
@@ -7,11 +7,11 @@ use crate::mutant::Mutant;
 use crate::time::{ELECTION_TICKS, ELECTION_TIMEOUT, Micros};
 use member::keeper::driver::Proposed;
 
-/// The same by the slowest clock: no renewal is answered whose proof is older.
+/// An election timeout on the slowest clock. A renewal with an older read round must not be confirmed.
 const PROOF_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MOST;
 
 impl World {
-    /// Proposes what the lease driver of a member wants.
+    /// Submits the proposals of a member's lease driver.
     pub(super) fn propose_for_leases(&mut self, slot: usize) {
         let (now, leader) = (self.now, self.slots[slot].id);
         let steady = self.slots[slot].steady(now);
@@ -30,16 +30,16 @@ impl World {
         }
     }
 
-    /// A member that has proved that it leads renews a lease for a client.
+    /// Renews a lease on a member that has confirmed its leadership.
     pub(super) fn renew(&mut self, slot: usize, request: u64, lease: i64) {
         let steady = self.slots[slot].steady(self.now);
         let Some(member) = self.slots[slot].alive.as_mut() else { return };
         member.leases.keep_alive(request, lease, steady);
-        // What that makes Core say is handed on with the next that it is told.
+        // Any resulting outputs of Core are dispatched after its next input.
         self.tell_renewals(slot);
     }
 
-    /// Answers renewals that have come to an end.
+    /// Responds to completed renewals.
     pub(super) fn tell_renewals(&mut self, slot: usize) {
         self.propose_for_leases(slot);
         let (now, steady) = (self.now, self.slots[slot].steady(self.now));
@@ -51,14 +51,14 @@ impl World {
             let had_ended = self.record.ended.contains(&lease);
             let Some(renewing) = self.renewing(slot, request) else { continue };
             if steady - renewing.asked.1 > ELECTION_TIMEOUT && !counts_old_proofs {
-                // As in `etcd/src/handle/lease.rs`: it may have stood still since it was proven to lead.
+                // The process may have been suspended since the read round (`docs/decisions/007-renewals.md`).
                 (renewing.had_ended, renewing.asked) = (had_ended, (now, steady));
-                let member = self.slots[slot].alive.as_mut().expect("who has renewed it lives");
+                let member = self.slots[slot].alive.as_mut().expect("the member is running");
                 member.prove_that_it_leads(request);
                 continue;
             }
             let Some(open) = self.close(slot, request) else { continue };
-            let renewing = open.renewal.expect("only renewals are answered so");
+            let renewing = open.renewal.expect("the request is a renewal");
             let by_clock =
                 if self.slots[slot].stood_still_since(renewing.asked.0) { 0 } else { now - PROOF_AGE_MAX.min(now) };
             let since = renewing.asked.0.max(by_clock);
@@ -68,7 +68,7 @@ impl World {
             }
         }
         for request in refused {
-            self.turned_back(slot, request);
+            self.reject(slot, request);
         }
     }
 }

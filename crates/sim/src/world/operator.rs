@@ -13,7 +13,7 @@ use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use store::AlarmKind;
 
-/// How often the operator looks.
+/// The interval at which the operator checks the membership.
 const LOOK: Micros = SECOND / 2;
 
 /// Entries that a learner may be behind when it is promoted.
@@ -24,7 +24,7 @@ impl World {
         self.at(self.now + LOOK, Event::Operate);
         let Some(leader) = self.leader() else { return };
         let Some((kind, id, promote)) = self.next_change(leader) else { return };
-        let member = self.slots[leader].alive.as_mut().expect("a leader lives");
+        let member = self.slots[leader].alive.as_mut().expect("the leader is running");
         let learner = kind == ConfChangeType::ConfChangeAddLearnerNode;
         let context = match kind {
             ConfChangeType::ConfChangeRemoveNode => String::new(),
@@ -40,7 +40,7 @@ impl World {
         self.settle(leader);
     }
 
-    /// What is to change next in the roster that a leader knows.
+    /// Returns the next change that the leader's roster needs.
     pub(super) fn next_change(&self, leader: usize) -> Option<(ConfChangeType, u64, bool)> {
         let member = self.slots[leader].alive.as_ref()?;
         let view = member.view();
@@ -57,7 +57,7 @@ impl World {
             return due.then_some((ConfChangeType::ConfChangeAddNode, promoted.id, true));
         }
         let new = self.slots.iter().find(|slot| roster.get(slot.id).is_none())?;
-        // A cluster has one learner at most: beside one that stays, others join as voters.
+        // A cluster has at most one learner. If it has a permanent one, other members join as voters.
         let room = self.slots.iter().filter(learns).count() == 0;
         let kind = match room {
             true => ConfChangeType::ConfChangeAddLearnerNode,
@@ -66,8 +66,8 @@ impl World {
         Some((kind, new.id, false))
     }
 
-    /// Whether the copies that are left without this one are enough: a member
-    /// may go only while all are as the operator wants them. Beyond that nobody asks.
+    /// Whether the cluster tolerates the loss of this member's disk. All disks must be intact and the membership
+    /// complete. Runs beyond the fault model skip this check.
     pub(super) fn can_spare(&self, slot: usize) -> bool {
         if self.beyond {
             return self.slots[slot].alive.is_some();
@@ -87,7 +87,7 @@ impl World {
         whole && settled && voters >= 3 && self.slots[slot].alive.is_some()
     }
 
-    /// A new member with an empty disk takes a place.
+    /// Puts a new member with an empty disk into a slot.
     pub(super) fn replace(&mut self, slot: usize) {
         let id = self.chances.births.u64(1..=u64::MAX);
         let disk = SimDisk::new(self.chances.births.u64(..), SimFaults::default());
@@ -100,7 +100,7 @@ impl World {
         self.record.counts.replaced += 1;
     }
 
-    /// Raises the NOSPACE alarm of a member, or takes it back.
+    /// Raises or clears the NOSPACE alarm of a member.
     pub(super) fn alarm(&mut self, slot: usize, on: bool, by: TroubleId) {
         let member_id = self.slots[slot].id;
         let changes = self.slots[slot].alive.as_ref().is_some_and(|member| {
@@ -113,7 +113,7 @@ impl World {
         }
     }
 
-    /// A link comes or goes, and so on.
+    /// Takes a link down or up, and schedules the next change.
     pub(super) fn flap(&mut self, from: usize, to: usize, left: u32, by: TroubleId) {
         if self.calm || left == 0 {
             self.net.join(from, to);
@@ -130,8 +130,7 @@ impl World {
         self.at(self.now + wait, Event::Flap(from, to, left - 1, by));
     }
 
-    /// Connections between two members break in the middle of a message: what
-    /// has been sent and has not come does not come.
+    /// Resets the connections between two members. Messages in flight are lost.
     pub(super) fn reset(&mut self, from: usize, to: usize, by: TroubleId) {
         let ids = (self.slots[from].id, self.slots[to].id);
         let torn = self.habits.mutant == Some(Mutant::TornMessages);

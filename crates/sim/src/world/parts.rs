@@ -1,4 +1,4 @@
-//! What the parts of a member do when it is their turn, and how what they give out is handed on.
+//! Runs the components of a member and dispatches their outputs.
 
 use super::{Event, World};
 use crate::chance::between;
@@ -14,7 +14,7 @@ use raft::{Append, Message, MessageKind};
 use std::rc::Rc;
 use std::vec::Drain;
 
-/// What the answer to a snapshot takes.
+/// The delay of the response to a snapshot.
 const ANSWER: Micros = 1_000;
 
 impl World {
@@ -125,7 +125,7 @@ impl World {
         self.settle(slot);
     }
 
-    /// A sync that Store has asked for is done.
+    /// Completes a sync of the revision log.
     pub(super) fn work_sync(&mut self, slot: usize, life: u32) {
         let Some(member) = self.life(slot, life) else { return };
         member.sync_busy = false;
@@ -137,11 +137,11 @@ impl World {
 
     pub(super) fn deliver(&mut self, slot: usize, mut message: Message, image: Option<Rc<Image>>) {
         if message.to != self.slots[slot].id {
-            return; // For the member that had this place before.
+            return; // The message is for a previous member in this slot.
         }
         if let (Some(image), Some(snapshot)) = (&image, &message.snapshot) {
             if !self.calm && self.plan.strikes_snapshots(&mut self.chances.faults) {
-                // The most delicate moment of a member's life.
+                // Installing a snapshot is the riskiest time for a power loss.
                 let operations = self.chances.faults.u64(1..40);
                 self.befall(Fault::PowerLossSoon(slot, operations));
             }
@@ -152,7 +152,7 @@ impl World {
                 if self.slots[slot].disk.is_dead() {
                     return self.failed(slot, &error.to_string());
                 }
-                // As between processes: its sender hears that it was not stored, whatever the reason, and nobody ends of that.
+                // A failure to store a snapshot is not fatal. The sender is notified.
                 return self.at(told, Event::SnapshotSent(sender, life, message.to, None));
             }
             self.at(told, Event::SnapshotSent(sender, life, message.to, Some(image.number)));
@@ -182,9 +182,9 @@ impl World {
         self.settle(slot);
     }
 
-    /// Hands on what a member's parts have ready.
+    /// Dispatches the ready outputs of a member's components.
     pub(super) fn settle(&mut self, slot: usize) {
-        // Once: of what is handed on only a renewal can give a member more to say, and that has time until its next tick.
+        // One pass is enough. Only a renewal can cause more outputs, and these can wait for the next tick.
         let steady = self.slots[slot].steady(self.now);
         if let Some(member) = self.slots[slot].alive.as_mut() {
             let mut outputs = Outputs::default();
@@ -196,7 +196,7 @@ impl World {
                 self.trace.note(self.now, [2, slot as u64, term], || format!("m{slot} leads term {term}"));
                 self.record.leads(term, id);
             }
-            // All of it, or up to where the member dies.
+            // The member may crash at any of the outputs.
             outputs.hand_on(&mut Hands { world: self, slot });
         }
         if let Some(member) = &self.slots[slot].alive {
@@ -207,7 +207,7 @@ impl World {
         self.tell_watchers(slot);
     }
 
-    /// A command at a member, if it runs, for whose answer nobody waits; its id.
+    /// Proposes a request without a waiting client, if the member is running. Returns the request id.
     pub(super) fn propose(&mut self, slot: usize, request: InternalRaftRequest) -> Option<u64> {
         let member = self.slots[slot].alive.as_mut()?;
         let id = member.ids.next_id();
@@ -216,7 +216,7 @@ impl World {
         Some(id)
     }
 
-    /// Log, Store and the disk beside it take up what waits for them.
+    /// Schedules the queued log writes, Store jobs and syncs.
     fn begin_work(&mut self, slot: usize) {
         let place = &mut self.slots[slot];
         let Some(member) = place.alive.as_mut() else { return };
@@ -250,7 +250,7 @@ impl World {
     }
 }
 
-/// Gives what Core gives out to the other parts of its member, and to the network.
+/// Passes Core's outputs to the other components and to the network.
 struct Hands<'a> {
     world: &'a mut World,
     slot: usize,
@@ -262,7 +262,7 @@ impl Hands<'_> {
         self.world.slots[self.slot].alive.as_deref_mut()
     }
 
-    /// Whether the member lives, and does not die at this output.
+    /// Whether the member is running and does not crash at this output.
     fn goes_on(&mut self) -> bool {
         self.member().is_some() && !self.world.dies_at_output(self.slot)
     }
@@ -324,17 +324,17 @@ impl Executor for Hands<'_> {
         let Some(member) = self.member() else { return };
         let is_bounded = why == TurnedBack::TooMany && member.core.status().leader == 0;
         self.world.record.counts.met.held += u64::from(is_bounded);
-        self.world.turned_back(self.slot, id);
+        self.world.reject(self.slot, id);
     }
 
     fn overtaken(&mut self, id: u64) {
         if self.member().is_some() {
-            self.world.overtaken(self.slot, id);
+            self.world.retry_superseded(self.slot, id);
         }
     }
 
     fn strange(&mut self, strange: Strange) {
-        // There are no strangers here: a member that contradicts another is wrong.
-        panic!("m{} hears what cannot be: {strange:?}", self.slot);
+        // All simulated members are correct, so an invalid message is a bug.
+        panic!("m{} received an invalid message: {strange:?}", self.slot);
     }
 }

@@ -2,31 +2,31 @@
 
 use std::collections::BTreeSet;
 
-/// Changes that operators wait for, and how those before them ended.
+/// The pending membership changes, and counts of the completed ones.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
-    /// The member that was asked, and the request.
+    /// The slot and request id of each pending change.
     pub open: BTreeSet<(usize, u64)>,
     pub accepted: u64,
     pub refused: u64,
-    /// A mutant's: whether the one before was dropped.
+    /// For a mutant: whether the previous change was dropped.
     has_dropped: bool,
 }
 
 impl Changes {
-    /// A member answers, if it is a change that it was asked for.
+    /// Records a response, if it belongs to a pending change.
     pub fn answered(&mut self, slot: usize, id: u64, is_accepted: bool) {
         if self.open.remove(&(slot, id)) {
             *if is_accepted { &mut self.accepted } else { &mut self.refused } += 1;
         }
     }
 
-    /// A member's process ends, and its connections with it.
+    /// Drops the pending changes of a member that has exited.
     pub fn hang_up(&mut self, slot: usize) {
         self.open.retain(|(asked, _)| *asked != slot);
     }
 
-    /// A mutant's: whether a change that comes to a leader now is dropped. It is every second one, while others are under way.
+    /// For a mutant: whether to drop the next change. Every second concurrent change is dropped.
     pub fn drops_next(&mut self) -> bool {
         self.has_dropped = self.open.len() > 1 && !self.has_dropped;
         self.has_dropped

@@ -1,11 +1,11 @@
-//! What happens next: by time, and at the same time in the order in which it was put in.
+//! The event queue, ordered by time and then by insertion.
 
 use super::Event;
 use crate::time::Micros;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// All that is going to happen.
+/// The scheduled events.
 #[derive(Default)]
 pub(super) struct Queue {
     waiting: BinaryHeap<Next>,
@@ -24,7 +24,7 @@ impl Queue {
         self.waiting.push(Next { at, number: self.number, event });
     }
 
-    /// The next that happens before `end`.
+    /// Removes the next event if it is due before `end`.
     pub fn pop_before(&mut self, end: Micros) -> Option<(Micros, Event)> {
         let next = self.waiting.peek()?;
         if next.at >= end {
@@ -33,7 +33,7 @@ impl Queue {
         self.waiting.pop().map(|next| (next.at, next.event))
     }
 
-    /// What does not stay never happens.
+    /// Cancels the events for which `stays` returns false.
     pub fn retain(&mut self, mut stays: impl FnMut(&mut Event) -> bool) {
         let mut waiting = std::mem::take(&mut self.waiting).into_vec();
         waiting.retain_mut(|next| stays(&mut next.event));
@@ -41,7 +41,7 @@ impl Queue {
     }
 }
 
-/// The greatest is the first that happens.
+/// The earliest event compares greatest, because the heap is a max-heap.
 impl Ord for Next {
     fn cmp(&self, other: &Next) -> Ordering {
         (other.at, other.number).cmp(&(self.at, self.number))

@@ -1,4 +1,4 @@
-//! The end of a run: the faults end, the cluster comes to rest, and all that was promised is checked.
+//! The end of a run: the faults stop, the cluster quiesces, and the checkers run.
 
 use super::client_state::Client;
 use super::slot::Slot;
@@ -11,22 +11,22 @@ use crate::time::{Micros, SECOND};
 use disk::SimDisk;
 use std::collections::BTreeSet;
 
-/// After the last of the faults has ended the cluster must come to rest within this.
+/// The cluster must quiesce within this time after the last fault.
 const REST: Micros = 90 * SECOND;
 
 impl World {
-    /// Ends the faults, waits for rest, and checks all that was promised.
+    /// Ends the faults, waits until the cluster is quiescent, and runs all checkers.
     ///
     /// # Panics
-    /// When a promise was broken.
+    /// If a guarantee is violated.
     pub fn finish(self) -> Outcome {
         self.finish_noting(|| {})
     }
 
-    /// [`World::finish`], and a word in between: all is at rest, and nothing has been checked yet.
+    /// Like [`World::finish`], and calls `at_rest` between quiescing and checking.
     ///
     /// # Panics
-    /// When a promise was broken.
+    /// If a guarantee is violated.
     pub fn finish_noting(mut self, at_rest: impl FnOnce()) -> Outcome {
         self.rest();
         at_rest();
@@ -45,7 +45,7 @@ impl World {
         }
         if let Some((&index, link)) = self.record.links.last_key_value() {
             let said = [12, index, link.keys ^ link.rest.rotate_left(32)];
-            self.trace.note(self.now, said, || format!("the hash chain comes to {link:?} after index {index}"));
+            self.trace.note(self.now, said, || format!("the hash chain is {link:?} after index {index}"));
         }
         let kinds = self.ledger.kinds();
         self.record.counts.faults = kinds.all_struck();
@@ -63,8 +63,7 @@ impl World {
         }
     }
 
-    /// No more faults, no more load: everything that was begun must end, and
-    /// all members must come to the same state.
+    /// Stops faults and load. All requests must complete, and all members must converge.
     fn rest(&mut self) {
         self.calm = true;
         self.net = Net::new(Weather::fair());
@@ -96,14 +95,14 @@ impl World {
         let states: Vec<String> = self.slots.iter().map(|slot| slot.describe()).collect();
         let open: Vec<&Client> = self.clients.iter().filter(|client| client.open.is_some()).collect();
         panic!(
-            "the last fault ended {} s ago and the cluster has not come to rest: {states:#?}; open requests {open:?}; leases {leases:?}; watchers {:?}",
+            "the last fault ended {} s ago and the cluster has not quiesced: {states:#?}; open requests {open:?}; leases {leases:?}; watchers {:?}",
             REST / SECOND,
             self.watchers
         );
     }
 
-    /// When every process and every disk that stands still has gone on. Pauses are not cut short: the ticks of a member that
-    /// are put off until then would be missing, while it gets messages.
+    /// Returns the time at which all pauses and disk stalls are over. Pauses are not shortened, because the member
+    /// would then receive messages while its ticks are still postponed.
     pub(super) fn pauses_end(&self) -> Micros {
         let stands = |place: &Slot| place.paused.until.max(place.stalled.until);
         self.slots.iter().map(stands).fold(self.now, Micros::max)
@@ -114,14 +113,14 @@ impl World {
         for slot in &self.slots {
             let Some(member) = &slot.alive else { return false };
             let status = member.core.status();
-            // Nobody renews any more: every lease must end.
+            // Renewals have stopped, so every lease must expire.
             if status.leader == 0 || status.applied != status.commit || member.present().leases().next().is_some() {
                 return false;
             }
             applied.insert(status.applied);
         }
         let revision = self.slots[0].alive.as_ref().map_or(0, |member| member.present().revision());
-        // A member that is alone, and has not written what it begins its term with, knows of less than it once answered for.
+        // A restarted single member can have an outdated commit index until it writes the first entry of its term.
         applied.first() == Some(&self.committed())
             && applied.len() == 1
             && self.leader().is_some_and(|leader| self.next_change(leader).is_none())
@@ -129,7 +128,7 @@ impl World {
             && self.watchers.iter().all(|watcher| watcher.has_seen(revision))
     }
 
-    /// The last moment of every member.
+    /// Returns the current View of every running member.
     pub(super) fn views(&self) -> Vec<store::View<SimDisk>> {
         self.slots.iter().filter_map(|slot| slot.alive.as_ref()).map(|member| member.present()).collect()
     }

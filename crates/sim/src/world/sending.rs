@@ -1,4 +1,4 @@
-//! Messages and snapshots on their way from one member to another.
+//! Sends messages and snapshots between members.
 
 use super::{Event, World};
 use crate::check;
@@ -28,8 +28,7 @@ impl World {
         }
         let mut arrivals = self.net.arrivals(&mut self.chances.net, &mut self.ledger, self.now, from, to);
         if message.kind == MessageKind::Prop {
-            // A stream delivers at most once, and nobody sends a proposal
-            // again: twice in the log would be twice carried out.
+            // Streams deliver at most once, and proposals are never resent. A duplicate would be applied twice.
             arrivals.truncate(1);
         }
         let mut image = None;
@@ -47,11 +46,11 @@ impl World {
         self.at(self.now + last, Event::Deliver(to, Box::new(message), image));
     }
 
-    /// A snapshot for a message that leaves now. As between processes (`etcd/src/peer/snapshot.rs`) there is one under way to a
-    /// member: while it is, another is not made, and raft is told that it was not sent.
+    /// Creates the snapshot for an outgoing message. At most one is in flight to each peer; a second one is reported to
+    /// raft as failed.
     fn make_snapshot(&mut self, from: usize, message: &mut Message) -> Option<Rc<Image>> {
         let life = self.slots[from].life;
-        let member = self.slots[from].alive.as_mut().expect("the sender lives");
+        let member = self.slots[from].alive.as_mut().expect("the sender is running");
         if member.under_way.get(&message.to).is_some_and(|image| image.strong_count() > 0) {
             self.at(self.now + 1, Event::SnapshotSent(from, life, message.to, None));
             return None;
@@ -75,7 +74,7 @@ impl World {
         self.images.push(Rc::downgrade(&image));
         let size = |image: Rc<Image>| image.content.bytes.len() + image.content.beside.len();
         let snapshot_bytes = self.images.iter().filter_map(Weak::upgrade).map(size).sum();
-        let member = self.slots[from].alive.as_mut().expect("the sender lives");
+        let member = self.slots[from].alive.as_mut().expect("the sender is running");
         member.under_way.insert(message.to, Rc::downgrade(&image));
         let snapshots = member.under_way.values().filter(|image| image.strong_count() > 0).count();
         let bounds = member.bounds();
@@ -84,11 +83,11 @@ impl World {
         Some(image)
     }
 
-    /// A snapshot has arrived and is stored, or was not made (`None`): its sender hears of that.
+    /// Notifies the sender that a snapshot was stored, or that the transfer failed (`None`).
     pub(super) fn snapshot_sent(&mut self, slot: usize, life: u32, to: u64, arrived: Option<u64>) {
         let Some(member) = self.life(slot, life) else { return };
         if arrived.is_some_and(|number| !member.has_arrived(to, number)) {
-            return; // The second copy of one that came twice.
+            return; // The snapshot was a duplicate.
         }
         member.core.step(Input::SnapshotSent(to, arrived.is_some()));
         self.settle(slot);

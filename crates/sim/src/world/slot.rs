@@ -1,4 +1,4 @@
-//! A member's place: its machine outlives its processes.
+//! A slot is the machine of a member. It outlives the member's processes.
 
 use super::harms::{Harm, Harms};
 use crate::ledger::{Lasting, Ledger, TroubleId};
@@ -7,46 +7,46 @@ use crate::time::{Micros, TICK};
 use disk::{SimDisk, SimFaults};
 use fastrand::Rng;
 
-/// See the file's essay.
+/// A machine with its disk, clock, process and active faults.
 pub(super) struct Slot {
     pub id: u64,
     pub disk: SimDisk,
     pub life: u32,
     pub alive: Option<Box<Member>>,
     pub paused: Lasting,
-    /// Its log takes longer.
+    /// Slows down the log.
     pub slow: Lasting,
     pub store_slow: Lasting,
-    /// By whom its disk is not to be believed any more: it is thrown away when the process ends.
+    /// The fault that corrupted the disk. The disk is discarded when the process exits.
     pub rotten: Option<TroubleId>,
-    /// It has ended on a disk that rots, or has lost it, and nobody replaces it.
+    /// The member exited on a corrupt or lost disk and is not replaced.
     pub down: bool,
-    /// Its first start in this place is a joining of the others.
+    /// The member joins an existing cluster at its first start.
     pub joins: bool,
-    /// It is meant to learn and never to vote.
+    /// The member is a permanent learner.
     pub learner: bool,
-    /// Its machine loses power when it has given its next vote.
+    /// The machine loses power after the member's next vote.
     pub dies_at_vote: Option<TroubleId>,
-    /// Its process dies after giving out so many more things.
+    /// The process crashes after this many more outputs.
     pub outputs_left: Option<(u32, TroubleId)>,
     pub stalled: Lasting,
     pub full: Lasting,
     pub clients_cut: Lasting,
     pub answers_lost: Lasting,
-    /// How many of its next processes end soon after their start.
+    /// The number of further starts that crash soon afterwards.
     pub crashes_left: Option<(u32, TroubleId)>,
     pub frozen: Lasting,
-    /// Its clock runs this much faster or slower, and by what.
+    /// The length of a tick on this machine, and the fault that set it.
     pub tick: Micros,
     pub tick_by: Option<TroubleId>,
-    /// What its steady clock showed, and when that was.
+    /// A reading of the monotonic clock, and the simulated time of that reading.
     clock: (Micros, Micros),
-    /// What its disk does wrong.
+    /// The active disk faults.
     pub harms: Harms,
 }
 
 impl Slot {
-    /// A machine that is new, and has not been started yet.
+    /// Creates a machine whose member has not started yet.
     pub fn new(births: &mut Rng) -> Slot {
         Slot {
             id: births.u64(1..=u64::MAX),
@@ -75,52 +75,51 @@ impl Slot {
         }
     }
 
-    /// Its process stands still until then, or longer if it already does: what has been put off until the end of a pause is
-    /// not brought forward.
+    /// Suspends the process. An active pause is never shortened, because postponed events cannot be moved forward.
     pub fn pause(&mut self, paused: Lasting) {
         if paused.until > self.paused.until {
             self.paused = paused;
         }
     }
 
-    /// What its steady clock shows: the one that leases are counted by.
+    /// Reads the monotonic clock, which times leases.
     pub fn steady(&self, now: Micros) -> Micros {
         let (then, since) = self.clock;
         then + now.saturating_sub(since.max(self.frozen.until)) * TICK / self.tick
     }
 
-    /// Its clock goes on from what it shows, at another speed or not before a while has passed.
+    /// Changes the speed of the clock or freezes it, without a jump in its reading.
     pub fn set_clock(&mut self, now: Micros, tick: Micros, frozen: Lasting) {
         self.clock = (self.steady(now), now);
         (self.tick, self.frozen) = (tick, frozen);
     }
 
-    /// Whether its clock has stood still at some moment since then.
+    /// Whether the clock was frozen at any time after `then`.
     pub fn stood_still_since(&self, then: Micros) -> bool {
         self.frozen.until > then
     }
 
-    /// Its disk does this wrong from now on, beside what it does already.
+    /// Adds a failure mode to the disk.
     pub fn spoil_disk(&mut self, by: TroubleId, harm: Harm) {
         self.end_harm(harm);
         self.harms.0.push((harm, by, harm.done(&self.disk.stats())));
         self.set_harms();
     }
 
-    /// Its disk does this wrong no more.
+    /// Removes a failure mode from the disk.
     pub fn mend_disk(&mut self, harm: Harm) {
         self.end_harm(harm);
         self.set_harms();
     }
 
-    /// Its disk does nothing wrong any more. By whom it was to lose power.
+    /// Removes all failure modes. Returns the fault that had scheduled a power loss, if any.
     pub fn mend_disk_wholly(&mut self) -> Option<TroubleId> {
         let harms = std::mem::take(&mut self.harms.0);
         self.set_harms();
         harms.into_iter().find(|(harm, ..)| harm.is_like(Harm::Dies(0))).map(|(_, by, _)| by)
     }
 
-    /// If its disk has done what it was made to do wrong: that was an effect.
+    /// Records an effect for each disk fault that has occurred since the last check.
     pub fn look_at_disk(&mut self, ledger: &mut Ledger, now: Micros) {
         if self.harms.0.is_empty() {
             return;
@@ -135,7 +134,7 @@ impl Slot {
         }
     }
 
-    /// Whether its disk fails at something that a process does not survive. A full disk is survived.
+    /// Whether the disk returns fatal I/O errors. A full disk is not fatal.
     pub fn fails_at_disk(&self) -> bool {
         self.harms.0.iter().any(|(harm, ..)| matches!(harm, Harm::FailsToWrite | Harm::FailsToRead))
     }

@@ -1,4 +1,4 @@
-//! What goes wrong, and how members come back.
+//! Injects faults, and crashes and restarts members.
 
 use super::harms::Harm;
 use super::{Event, World};
@@ -14,12 +14,11 @@ use member::core::Input;
 use member::log::Identity;
 use std::collections::BTreeSet;
 
-/// How long the pair of a run is left alone after it has met.
+/// The minimum time between two follow-up faults.
 const PAIR_RESTS: Micros = 2_000_000;
 
 impl World {
-    /// A part of a member cannot go on: right after a loss of power or a
-    /// failure of its disk, wrong otherwise.
+    /// Handles a fatal error of a member. It is expected after a power loss or disk fault, and a bug otherwise.
     pub(super) fn failed(&mut self, slot: usize, words: &str) {
         let dead = self.slots[slot].disk.is_dead();
         let sound = !self.slots[slot].fails_at_disk() && self.slots[slot].rotten.is_none();
@@ -27,14 +26,14 @@ impl World {
         self.crash(slot, dead);
     }
 
-    /// A process ends because of a fault; whoever that is, that is felt until it is back.
+    /// Crashes a process because of a fault. The fault's effect lasts until the restart.
     pub(super) fn crash_by(&mut self, slot: usize, power: bool, by: TroubleId) {
         self.ledger.strikes(by, self.now);
         let back = self.crash(slot, power);
         self.ledger.strikes(by, back);
     }
 
-    /// A process ends; when it is back.
+    /// Crashes a process. Returns the time of its restart.
     pub(super) fn crash(&mut self, slot: usize, power: bool) -> Micros {
         self.slots[slot].look_at_disk(&mut self.ledger, self.now);
         let died_by = self.slots[slot].mend_disk_wholly().filter(|_| self.slots[slot].disk.is_dead());
@@ -69,7 +68,7 @@ impl World {
         };
         let back = self.now + down;
         self.at(back, Event::Restart(slot));
-        // What has ended on a disk that rots is away because of that.
+        // The downtime after an exit on a corrupt disk counts as an effect of the corruption.
         rotten.into_iter().for_each(|by| self.ledger.outlasts(by, back));
         if let Some(by) = died_by {
             self.ledger.strikes(by, self.now);
@@ -109,7 +108,7 @@ impl World {
                 }
                 self.settle(slot);
             }
-            // A member that runs waits for room; one that starts says that there is none, and is started again.
+            // A running member waits for free space. A starting member exits and is restarted.
             Err(fault) if fault.is_full() && self.slots[slot].full.lasts(self.now) => {
                 self.crash(slot, false);
             }
@@ -131,12 +130,12 @@ impl World {
     pub(super) fn fault_of(&mut self, kind: usize) {
         if !self.calm {
             let fault = Fault::of(kind, &mut self.chances.faults, self.slots.len());
-            self.trace.note(self.now, [5, fault.kind() as u64, 1], || format!("fault, on the heels: {fault:?}"));
+            self.trace.note(self.now, [5, fault.kind() as u64, 1], || format!("follow-up fault: {fault:?}"));
             self.befall(fault);
         }
     }
 
-    /// What has just had an effect for the first time is met by the kind that it is to meet in this run.
+    /// Schedules the paired fault for each fault that has just had its first effect.
     pub(super) fn pair_up(&mut self) {
         for kind in self.ledger.begun() {
             if let Some(other) = self.plan.partner(kind).filter(|_| self.now >= self.pair_rests) {
@@ -147,7 +146,7 @@ impl World {
         }
     }
 
-    /// A disk is not to be believed any more, if the others can spare it.
+    /// Corrupts a disk, if the cluster tolerates its loss.
     fn rot(&mut self, slot: usize, by: TroubleId, harm: Harm) {
         if self.can_spare(slot) {
             self.slots[slot].rotten = Some(by);
@@ -155,7 +154,7 @@ impl World {
         }
     }
 
-    /// Lets one thing go wrong. Whether anything comes of it is seen where it bites.
+    /// Injects a fault. The affected code records whether it has an effect.
     pub fn befall(&mut self, fault: Fault) {
         let by = self.ledger.begin(fault.kind());
         let count = self.slots.len();
@@ -241,14 +240,14 @@ impl World {
         }
     }
 
-    /// A member's process ends, if it runs.
+    /// Crashes a member's process, if it is running.
     fn stop(&mut self, slot: usize, power: bool, by: TroubleId) {
         if self.slots[slot].alive.is_some() {
             self.crash_by(slot, power, by);
         }
     }
 
-    /// What a disk fails at.
+    /// Injects a fault that makes disk operations fail.
     fn spoil(&mut self, fault: &Fault, by: TroubleId) {
         match *fault {
             Fault::PowerLossSoon(slot, operations) => {
@@ -268,7 +267,7 @@ impl World {
         }
     }
 
-    /// What a disk does so that it is not to be believed any more.
+    /// Injects a fault that corrupts or loses a disk.
     fn rots(&mut self, fault: &Fault, by: TroubleId) {
         match *fault {
             Fault::DiskLost(slot) if self.can_spare(slot) => {
@@ -288,7 +287,7 @@ impl World {
         self.hang_up(slot);
     }
 
-    /// A process ends as it is told to: what waits for the log is written, and both logs are closed.
+    /// Shuts a process down gracefully: it writes its queued appends and closes both logs.
     fn stop_in_order(&mut self, slot: usize, by: TroubleId) {
         let place = &mut self.slots[slot];
         if place.paused.lasts(self.now) {
@@ -301,7 +300,8 @@ impl World {
         }
     }
 
-    /// Whoever leads is asked to hand over to this one. Felt if it tells that one so before an election timeout is over.
+    /// Requests a leadership transfer to this slot. It counts as effective if the leader sends `TimeoutNow` within an
+    /// election timeout.
     fn transfer(&mut self, slot: usize, by: TroubleId) {
         let to = self.slots[slot].id;
         self.transfer = Lasting::new(self.now + ELECTION_TIMEOUT, by);

@@ -1,4 +1,4 @@
-//! Watches: each client that watches goes from member to member, and its watches resume where they were.
+//! Connects watching clients to members. After a disconnect, their watches resume on any member.
 
 use super::watching::{Then, draw_more};
 use super::{Event, World};
@@ -11,7 +11,8 @@ use proto::etcdserverpb::WatchCreateRequest;
 
 /// A lost stream is opened again after this.
 const RECONNECT: Micros = 150_000;
-/// From one look of a client at its watches to the next, at most; at rest always half of this.
+/// The longest interval between two actions of a watching client. While the cluster quiesces, the interval is half of
+/// this.
 const LOOK: Micros = 1_000_000;
 
 impl World {
@@ -36,7 +37,7 @@ impl World {
         self.settle(slot);
     }
 
-    /// Asks for a watch on the stream of its client.
+    /// Creates a watch on its client's stream.
     fn create_watch(&mut self, number: usize, watch: usize) {
         let Some((slot, stream)) = self.watchers[number].at else { return };
         let Some(member) = self.slots[slot].alive.as_mut() else { return };
@@ -48,7 +49,7 @@ impl World {
         self.trace.note(self.now, [9, slot as u64, stream], || format!("watcher {number} at m{slot}: {request:?}"));
     }
 
-    /// A client looks at its watches: it asks how far they are, or ends one to ask for it again.
+    /// Makes a client request progress, or cancel a watch in order to recreate it.
     pub(super) fn look_at_watches(&mut self, number: usize) {
         let wait = if self.calm { LOOK / 2 } else { 1 + self.chances.load.u64(..LOOK) };
         self.at(self.now + wait, Event::Look(number));
@@ -81,7 +82,7 @@ impl World {
         self.disconnect(slot);
     }
 
-    /// A member has gone; its watchers look for another.
+    /// Disconnects a member's watchers and schedules their reconnection.
     pub(super) fn disconnect(&mut self, slot: usize) {
         for number in 0..self.watchers.len() {
             if self.watchers[number].at.is_some_and(|(at, _)| at == slot) {
@@ -91,7 +92,7 @@ impl World {
         }
     }
 
-    /// A stream of a life of a member has read a response.
+    /// Returns credit after a stream has read a response.
     pub(super) fn read(&mut self, slot: usize, life: u32, stream: u64, bytes: usize) {
         let Some(member) = self.life(slot, life) else { return };
         if !member.breaks(Mutant::UnboundedWatch) {
@@ -102,7 +103,7 @@ impl World {
         }
     }
 
-    /// Opens a stream with one watch that nobody follows from member to member.
+    /// Opens a stream with one watch that belongs to no client and does not reconnect.
     pub fn watch_apart(&mut self, slot: usize, start_revision: i64) -> u64 {
         let stream = self.next_stream;
         self.next_stream += 1;
@@ -123,12 +124,12 @@ impl World {
         stream
     }
 
-    /// What such a stream has been told.
+    /// Returns the responses of a stream from [`World::watch_apart`].
     pub fn told_apart(&self, stream: u64) -> &[Response] {
         self.apart.get(&stream).map_or(&[], Vec::as_slice)
     }
 
-    /// So many more clients watch, from now on.
+    /// Adds `count` watching clients.
     pub fn more_watch(&mut self, count: usize) {
         let known: usize = self.watchers.iter().map(|watcher| watcher.watches.len()).sum();
         let more = draw_more(&mut self.chances.load, count, known);
@@ -140,13 +141,13 @@ impl World {
         }
     }
 
-    /// Watches that have not begun yet see everything.
+    /// Makes all watches cover all keys. Call it before they start.
     pub fn watches_see_all(&mut self) {
         self.watchers.iter_mut().for_each(super::watching::Watcher::sees_all);
     }
 
     pub(super) fn tell_watchers(&mut self, slot: usize) {
-        // What a client does because of what it is told has an answer of its own.
+        // A client's reaction to a response can cause further responses.
         loop {
             let Some(member) = self.slots[slot].alive.as_mut() else { return };
             let told = member.told();
@@ -163,7 +164,7 @@ impl World {
             self.apart.entry(stream).and_modify(|told| told.push(response));
             return;
         };
-        let member = self.slots[slot].alive.as_mut().expect("who tells lives");
+        let member = self.slots[slot].alive.as_mut().expect("the member is running");
         let (slow, bytes) = (self.watchers[number].slow, response.size_bytes());
         if slow == 0 || self.calm {
             member.hub.credit(stream, 1, bytes);
@@ -183,7 +184,7 @@ impl World {
         }
         self.trace.note(now, [10, stream, response.revision as u64], || {
             let Response { watch_id, revision, events, .. } = &response;
-            format!("watcher {number} is told {} events of watch {watch_id} at revision {revision}", events.len())
+            format!("watcher {number} receives {} events of watch {watch_id} at revision {revision}", events.len())
         });
         match self.watchers[number].told(&mut self.record, response) {
             Then::Nothing => {}

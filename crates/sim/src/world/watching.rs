@@ -1,5 +1,5 @@
-//! A client that watches: one stream at a time, with several watches on it, each of which goes on where it was when the stream
-//! is another.
+//! A watching client. It has one stream at a time with several watches, which resume on the next stream after a
+//! disconnect.
 
 use crate::load;
 use crate::record::{Record, Run, Told, Watched};
@@ -13,7 +13,7 @@ use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::mvccpb::KeyValue;
 use std::collections::VecDeque;
 
-/// Who watches.
+/// A watching client.
 #[derive(Debug, Default)]
 pub(super) struct Watcher {
     /// Takes up to this long to read a response.
@@ -23,7 +23,7 @@ pub(super) struct Watcher {
     /// Event bytes that it has been sent and has not read.
     pub unread: usize,
     pub watches: Vec<Watch>,
-    /// Those that it has asked for and that are not answered, in order, and what the member had shown by then.
+    /// The unanswered create requests in order, each with the revision that the member had published by then.
     creating: VecDeque<(usize, i64)>,
 }
 
@@ -38,27 +38,27 @@ pub(super) struct Watch {
     fragment: bool,
     notices: bool,
     begins: Begins,
-    /// Its id, if it chooses one.
+    /// The id that the client chooses, or 0.
     chosen: i64,
     state: State,
-    /// It has been created before.
+    /// Whether the watch was created before.
     pub has_begun: bool,
-    /// The next revision it is owed; 0 before that is known.
+    /// The next expected revision, or 0 if it is not known yet.
     next: i64,
-    /// Parts of a response that is not whole yet.
+    /// The fragments of an incomplete response.
     parts: Vec<(i64, Told)>,
-    /// Its place in the record.
+    /// The index in the record's watches.
     record: usize,
 }
 
-/// Where a watch begins that has seen nothing.
+/// The start revision of a new watch.
 #[derive(Clone, Copy, Debug)]
 enum Begins {
-    /// So many revisions ago.
+    /// This many revisions in the past.
     Before(i64),
-    /// With whatever comes next.
+    /// The next revision.
     Now,
-    /// So many revisions later.
+    /// This many revisions in the future.
     After(i64),
 }
 
@@ -70,14 +70,14 @@ impl Default for Begins {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// Nobody knows of it.
+    /// The watch does not exist on any member.
     #[default]
     Gone,
-    /// It is asked for.
+    /// The create request is sent.
     Asked,
-    /// It lives, under this id.
+    /// The watch is active under this id.
     Lives(i64),
-    /// It was cancelled by its client, or a compaction has ended it and its client says that it knows.
+    /// The client has sent a cancel request, on its own or after a compaction.
     Ending(i64),
 }
 
@@ -85,9 +85,9 @@ enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Then {
     Nothing,
-    /// A watch has ended for a compaction: its id is free when it is cancelled.
+    /// Cancel a compacted watch to free its id.
     Cancel(i64),
-    /// A watch is asked for again.
+    /// Create the watch again.
     Create(usize),
 }
 
@@ -97,7 +97,7 @@ pub(super) fn draw(rng: &mut Rng) -> Vec<Watcher> {
     draw_more(rng, count, 0)
 }
 
-/// So many more of them, with places in the record from this one on.
+/// Draws `count` watchers whose record indexes start at `record`.
 pub(super) fn draw_more(rng: &mut Rng, count: usize, mut record: usize) -> Vec<Watcher> {
     (0..count)
         .map(|_| {
@@ -105,7 +105,7 @@ pub(super) fn draw_more(rng: &mut Rng, count: usize, mut record: usize) -> Vec<W
             let count = [1, 1, 2, 3][rng.usize(..4)];
             let mut watches: Vec<Watch> = (record..record + count).map(|record| Watch::draw(rng, record)).collect();
             record += count;
-            // Nobody says how far a whole stream is that has a watch of the future.
+            // A stream with a watch from a future revision gets no progress responses, so use periodic notifications.
             if watches.iter().any(|watch| matches!(watch.begins, Begins::After(_))) {
                 watches.iter_mut().for_each(|watch| watch.notices = true);
             }
@@ -124,7 +124,7 @@ impl Watch {
             1 => Begins::After(rng.i64(1..80)),
             _ => Begins::Before(rng.i64(0..40)),
         };
-        // Beside those that the server picks, which are small.
+        // Avoid the small ids that the server assigns.
         let chosen = if rng.u8(..3) == 0 { 1_000 + record as i64 } else { 0 };
         let filter = rng.u8(..8);
         Watch {
@@ -142,7 +142,7 @@ impl Watch {
         }
     }
 
-    /// What a watch is of, for the checker.
+    /// Describes the watch for the checker.
     fn watched(&self) -> Watched {
         Watched {
             key: self.key.clone(),
@@ -156,12 +156,12 @@ impl Watch {
 }
 
 impl Watcher {
-    /// Told all up to this revision.
+    /// Whether all watches have reached this revision.
     pub fn has_seen(&self, revision: i64) -> bool {
         self.watches.iter().all(|watch| watch.next > revision)
     }
 
-    /// Its watches that have not begun yet see everything, and all of it.
+    /// Makes all watches cover all keys, without filters.
     pub fn sees_all(&mut self) {
         for watch in &mut self.watches {
             (watch.key, watch.range_end) = (Bytes::from_static(b"\0"), Bytes::from_static(b"\0"));
@@ -169,19 +169,19 @@ impl Watcher {
         }
     }
 
-    /// Its stream is lost.
+    /// Handles the loss of the stream.
     pub fn disconnect(&mut self) {
         self.at = None;
         self.creating.clear();
         self.watches.iter_mut().for_each(|watch| watch.state = State::Gone);
     }
 
-    /// It is connected anew.
+    /// Attaches the client to a new stream.
     pub fn connect(&mut self, slot: usize, stream: u64) {
         (self.at, self.unread) = (Some((slot, stream)), 0);
     }
 
-    /// Asks for a watch, of a member that has shown `present` by now.
+    /// Returns the create request for a watch. `present` is the member's published revision.
     pub fn create(&mut self, number: usize, present: i64) -> WatchCreateRequest {
         let watch = &mut self.watches[number];
         watch.parts.clear();
@@ -207,7 +207,7 @@ impl Watcher {
         }
     }
 
-    /// Ends one of its watches by itself, to ask for it again when that is answered. Its id, if there is one to end.
+    /// Starts cancelling a watch, which is recreated after the response. Returns its id if it is active.
     pub fn cancel(&mut self, number: usize) -> Option<i64> {
         let State::Lives(id) = self.watches[number].state else { return None };
         self.watches[number].state = State::Ending(id);
@@ -217,7 +217,7 @@ impl Watcher {
     /// Takes a response.
     ///
     /// # Panics
-    /// When it breaks a promise by itself: what it says is compared with the log later.
+    /// If the response is invalid on its own. Its contents are compared with the log later.
     pub fn told(&mut self, record: &mut Record, response: Response) -> Then {
         record.spoken_of = record.spoken_of.max(response.revision);
         if response.compact_revision > 0 {
@@ -235,21 +235,25 @@ impl Watcher {
             State::Lives(id) | State::Ending(id) => id == response.watch_id,
             State::Gone | State::Asked => false,
         };
-        let Some(number) = self.watches.iter().position(known) else { panic!("nobody has that watch: {response:?}") };
+        let Some(number) = self.watches.iter().position(known) else { panic!("unknown watch: {response:?}") };
         let watch = &mut self.watches[number];
         if response.canceled {
             return watch.canceled(number, &response);
         }
         assert!(watch.fragment || !response.fragment, "fragments come only if asked for");
-        let run = record.watches[watch.record].runs.last_mut().expect("a watch that lives has a run");
+        let run = record.watches[watch.record].runs.last_mut().expect("an active watch has a run");
         if response.events.is_empty() {
-            assert!(watch.notices, "notices of progress come only if asked for: {response:?}");
+            assert!(watch.notices, "progress notifications are sent only on request: {response:?}");
             watch.has_come_to(run, response.revision);
             return Then::Nothing;
         }
         for event in response.events {
             let revision = KeyValue::decode(event.kv.clone()).expect("events carry key-values").mod_revision;
-            assert!(revision >= watch.next, "revision {revision} is told again or late: {} is owed", watch.next);
+            assert!(
+                revision >= watch.next,
+                "revision {revision} is duplicated or out of order: expected {} or later",
+                watch.next
+            );
             let told = Told { delete: event.kind == EventKind::Delete, kv: event.kv, previous: event.previous };
             watch.parts.push((revision, told));
         }
@@ -265,14 +269,14 @@ impl Watcher {
         Then::Nothing
     }
 
-    /// The answer to a create request.
+    /// Handles the response to a create request.
     fn created(&mut self, record: &mut Record, response: &Response) {
-        let (number, shown) = self.creating.pop_front().expect("nobody has asked");
-        assert!(!response.canceled, "a sound watch is not refused: {response:?}");
-        assert!(response.events.is_empty(), "no events in the answer to a create request");
+        let (number, shown) = self.creating.pop_front().expect("a create request is pending");
+        assert!(!response.canceled, "a valid watch is not refused: {response:?}");
+        assert!(response.events.is_empty(), "no events in the response to a create request");
         assert!(
             response.revision >= shown,
-            "a watch was created at {}, and {shown} had been shown before",
+            "a watch was created at {}, and {shown} was published before",
             response.revision
         );
         let taken =
@@ -282,7 +286,7 @@ impl Watcher {
         assert!(watch.chosen == 0 || watch.chosen == response.watch_id, "the id is the one that was chosen");
         (watch.state, watch.has_begun) = (State::Lives(response.watch_id), true);
         if watch.next == 0 {
-            // From now on is from behind what the answer speaks of.
+            // A watch from "now" starts after the revision of the response.
             watch.next = response.revision + 1;
         }
         while record.watches.len() <= watch.record {
@@ -294,12 +298,12 @@ impl Watcher {
         watched.runs.push(Run { from: watch.next, upto: watch.next - 1, events: Vec::new() });
     }
 
-    /// The answer to who asks how far the whole stream is: it speaks of all watches on it.
+    /// Handles a progress response, which covers all watches of the stream.
     fn told_progress(&mut self, record: &mut Record, response: &Response) {
         assert!(!response.canceled && response.events.is_empty(), "{response:?}");
         for watch in &mut self.watches {
             if let State::Lives(_) = watch.state {
-                let run = record.watches[watch.record].runs.last_mut().expect("a watch that lives has a run");
+                let run = record.watches[watch.record].runs.last_mut().expect("an active watch has a run");
                 watch.has_come_to(run, response.revision);
                 record.counts.progress += 1;
             }
@@ -308,7 +312,7 @@ impl Watcher {
 }
 
 impl Watch {
-    /// All that matches up to this revision has been told.
+    /// Records that all matching events up to `revision` were received.
     fn has_come_to(&mut self, run: &mut Run, revision: i64) {
         assert!(self.parts.is_empty(), "progress came between two parts of one response");
         assert!(revision >= run.upto, "progress goes back from {} to {revision}", run.upto);
@@ -320,7 +324,7 @@ impl Watch {
         assert!(response.events.is_empty() && response.cancel_reason.is_empty(), "{response:?}");
         match self.state {
             State::Lives(id) => {
-                assert!(response.compact_revision > 0, "only a compaction ends a sound watch: {response:?}");
+                assert!(response.compact_revision > 0, "only a compaction ends a valid watch: {response:?}");
                 assert!(
                     response.compact_revision > self.next,
                     "revision {} was there, but the watch was cancelled for {}",
@@ -331,7 +335,7 @@ impl Watch {
                 self.state = State::Ending(id);
                 Then::Cancel(id)
             }
-            // Both have ended it at once.
+            // The client's cancel request raced with a compaction.
             State::Ending(_) if response.compact_revision > 0 => {
                 self.next = self.next.max(response.compact_revision);
                 Then::Nothing

@@ -1,4 +1,4 @@
-//! Directories as etcd leaves them, taken over, also with a crash at every moment.
+//! Imports etcd data directories, also with a crash at every disk operation.
 
 use super::wal::encode;
 use super::*;
@@ -8,11 +8,11 @@ use disk::{SimDisk, SimFaults};
 use proto::etcdserverpb as pb;
 
 const WHO: Identity = Identity { member_id: 7, cluster_id: 9 };
-/// The database has applied entries up to here,
+/// The applied index of the database.
 const APPLIED: Index = 5;
-/// the log has committed up to here,
+/// The commit index of the log.
 const COMMIT: Index = 8;
-/// and ends here.
+/// The last index of the log.
 const LAST: Index = 9;
 const FILE: &str = "member/wal/0000000000000000-0000000000000000.wal";
 
@@ -30,12 +30,12 @@ fn entry(index: Index) -> raftpb::Entry {
     raftpb::Entry { r#type, term: 1 + index / 4, index, data: data.into() }
 }
 
-/// The file of a log with these entries, and how long it is without the zeros behind it.
+/// Returns a log file with these entries, and its length without the trailing zeros.
 fn log(entries: impl IntoIterator<Item = raftpb::Entry>, commit: Index) -> (Vec<u8>, usize) {
     log_around(entries, 0, [], commit)
 }
 
-/// The same with a snapshot from a leader between entries.
+/// Like `log`, with a snapshot from the leader between the entries.
 fn log_around(
     entries: impl IntoIterator<Item = raftpb::Entry>,
     snapshot: Index,
@@ -115,10 +115,10 @@ fn open(disk: &SimDisk) -> Opened<SimDisk> {
         birth: 1,
     };
     let opened = boot::open(disk.clone(), WHO, Start::Join, config, settings());
-    opened.unwrap_or_else(|fault| panic!("what was taken over opens: {fault}"))
+    opened.unwrap_or_else(|fault| panic!("the imported member opens: {fault}"))
 }
 
-/// Ours has everything that etcd had.
+/// Asserts that all of etcd's data was imported.
 fn expect_all(disk: &SimDisk) {
     assert_eq!(find(disk).unwrap(), Found::Nothing);
     let opened = open(disk);
@@ -134,7 +134,7 @@ fn expect_all(disk: &SimDisk) {
 }
 
 #[test]
-fn a_member_goes_on_with_its_vote_and_its_entries() {
+fn a_member_keeps_its_vote_and_its_entries() {
     let disk = etcd();
     assert_eq!((find(&disk).unwrap(), identity(&disk).unwrap()), (Found::Member, WHO));
     let imported = import(&disk, settings()).unwrap();
@@ -167,9 +167,9 @@ fn a_crash_at_any_moment_loses_nothing() {
 }
 
 #[test]
-fn a_torn_end_is_left_out_and_damage_is_refused() {
+fn a_torn_tail_is_skipped_and_corruption_is_rejected() {
     let disk = etcd();
-    // The hard state came last; of a long entry behind it only the beginning is there.
+    // The last complete record is the hard state. A partly written entry follows it.
     let (mut bytes, end) = log((1..=LAST).map(entry), COMMIT);
     bytes[end..end + 8].copy_from_slice(&3000u64.to_le_bytes());
     bytes[end + 8..end + 20].fill(7);
@@ -189,7 +189,7 @@ fn a_torn_end_is_left_out_and_damage_is_refused() {
 }
 
 #[test]
-fn an_overwritten_end_is_gone() {
+fn overwritten_entries_are_not_imported() {
     let disk = etcd();
     let newer = |index| raftpb::Entry { term: 4, ..entry(index) };
     write(&disk, FILE, &log((1..=LAST).map(entry).chain([newer(7)]), 7).0);
@@ -199,7 +199,7 @@ fn an_overwritten_end_is_gone() {
 }
 
 #[test]
-fn what_is_missing_is_said() {
+fn missing_data_is_reported() {
     let disk = etcd();
     write(&disk, FILE, &log((1..=6).map(entry), COMMIT).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
@@ -208,23 +208,23 @@ fn what_is_missing_is_said() {
     assert_eq!(find(&disk).unwrap(), Found::Incomplete { present: DATABASE, missing: WAL });
     let disk = SimDisk::new(5, SimFaults::default());
     assert_eq!(find(&disk).unwrap(), Found::Nothing);
-    // Not even one that has lost its log is replaced.
+    // A Quorate member is never replaced, even if it has lost its log.
     let disk = etcd();
     drop(Store::create(disk.clone(), dirs::STORE, settings()).unwrap());
     assert_eq!(find(&disk).unwrap(), Found::Beside(WAL));
 }
 
 #[test]
-fn what_etcd_wrote_before_its_files_went_aside_is_taken_over_too() {
+fn entries_that_etcd_wrote_before_archiving_are_imported() {
     let disk = etcd();
     super::write(&disk, settings()).unwrap();
     write(&disk, FILE, &log((1..=LAST + 1).map(entry), LAST + 1).0);
     assert_eq!(import(&disk, settings()).unwrap().map(|imported| imported.last), Some(LAST + 1));
 }
 
-/// From the first file on that has gone aside, only our logs are whole.
+/// Once the first file is archived, only the imported logs are complete.
 #[test]
-fn a_log_that_has_partly_gone_aside_is_not_read_again() {
+fn a_partly_archived_log_is_not_read_again() {
     let disk = etcd();
     super::write(&disk, settings()).unwrap();
     write(&disk, "member/wal/0000000000000001-000000000000000a.wal", b"the next file");
@@ -242,15 +242,15 @@ fn users_that_only_the_log_has_are_refused_before_anything_is_written() {
     let added = raftpb::Entry { data: request.encode_to_vec().into(), ..entry(LAST + 1) };
     write(&disk, FILE, &log((1..=LAST).map(entry).chain([added]), COMMIT).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
-    assert!(fault.contains("entry 10 in the log of etcd cannot be carried out here"), "{fault}");
+    assert!(fault.contains("entry 10 in etcd's log is not supported"), "{fault}");
     assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are where they were");
     assert!(!disk.exists(dirs::LOG).unwrap());
 }
 
-/// etcd has noted a leader's snapshot in its log and gone on behind it, and was killed before the snapshot's database had
-/// replaced its own.
+/// etcd recorded a snapshot from the leader in its log and appended more entries. It was killed before it replaced its
+/// database with the snapshot.
 #[test]
-fn a_snapshot_that_is_not_in_its_place_yet_is_taken() {
+fn an_uninstalled_snapshot_is_imported() {
     let disk = etcd();
     let snapshot = LAST + 3;
     let behind = (snapshot + 1..=snapshot + 2).map(entry);
@@ -276,6 +276,6 @@ fn a_gap_without_a_snapshot_is_damage() {
     let disk = etcd();
     write(&disk, FILE, &log((1..=APPLIED + 1).chain([LAST]).map(entry), COMMIT).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
-    assert!(fault.contains("has entry 9 behind entry 6"), "{fault}");
+    assert!(fault.contains("has entry 9 after entry 6"), "{fault}");
     assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are where they were");
 }

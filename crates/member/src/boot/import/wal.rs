@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!   SEQUENCE-INDEX.wal   length u64 LE, walpb.Record, padding to 8 bytes │ the same │ … │ zeros to the end
-//!                        └ the upper byte says how long the padding is
+//!                        └ the upper byte holds the length of the padding
 //! ```
 //!
-//! Each record has the running CRC-32C of the data of all records since the last checksum record. What a crash has torn off
-//! the end of the last file ends the log, as with etcd's own repair; anything else that does not verify is a [`Fault`].
+//! Each record has the running CRC-32C of the data of all records since the last checksum record. A torn write in the
+//! last file ends the log, as in etcd's own repair. Any other verification failure is a [`Fault`].
 
 use crate::Fault;
 use crate::log::Identity;
@@ -16,27 +16,27 @@ use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use raft::{Entry, EntryKind, HardState};
 
-/// A disk writes so much at once, or nothing of it.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 const LENGTH_BYTES: usize = 8;
 
-/// What a record says.
+/// A decoded record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// Who writes the log; at the beginning of each file.
+    /// The member that writes the log. Each file begins with this record.
     Identity(Identity),
-    /// Replaces entries with the same index and all behind them. Its data holds the memory of its file.
+    /// Replaces the entries at this index and after it. Its data keeps the buffer of the whole file alive.
     Entry(Entry),
-    /// Replaces the one before.
+    /// Replaces the previous hard state.
     HardState(HardState),
-    /// There was a snapshot of this position.
+    /// A snapshot exists at this position.
     Snapshot(walpb::Snapshot),
 }
 
-/// The files of the log in `dir`, in order: the last ones without a gap between them.
+/// Returns the last gapless sequence of log files in `dir`, in order.
 ///
 /// # Errors
-/// When the directory cannot be listed. A missing one has no files.
+/// If the directory cannot be listed. A missing one has no files.
 pub fn files<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, Fault> {
     let names = match disk.list(dir) {
         Ok(names) => names,
@@ -56,10 +56,10 @@ fn sequence(name: &str) -> Option<u64> {
     u64::from_str_radix(sequence, 16).ok()
 }
 
-/// Gives every record of the log to `each`. Returns where the torn end begins, as (file, offset), if there is one.
+/// Calls `each` for every record. Returns the file and offset of a torn tail, if there is one.
 ///
 /// # Errors
-/// When the log is damaged, or `each` fails.
+/// If the log is damaged, or `each` fails.
 pub fn read<D: Disk>(
     disk: &D,
     dir: &str,
@@ -81,7 +81,7 @@ pub fn read<D: Disk>(
     Ok(None)
 }
 
-/// A file is not much longer than 64 MB.
+/// Reads a file into memory. Log files are not much longer than 64 MB.
 fn whole<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
     let fault = |source| Fault::Log { path: path.to_owned(), source };
     let file = disk.open(path, OpenMode::Read).map_err(fault)?;
@@ -94,14 +94,14 @@ fn whole<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
 struct File {
     path: String,
     bytes: Bytes,
-    /// Behind the last record that verifies.
+    /// The end of the last valid record.
     offset: usize,
     is_last: bool,
 }
 
 enum Step {
     Record(Record),
-    /// The checksum begins anew.
+    /// A checksum record, which sets the running checksum.
     Checksum,
     Torn,
 }
@@ -123,12 +123,12 @@ impl File {
         let record = walpb::Record::decode(body.slice(..size));
         let record = match record {
             Ok(record) => record,
-            Err(_) if self.has_hole(&body) => return self.torn("a record was written in part"),
+            Err(_) if self.has_hole(&body) => return self.torn("a record is incomplete"),
             Err(error) => return Err(self.corrupt(error)),
         };
         if record.r#type == CHECKSUM {
             if *crc != 0 && *crc != record.crc {
-                return Err(self.corrupt("the checksum of the file before does not match"));
+                return Err(self.corrupt("the checksum of the previous file does not match"));
             }
             *crc = record.crc;
             self.offset += end;
@@ -145,7 +145,7 @@ impl File {
         Ok(Some(Step::Record(said)))
     }
 
-    /// Ends the log, if that can be a crash's work: only at the end of the last file.
+    /// Treats an invalid record as a torn write in the last file, and as corruption in any other.
     fn torn(&self, what: &str) -> Result<Option<Step>, Fault> {
         if self.is_last { Ok(Some(Step::Torn)) } else { Err(self.corrupt(what)) }
     }
@@ -159,7 +159,7 @@ impl File {
     }
 
     fn corrupt(&self, what: impl std::fmt::Display) -> Fault {
-        Fault::Corrupt(format!("{} of etcd at offset {}: {what}", self.path, self.offset))
+        Fault::Corrupt(format!("etcd's {} at offset {}: {what}", self.path, self.offset))
     }
 }
 

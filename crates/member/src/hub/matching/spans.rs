@@ -1,19 +1,17 @@
-//! Ranges of keys, and which of them hold a key.
+//! An interval tree that finds the ranges which contain a key.
 //!
-//! A tree of distinct ranges, in the order of their starts, then of their
-//! ends; each node knows how far the ranges below it reach:
+//! Distinct ranges are ordered by start, then by end. Each node stores the greatest end in its subtree:
 //!
 //! ```text
 //!               [f, k) → z
 //!              ╱          ╲
 //!     [b, c) → h           [p, z) → z
 //!       ╲
-//!        [d, h) → h                        [from, end) → reach
+//!        [d, h) → h                        [from, end) → max_end
 //! ```
 //!
-//! A look-up goes right only where a range may start at or before the key, and
-//! nowhere where all end before it: a path for each range that is found. The
-//! tree is balanced by heights (AVL), so no order of watches makes it deep.
+//! A look-up descends right only if a range there may start at or before the key, and skips subtrees that end before
+//! it. It follows one path per match. The tree is an AVL tree, so no insertion order makes it deep.
 
 use super::{End, WatcherId};
 use bytes::Bytes;
@@ -40,13 +38,13 @@ struct Node {
 }
 
 impl Spans {
-    /// False if it is there already.
+    /// Returns false if the watcher is already present.
     pub fn insert(&mut self, id: WatcherId, from: &Bytes, end: &End) -> bool {
         assert!(*end != End::Single, "a single key is no range");
         insert(&mut self.root, id, from, end)
     }
 
-    /// False if it is not there.
+    /// Returns false if the watcher is not present.
     pub fn remove(&mut self, id: WatcherId, from: &Bytes, end: &End) -> bool {
         remove(&mut self.root, id, from, end)
     }
@@ -62,12 +60,12 @@ impl Node {
         from.cmp(&self.from).then_with(|| end.cmp(&self.end))
     }
 
-    /// How much higher the left side is.
+    /// The height of the left subtree minus that of the right.
     fn slant(&self) -> i16 {
         i16::from(height(&self.left)) - i16::from(height(&self.right))
     }
 
-    /// Looks again at what is below.
+    /// Recomputes `height` and `reach` from the children.
     fn measure(&mut self) {
         self.height = 1 + height(&self.left).max(height(&self.right));
         let below = self.left.iter().chain(&self.right).map(|node| &node.reach);
@@ -124,8 +122,8 @@ fn remove(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
     gone
 }
 
-/// One tree of two whose heights differ by at most one, all of `left` before
-/// all of `right`. What is on top is not settled yet.
+/// Joins two trees whose heights differ by at most one. All of `left` must precede all of `right`. The caller must
+/// rebalance the root.
 fn join(left: Tree, mut right: Tree) -> Tree {
     match take_first(&mut right) {
         Some(mut first) => {
@@ -147,7 +145,7 @@ fn take_first(tree: &mut Tree) -> Tree {
     std::mem::replace(tree, right)
 }
 
-/// Balances the top, of which one side was changed by one, and measures it.
+/// Rebalances and updates the root after the height of one subtree changed by one.
 fn settle(tree: &mut Tree) {
     let Some(node) = tree else { return };
     match node.slant() {
@@ -167,7 +165,7 @@ fn settle(tree: &mut Tree) {
     }
 }
 
-/// Its left side comes to the top.
+/// Makes the left child the root.
 fn turn_right(tree: &mut Tree) {
     let Some(mut node) = tree.take() else { return };
     let Some(mut top) = node.left.take() else {
@@ -181,7 +179,7 @@ fn turn_right(tree: &mut Tree) {
     *tree = Some(top);
 }
 
-/// Its right side comes to the top.
+/// Makes the right child the root.
 fn turn_left(tree: &mut Tree) {
     let Some(mut node) = tree.take() else { return };
     let Some(mut top) = node.right.take() else {
@@ -205,7 +203,7 @@ mod tests {
         (0..chance.usize(1..4)).map(|_| chance.u8(b'a'..=b'd')).collect()
     }
 
-    /// The height, if everything in it is as it must be.
+    /// Asserts the invariants of the tree and returns its height.
     fn checked(tree: &Tree) -> u8 {
         let Some(node) = tree else { return 0 };
         let (left, right) = (checked(&node.left), checked(&node.right));
@@ -220,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_what_a_search_of_all_finds() {
+    fn finds_the_same_ranges_as_a_linear_search() {
         let chance = &mut fastrand::Rng::with_seed(7);
         for round in 0..60 {
             let mut spans = Spans::default();
@@ -232,7 +230,7 @@ mod tests {
                 if let Some(id) = known.filter(|_| chance.usize(..most) < all.len()) {
                     let (from, end) = all.remove(&id).unwrap();
                     assert!(spans.remove(id, &from, &end));
-                    assert!(!spans.remove(id, &from, &end), "it has gone");
+                    assert!(!spans.remove(id, &from, &end), "already removed");
                 } else {
                     let id = (chance.u64(..4), step);
                     let (from, end) = (key(chance), key(chance));
@@ -242,7 +240,7 @@ mod tests {
                         End::Before(end.max([&from[..], b"\0"].concat().into()))
                     };
                     assert!(spans.insert(id, &from, &end));
-                    assert!(!spans.insert(id, &from, &end), "it is there");
+                    assert!(!spans.insert(id, &from, &end), "already inserted");
                     all.insert(id, (from, end));
                 }
                 checked(&spans.root);
@@ -255,12 +253,12 @@ mod tests {
                 assert_eq!(found, expected, "of {key:?}");
                 found_any += found.len();
             }
-            assert!(found_any > 100, "the stories are about something");
+            assert!(found_any > 100, "the test covers enough matches");
         }
     }
 
     #[test]
-    fn no_order_makes_it_deep() {
+    fn sorted_insertions_keep_the_tree_balanced() {
         let mut spans = Spans::default();
         let span = |number: u32| {
             let from = Bytes::copy_from_slice(&number.to_be_bytes());

@@ -1,5 +1,4 @@
-//! Slow streams and long histories: nothing lost, nothing doubled, nobody
-//! waits.
+//! Slow streams and long histories: no event is lost or duplicated, and no watcher blocks another.
 
 use super::*;
 
@@ -8,7 +7,7 @@ fn expected(revisions: std::ops::RangeInclusive<i64>) -> Vec<String> {
 }
 
 #[test]
-fn a_slow_stream_falls_behind_while_others_are_told_at_once() {
+fn a_slow_stream_falls_behind_without_delaying_others() {
     let mut story = Story::begins();
     story.reads = false;
     story.hub.open(2);
@@ -27,11 +26,11 @@ fn a_slow_stream_falls_behind_while_others_are_told_at_once() {
     }
     let Stats { behind, pending, .. } = story.hub.stats();
     assert_eq!((behind, pending), (1, limits::WATCH_RESPONSES_MAX));
-    assert!(!story.hub.has_work(), "without room there is nothing to do");
+    assert!(!story.hub.has_work(), "a full stream causes no work");
 }
 
 #[test]
-fn a_stream_that_has_room_again_gets_the_rest_from_history() {
+fn a_stream_with_new_credit_catches_up_from_history() {
     let mut story = Story::begins();
     story.reads = false;
     story.watch(watch("a", "", 0));
@@ -39,17 +38,17 @@ fn a_stream_that_has_room_again_gets_the_rest_from_history() {
         story.put("a", &number.to_string());
     }
     let first = story.events().remove(&0).unwrap();
-    assert_eq!(first, expected(2..=limits::WATCH_RESPONSES_MAX as i64), "the created answer took one place");
-    // One place is free: one response, which holds all that was missed.
+    assert_eq!(first, expected(2..=limits::WATCH_RESPONSES_MAX as i64), "the create response used one credit");
+    // One credit allows one response, which holds all missed events.
     story.hub.credit(STREAM, 1, 0);
     story.catch_up();
     let rest = story.events().remove(&0).unwrap();
     assert_eq!(rest, expected(first.len() as i64 + 2..=401));
-    story.put("a", "no room again");
+    story.put("a", "full again");
     assert_eq!(story.hub.stats().behind, 1);
     story.hub.credit(STREAM, 1, 0);
     story.catch_up();
-    story.put("a", "no room once more");
+    story.put("a", "full once more");
     assert_eq!(story.events().remove(&0).unwrap(), expected(402..=402));
 }
 
@@ -88,7 +87,7 @@ fn a_long_history_comes_in_slices_of_bounded_length() {
         story.listen();
         slices.push(std::mem::take(&mut story.told));
         if slices.len() == 1 {
-            // Meanwhile life goes on, and is told in its place.
+            // A concurrent write is delivered in order.
             story.put("a", "meanwhile");
         }
     }
@@ -98,7 +97,7 @@ fn a_long_history_comes_in_slices_of_bounded_length() {
     assert_eq!(words, expected(2..=revisions + 2));
 }
 
-/// gRPC clients refuse a longer message, and would ask for the same one again and again.
+/// gRPC clients refuse a longer message, and would ask for the same one repeatedly.
 #[test]
 fn several_revisions_together_stay_below_4_mib_and_a_larger_one_comes_alone() {
     let mut story = Story::begins();
@@ -118,7 +117,7 @@ fn several_revisions_together_stay_below_4_mib_and_a_larger_one_comes_alone() {
 }
 
 #[test]
-fn watches_that_are_behind_at_different_places_read_together_and_each_gets_its_own() {
+fn watches_with_different_cursors_share_a_pass_over_history() {
     let mut story = Story::begins();
     for _ in 0..1_500 {
         story.put("a", "x");
@@ -139,7 +138,7 @@ fn watches_that_are_behind_at_different_places_read_together_and_each_gets_its_o
 }
 
 #[test]
-fn more_watches_than_one_pass_serves_all_get_their_turn() {
+fn watches_beyond_the_batch_limit_are_served_in_later_passes() {
     let mut story = Story::after_puts(&["a"]);
     let count = 2 * limits::WATCH_CATCH_UP_BATCH + 10;
     for _ in 0..count {
@@ -156,7 +155,7 @@ fn more_watches_than_one_pass_serves_all_get_their_turn() {
 }
 
 #[test]
-fn a_full_stream_does_not_take_the_turn_of_others() {
+fn a_full_stream_does_not_block_the_catch_up_of_others() {
     let mut story = Story::after_puts(&["a"]);
     story.reads = false;
     // Stream 1 is full of answers; it is behind and cannot be served.
@@ -182,7 +181,7 @@ fn a_compaction_ends_a_watch_that_lags_behind_it() {
     }
     story.heard();
     story.compact(190);
-    assert_eq!(story.heard(), [""; 0], "no room to say so");
+    assert_eq!(story.heard(), [""; 0], "the stream is full");
     story.hub.credit(STREAM, limits::WATCH_RESPONSES_MAX, story.hub.streams[&STREAM].in_flight_bytes);
     story.catch_up();
     assert_eq!(story.heard(), ["1: watch 0 canceled at 0 compacted 190"]);
@@ -210,7 +209,7 @@ fn the_id_of_a_watch_that_a_compaction_ended_is_taken_until_it_is_cancelled() {
 }
 
 #[test]
-fn a_compaction_does_not_concern_a_watch_that_is_synced_or_waits() {
+fn a_compaction_does_not_affect_synced_or_future_watches() {
     let mut story = Story::begins();
     story.watch(watch("a", "", 0));
     story.watch(watch("a", "", 12));
@@ -229,7 +228,7 @@ fn a_compaction_does_not_concern_a_watch_that_is_synced_or_waits() {
 }
 
 #[test]
-fn a_quiet_watch_that_then_falls_behind_is_not_taken_for_one_that_is_compacted() {
+fn an_idle_watch_that_falls_behind_is_not_treated_as_compacted() {
     let mut story = Story::begins();
     story.watch(watch("a", "", 0));
     story.watch(watch("b", "", 0));
@@ -237,23 +236,22 @@ fn a_quiet_watch_that_then_falls_behind_is_not_taken_for_one_that_is_compacted()
     for _ in 0..200 {
         story.put("b", "x");
     }
-    // The watch of `a` has been told nothing since revision 1, but it has seen
-    // all up to 201.
+    // The watch of `a` has received no event since revision 1, but is synced up to 201.
     story.compact(201);
-    story.put("a", "no room");
+    story.put("a", "full");
     story.heard();
     story.hub.credit(STREAM, limits::WATCH_RESPONSES_MAX, story.hub.streams[&STREAM].in_flight_bytes);
     story.catch_up();
     let heard = story.heard();
-    assert!(heard.contains(&"1: watch 0 at 202: PUT a=no room@202".to_owned()), "{heard:?}");
+    assert!(heard.contains(&"1: watch 0 at 202: PUT a=full@202".to_owned()), "{heard:?}");
     assert!(heard.contains(&"1: watch 1 canceled at 0 compacted 201".to_owned()), "{heard:?}");
 }
 
 #[test]
-fn fragments_of_history_join_to_what_one_response_would_hold() {
+fn fragments_of_history_add_up_to_the_unfragmented_response() {
     let mut story = Story::begins();
     for number in 0..60 {
-        story.put(&format!("key/{number:02}"), "some value that takes room");
+        story.put(&format!("key/{number:02}"), "some value that takes space");
     }
     story.watch(pb::WatchCreateRequest { fragment: true, ..watch("", "\0", 1) });
     story.watch(watch("", "\0", 1));

@@ -1,9 +1,9 @@
-//! How watches begin and end.
+//! Creating and cancelling watches.
 
 use super::*;
 
 #[test]
-fn a_watch_from_now_is_told_what_comes() {
+fn a_watch_from_now_receives_new_events() {
     let mut story = Story::after_puts(&["a", "b"]);
     story.watch(watch("a", "", 0));
     story.put("a", "new");
@@ -16,12 +16,12 @@ fn a_watch_from_now_is_told_what_comes() {
 }
 
 #[test]
-fn a_watch_from_the_past_reads_history_first_then_what_comes() {
+fn a_watch_from_the_past_receives_history_before_new_events() {
     let mut story = Story::after_puts(&["a", "b", "a"]);
     story.watch(watch("a", "", 2));
-    assert_eq!(story.heard(), ["1: watch 0 created at 4"], "the answer comes before any event");
+    assert_eq!(story.heard(), ["1: watch 0 created at 4"], "the response comes before any event");
     story.put("a", "meanwhile");
-    assert_eq!(story.heard(), [""; 0], "who is behind is not told out of turn");
+    assert_eq!(story.heard(), [""; 0], "a watch that is behind receives no live events");
     story.catch_up();
     story.put("a", "live");
     assert_eq!(
@@ -31,7 +31,7 @@ fn a_watch_from_the_past_reads_history_first_then_what_comes() {
 }
 
 #[test]
-fn a_watch_from_the_present_revision_is_told_that_revision() {
+fn a_watch_from_the_current_revision_receives_that_revision() {
     let mut story = Story::after_puts(&["a", "a"]);
     story.watch(watch("a", "", 3));
     story.catch_up();
@@ -59,7 +59,7 @@ fn a_watch_from_the_compacted_revision_is_served_and_one_below_it_is_not() {
 }
 
 #[test]
-fn a_deletion_at_the_compacted_revision_is_still_told() {
+fn a_deletion_at_the_compacted_revision_is_delivered() {
     let mut story = Story::after_puts(&["a"]);
     story.delete("a");
     story.compact(3);
@@ -84,7 +84,7 @@ fn a_watch_from_the_future_waits_for_its_revision() {
 }
 
 #[test]
-fn what_cannot_be_watched_is_refused_in_etcds_words() {
+fn invalid_watches_are_rejected_with_etcds_messages() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", -1));
     story.watch(watch("b", "a", -1));
@@ -105,11 +105,11 @@ fn what_cannot_be_watched_is_refused_in_etcds_words() {
     );
     story.put("b", "x");
     story.put("a", "x");
-    assert_eq!(story.heard(), ["1: watch 7 at 4: PUT a=x@4"], "the first holder of the id is unharmed");
+    assert_eq!(story.heard(), ["1: watch 7 at 4: PUT a=x@4"], "the first watch with the id is unaffected");
 }
 
 #[test]
-fn given_ids_are_stepped_over_and_each_stream_counts_for_itself() {
+fn automatic_ids_skip_used_ids_and_are_per_stream() {
     let mut story = Story::begins();
     story.hub.open(2);
     story.watch(pb::WatchCreateRequest { watch_id: 1, ..watch("a", "", 0) });
@@ -174,7 +174,7 @@ fn cancelling_ends_a_watch_and_an_unknown_id_has_no_answer() {
 }
 
 #[test]
-fn a_watch_that_is_behind_or_wants_notices_can_be_cancelled_too() {
+fn a_watch_that_is_behind_or_has_progress_notify_can_be_cancelled() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 1) });
     story.cancel(0);
@@ -184,7 +184,7 @@ fn a_watch_that_is_behind_or_wants_notices_can_be_cancelled_too() {
 }
 
 #[test]
-fn a_closed_stream_is_told_nothing_more_and_leaves_nothing_behind() {
+fn a_closed_stream_receives_nothing_and_leaves_no_state() {
     let mut story = Story::after_puts(&["a"]);
     story.hub.open(2);
     for stream in [1, 2] {
@@ -192,17 +192,17 @@ fn a_closed_stream_is_told_nothing_more_and_leaves_nothing_behind() {
         story.hub.create(stream, &watch("", "\0", 0));
         story.hub.create(stream, &pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 9) });
     }
-    // What is not yet taken goes with the stream.
+    // Closing the stream drops its queued responses.
     story.hub.close(1);
     story.put("a", "x");
     story.catch_up();
     story.time(5 * INTERVAL_MS);
     assert!(story.told.iter().all(|(stream, _)| *stream == 2), "{:?}", story.heard());
-    assert!(!story.told.is_empty(), "the other stream is told");
+    assert!(!story.told.is_empty(), "the other stream receives events");
     story.hub.close(2);
     let Stats { streams, watchers, behind, pending, .. } = story.hub.stats();
     assert_eq!((streams, watchers, behind, pending), (0, 0, 0, 0));
-    // What a client says after its stream has ended is not an error.
+    // Requests on a closed stream are ignored.
     story.hub.create(2, &watch("a", "", 0));
     story.hub.cancel(2, 0);
     story.hub.progress(2);

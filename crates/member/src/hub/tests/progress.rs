@@ -1,9 +1,9 @@
-//! Progress: asked for, and by the clock.
+//! Requested and periodic progress notifications.
 
 use super::*;
 
 #[test]
-fn progress_is_told_when_all_watches_of_the_stream_are_synced() {
+fn progress_is_sent_when_all_watches_of_the_stream_are_synced() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", 0));
     story.watch(watch("b", "", 0));
@@ -21,7 +21,7 @@ fn progress_without_a_watch_is_not_answered() {
 }
 
 #[test]
-fn progress_is_dropped_while_a_watch_is_behind_and_told_after() {
+fn progress_requests_are_dropped_while_a_watch_is_behind() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", 0));
     story.watch(watch("a", "", 1));
@@ -40,10 +40,10 @@ fn progress_is_dropped_while_a_watch_waits_for_the_future() {
     story.watch(watch("a", "", 4));
     story.heard();
     story.ask_progress();
-    assert_eq!(story.heard(), [""; 0], "revision 3 has not been");
+    assert_eq!(story.heard(), [""; 0], "revision 3 does not exist yet");
     story.put("a", "three");
     story.ask_progress();
-    assert_eq!(story.heard(), ["1: watch -1 at 3"], "all below 4 is none of its business");
+    assert_eq!(story.heard(), ["1: watch -1 at 3"], "the watch needs no revision below 4");
 }
 
 #[test]
@@ -58,17 +58,17 @@ fn another_streams_lag_does_not_matter() {
 }
 
 #[test]
-fn a_quiet_watch_is_told_how_far_it_is_once_an_interval() {
+fn an_idle_watch_gets_one_notification_per_interval() {
     let mut story = Story::begins();
     story.time(50);
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 0) });
     story.watch(watch("a", "", 0));
     story.heard();
     story.time(50 + INTERVAL_MS - 1);
-    assert_eq!(story.heard(), [""; 0], "not before its time");
+    assert_eq!(story.heard(), [""; 0], "not before the interval ends");
     story.put("b", "another key");
     story.time(50 + INTERVAL_MS + INTERVAL_MS / 10);
-    assert_eq!(story.heard(), ["1: watch 0 at 2"], "who asked for it, with the present revision");
+    assert_eq!(story.heard(), ["1: watch 0 at 2"], "only with progress_notify, at the current revision");
     story.time(50 + INTERVAL_MS + INTERVAL_MS / 10);
     assert_eq!(story.heard(), [""; 0], "once");
     story.time(50 + 3 * INTERVAL_MS);
@@ -76,7 +76,7 @@ fn a_quiet_watch_is_told_how_far_it_is_once_an_interval() {
 }
 
 #[test]
-fn an_interval_with_events_has_no_notice() {
+fn an_interval_with_events_has_no_notification() {
     let mut story = Story::begins();
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 0) });
     story.put("a", "x");
@@ -84,11 +84,11 @@ fn an_interval_with_events_has_no_notice() {
     story.time(INTERVAL_MS + INTERVAL_MS / 10);
     assert_eq!(story.heard(), [""; 0]);
     story.time(3 * INTERVAL_MS);
-    assert_eq!(story.heard(), ["1: watch 0 at 2"], "the next one is quiet");
+    assert_eq!(story.heard(), ["1: watch 0 at 2"], "the next interval has no events");
 }
 
 #[test]
-fn no_notice_while_behind_or_waiting_for_the_future() {
+fn no_notification_while_behind_or_waiting_for_the_future() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 1) });
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 9) });
@@ -103,13 +103,13 @@ fn no_notice_while_behind_or_waiting_for_the_future() {
 }
 
 #[test]
-fn progress_is_of_what_was_told_when_the_view_is_further_on() {
+fn progress_reports_the_sent_revision_when_the_view_is_ahead() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 0) });
     story.heard();
     let three = (story.apply(vec![put("a", "three")]), story.store.view());
     let four = (story.apply(vec![put("a", "four")]), story.store.view());
-    // Another stream opens, and what it may see is published and still on its way.
+    // Another stream opens and refreshes the View while the events are still queued.
     story.hub.refresh(story.store.view());
     story.ask_progress();
     story.time(2 * INTERVAL_MS);

@@ -1,8 +1,8 @@
-//! A snapshot replaces the Store under the watches.
+//! A snapshot replaces the Store while watches are active.
 
 use super::*;
 
-/// Another member's store, further on; this one is replaced by it.
+/// Installs a snapshot of another store that has applied `requests`.
 fn replace(story: &mut Story, requests: Vec<pb::InternalRaftRequest>) {
     let ahead = SimDisk::new(4, SimFaults::default());
     let mut other = Store::create(ahead, "store", settings()).unwrap();
@@ -47,7 +47,7 @@ fn expected(revisions: std::ops::RangeInclusive<i64>) -> Vec<String> {
 }
 
 #[test]
-fn a_synced_watch_reads_what_the_snapshot_brought_and_goes_on() {
+fn a_synced_watch_reads_the_snapshots_history_and_continues() {
     let mut story = Story::begins();
     story.happens(puts(3));
     story.watch(watch("a", "", 0));
@@ -58,7 +58,7 @@ fn a_synced_watch_reads_what_the_snapshot_brought_and_goes_on() {
 }
 
 #[test]
-fn a_watch_that_was_told_nothing_does_not_go_back_in_time() {
+fn a_watch_without_events_does_not_rewind() {
     let mut story = Story::begins();
     story.watch(watch("a", "", 0));
     story.happens(vec![put("b", "x"), put("b", "y"), put("b", "z")]);
@@ -68,7 +68,7 @@ fn a_watch_that_was_told_nothing_does_not_go_back_in_time() {
 }
 
 #[test]
-fn a_watch_that_was_behind_reads_on_where_it_was() {
+fn a_watch_that_was_behind_continues_from_its_cursor() {
     let mut story = Story::begins();
     story.happens(puts(3));
     story.watch(watch("a", "", 3));
@@ -108,21 +108,21 @@ fn a_watch_whose_next_revision_is_compacted_in_the_snapshot_ends() {
 }
 
 #[test]
-fn progress_waits_until_the_snapshot_is_told() {
+fn progress_waits_until_the_snapshots_events_are_sent() {
     let mut story = Story::begins();
     story.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 0) });
     replace(&mut story, puts(5));
     story.heard();
     story.ask_progress();
     story.time(2 * INTERVAL_MS);
-    assert_eq!(story.heard(), [""; 0], "what it would cover has not been told");
+    assert_eq!(story.heard(), [""; 0], "the events that it would cover are unsent");
     story.catch_up();
     story.ask_progress();
     assert_eq!(story.heard().last().unwrap(), "1: watch -1 at 6");
 }
 
 #[test]
-fn two_snapshots_close_together_are_told_as_one_history() {
+fn two_consecutive_snapshots_yield_one_history() {
     let mut story = Story::begins();
     story.watch(watch("a", "", 0));
     replace(&mut story, puts(5));

@@ -1,4 +1,4 @@
-//! What synced watches are told.
+//! Delivery of events to synced watches.
 
 use super::*;
 
@@ -39,7 +39,7 @@ fn filters_leave_out_a_kind_now_and_in_history() {
 }
 
 #[test]
-fn previous_values_come_if_asked_for_and_there() {
+fn previous_values_are_sent_if_requested_and_present() {
     let mut story = Story::begins();
     story.watch(pb::WatchCreateRequest { prev_kv: true, ..watch("a", "", 0) });
     story.watch(watch("a", "", 0));
@@ -64,7 +64,7 @@ fn previous_values_come_if_asked_for_and_there() {
 }
 
 #[test]
-fn a_previous_value_that_was_compacted_is_left_out_and_the_event_is_told() {
+fn a_compacted_previous_value_is_omitted_from_the_event() {
     let mut story = Story::begins();
     story.put("a", "1");
     story.put("a", "2");
@@ -73,13 +73,13 @@ fn a_previous_value_that_was_compacted_is_left_out_and_the_event_is_told() {
     story.watch(pb::WatchCreateRequest { prev_kv: true, ..watch("a", "", 3) });
     story.catch_up();
     assert_eq!(story.heard()[1..], ["1: watch 0 at 4: PUT a=2@3, PUT a=3@4 was 2"]);
-    // In one batch: the compaction takes the value before the event can be told.
+    // A compaction in the same batch removes the previous value before the event is sent.
     story.happens(vec![put("a", "4"), compact(5)]);
     assert_eq!(story.heard(), ["1: watch 0 at 5: PUT a=4@5"]);
 }
 
 #[test]
-fn many_watches_of_one_key_are_all_told_once() {
+fn many_watches_of_one_key_each_receive_the_event_once() {
     let mut story = Story::begins();
     for stream in 2..=40 {
         story.hub.open(stream);
@@ -99,7 +99,7 @@ fn many_watches_of_one_key_are_all_told_once() {
 }
 
 #[test]
-fn overlapping_ranges_each_get_their_own() {
+fn overlapping_ranges_each_receive_their_events() {
     let mut story = Story::begins();
     for (key, end) in [("a", ""), ("a", "c"), ("a", "\0"), ("b", "\0"), ("", "\0")] {
         story.watch(watch(key, end, 0));
@@ -110,17 +110,17 @@ fn overlapping_ranges_each_get_their_own() {
 }
 
 #[test]
-fn a_large_revision_goes_in_fragments_and_all_but_the_last_say_so() {
+fn a_large_revision_is_split_into_fragments() {
     let mut story = Story::begins();
     story.watch(pb::WatchCreateRequest { fragment: true, ..watch("", "\0", 0) });
     story.watch(watch("", "\0", 0));
     story.heard();
     let keys: Vec<String> = (0..40).map(|number| format!("key/{number:02}")).collect();
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
-    story.happens(vec![puts_at_once(&keys, "some value that takes room")]);
+    story.happens(vec![puts_at_once(&keys, "some value that takes space")]);
     let (parts, whole): (Vec<Response>, Vec<Response>) =
         std::mem::take(&mut story.told).into_iter().map(|(_, response)| response).partition(|told| told.watch_id == 0);
-    assert_eq!(whole.len(), 1, "who does not ask for fragments gets none");
+    assert_eq!(whole.len(), 1, "fragments are sent only on request");
     assert!(!whole[0].fragment);
     assert!(parts.len() > 3, "{} parts", parts.len());
     let (last, before) = parts.split_last().unwrap();

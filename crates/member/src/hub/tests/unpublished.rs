@@ -1,9 +1,8 @@
-//! Hub is shown a View without its events: what lies between is read from
-//! history, by all that are synced together.
+//! Hub receives a View without its events. The synced watchers read them from history together.
 
 use super::*;
 
-/// Applies requests of one revision each, and Hub hears of a later View alone.
+/// Applies requests of one revision each, and passes only the resulting View to Hub.
 fn unpublished(story: &mut Story, requests: Vec<pb::InternalRaftRequest>) {
     story.apply(requests);
     story.hub.refresh(story.store.view());
@@ -15,13 +14,13 @@ fn expected(key: &str, revisions: std::ops::RangeInclusive<i64>) -> Vec<String> 
 }
 
 #[test]
-fn all_that_are_synced_are_told_once_in_order() {
+fn synced_watches_receive_each_event_once_in_order() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", 0));
     story.watch(watch("", "\0", 0));
     story.watch(watch("b", "", 0));
     unpublished(&mut story, vec![put("a", "3"), put("b", "4")]);
-    // What is published meanwhile waits for its turn.
+    // Later events wait until the skipped ones are sent.
     story.put("a", "5");
     assert!(story.events().is_empty());
     story.catch_up();
@@ -34,7 +33,7 @@ fn all_that_are_synced_are_told_once_in_order() {
 }
 
 #[test]
-fn a_watch_from_now_begins_behind_all_that_the_view_shows() {
+fn a_watch_from_now_starts_after_the_views_revision() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", 0));
     unpublished(&mut story, vec![put("a", "3"), put("a", "4")]);
@@ -45,13 +44,13 @@ fn a_watch_from_now_begins_behind_all_that_the_view_shows() {
     story.catch_up();
     let heard = story.events();
     assert_eq!(heard[&0], expected("a", 3..=5));
-    assert_eq!(heard[&1], expected("a", 5..=5), "who has read 4 is not told of it");
+    assert_eq!(heard[&1], expected("a", 5..=5), "revision 4 was visible before the watch");
     assert_eq!(heard[&2], expected("a", 4..=5));
     assert_eq!(heard[&3], expected("a", 2..=5));
 }
 
 #[test]
-fn nobody_is_told_what_lies_before_the_first_watch() {
+fn events_before_the_first_watch_are_not_sent() {
     let mut story = Story::after_puts(&["a"]);
     let late = (story.apply(vec![put("a", "3")]), story.store.view());
     story.hub.refresh(story.store.view());
@@ -63,7 +62,7 @@ fn nobody_is_told_what_lies_before_the_first_watch() {
 }
 
 #[test]
-fn a_long_way_is_gone_in_slices_and_a_full_stream_does_not_stop_others() {
+fn a_long_gap_is_read_in_slices_and_a_full_stream_blocks_no_other() {
     let mut story = Story::begins();
     story.hub.open(2);
     story.hub.create(2, &watch("a", "", 0));
@@ -83,10 +82,10 @@ fn a_long_way_is_gone_in_slices_and_a_full_stream_does_not_stop_others() {
     story.listen();
     let told = std::mem::take(&mut story.told);
     let (full, other): (Vec<_>, Vec<_>) = told.into_iter().partition(|(stream, _)| *stream == 2);
-    assert_eq!(full.len(), limits::WATCH_RESPONSES_MAX, "no more room");
-    assert_eq!(other.len(), 1, "the last revision is told");
+    assert_eq!(full.len(), limits::WATCH_RESPONSES_MAX, "the stream is full");
+    assert_eq!(other.len(), 1, "the last revision is sent");
     assert_eq!(story.hub.stats().behind, 1);
-    // It reads, and is told the rest.
+    // The stream returns credit and receives the rest.
     story.hub.credit(2, full.len(), full.iter().map(|(_, response)| response.size_bytes()).sum());
     story.told = full;
     story.catch_up();
@@ -94,7 +93,7 @@ fn a_long_way_is_gone_in_slices_and_a_full_stream_does_not_stop_others() {
 }
 
 #[test]
-fn what_a_compaction_took_meanwhile_ends_the_watch() {
+fn a_compaction_of_unsent_revisions_cancels_the_watch() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", 0));
     story.watch(watch("a", "", 9));
@@ -103,11 +102,11 @@ fn what_a_compaction_took_meanwhile_ends_the_watch() {
     story.catch_up();
     assert_eq!(story.heard(), ["1: watch 0 canceled at 0 compacted 4"]);
     story.happens((5..=9).map(|_| put("a", "later")).collect());
-    assert_eq!(story.events()[&1], expected("a", 9..=9), "who waits for the future goes on waiting");
+    assert_eq!(story.events()[&1], expected("a", 9..=9), "a watch from a future revision is unaffected");
 }
 
 #[test]
-fn a_deletion_at_the_compacted_revision_is_still_told() {
+fn a_deletion_at_the_compacted_revision_is_delivered() {
     let mut story = Story::after_puts(&["a"]);
     story.watch(watch("a", "", 0));
     unpublished(&mut story, vec![delete("a", ""), compact(3)]);
