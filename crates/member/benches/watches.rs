@@ -40,7 +40,7 @@ fn run(watches: usize) {
     hub.credit(1, out.len(), 0);
     out.clear();
 
-    let moments: Vec<_> = (0..PUTS)
+    let views: Vec<_> = (0..PUTS)
         .map(|number| {
             // The keys are spread over the key space, each just before a watched prefix.
             let key = format!("/registry/pods/ns-{:06}-/pod", number * 7_919 % 100_000);
@@ -55,17 +55,17 @@ fn run(watches: usize) {
         .collect();
     let begun = Instant::now();
     // The views stay alive so that dropping them is not measured.
-    for (view, news) in &moments {
-        hub.publish(view.clone(), news).expect("the disk is healthy");
+    for (view, changes) in &views {
+        hub.publish(view.clone(), changes).expect("the disk is healthy");
     }
-    let told = begun.elapsed();
+    let published = begun.elapsed();
     let begun = Instant::now();
     hub.close(1);
     let closed = begun.elapsed();
     let each = |spent: std::time::Duration, count: usize| spent.as_nanos() as f64 / 1_000.0 / count.max(1) as f64;
     println!(
         "{watches:>7} prefix watches: put {:.2} µs, create {:.2} µs, close {:.2} µs",
-        each(told, PUTS),
+        each(published, PUTS),
         each(created, watches),
         each(closed, watches),
     );

@@ -4,8 +4,8 @@
 //! Store applies it, and durable in Store before the log releases it. On a healthy disk `log base ≤ store applied ≤ log
 //! end` therefore holds. The exception is a snapshot that is being installed; its file is then still on disk.
 
-mod alone;
 pub mod dirs;
+mod force_new;
 pub mod import;
 mod received;
 mod restore;
@@ -20,10 +20,10 @@ use disk::Disk;
 use raft::{
     Append, AppendMark, ChangeKind, ConfChange, ConfState, Entry, EntryKind, HardState, Restored, SnapshotMeta,
 };
-use received::{open_snapshot, read_beside, sweep_snapshots};
+use received::{open_snapshot, read_sidecar, sweep_snapshots};
 use store::Store;
 
-pub use received::{Receipts, begin_snapshot, beside_path, check_image, name_snapshot, snapshot_path};
+pub use received::{Receipts, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use restore::restore;
 
 /// How a member starts.
@@ -91,7 +91,7 @@ pub fn open_sized<D: Disk>(
 ) -> Result<Opened<D>, Fault> {
     if !Log::exists(&disk, dirs::LOG)? {
         // Create the store first, because a log without a store is rejected below.
-        begin_store(&disk, &store)?;
+        create_store(&disk, &store)?;
         Log::create(disk.clone(), dirs::LOG, identity, log_segment_bytes)?;
     } else if !Store::exists(&disk, dirs::STORE)? {
         return Err(Fault::Mismatch(format!(
@@ -102,17 +102,17 @@ pub fn open_sized<D: Disk>(
         )));
     }
     let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, log_segment_bytes)?;
-    let is_alone = matches!(start, Start::Alone);
+    let is_forced = matches!(start, Start::Alone);
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
-        begin(&mut log, &mut recovered, changes)?;
+        bootstrap(&mut log, &mut recovered, changes)?;
     }
     let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
-    install_waiting(&disk, &mut store, &recovered)?;
+    install_pending(&disk, &mut store, &recovered)?;
     check(&store, &recovered)?;
-    if is_alone {
-        alone::make(&mut log, &mut store, &mut recovered)?;
+    if is_forced {
+        force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
     }
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
@@ -126,13 +126,13 @@ pub fn open_sized<D: Disk>(
 /// If the file is missing or not a snapshot, or a disk operation fails.
 pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> Result<(), Fault> {
     let image = open_snapshot(disk, meta.index)?;
-    let beside = read_beside(disk, meta.index)?;
-    store.install_with(&image, meta.index, meta.term, store_conf_state(&meta.conf_state), &beside)?;
+    let sidecar = read_sidecar(disk, meta.index)?;
+    store.install_with(&image, meta.index, meta.term, store_conf_state(&meta.conf_state), &sidecar)?;
     sweep_snapshots(disk, meta.index)
 }
 
 /// Creates an empty store for a member without a log. Fails if the store has data, which a fresh start would wipe.
-fn begin_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fault> {
+fn create_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fault> {
     if !Store::exists(disk, dirs::STORE)? {
         Store::create(disk.clone(), dirs::STORE, settings.clone())?;
         return Ok(());
@@ -156,7 +156,7 @@ fn is_blank(recovered: &Recovered) -> bool {
 
 /// Writes the first entries of a new cluster. They are committed in term 1 without an election, because all initial
 /// members write the same ones.
-fn begin<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<Bytes>) -> Result<(), Fault> {
+fn bootstrap<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<Bytes>) -> Result<(), Fault> {
     let entries: Vec<Entry> = changes
         .into_iter()
         .zip(1..)
@@ -177,7 +177,7 @@ fn begin<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<Byte
 }
 
 /// Installs a snapshot that the log recorded but Store did not install before a crash.
-fn install_waiting<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovered) -> Result<(), Fault> {
+fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovered) -> Result<(), Fault> {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     if index > applied {

@@ -7,7 +7,7 @@
 //! [`crate::corruption`] compares the chains. The threads of crate `etcd` and the loop of crate `sim` fetch the reports
 //! every [`CHAIN_CHECK_INTERVAL_MS`](crate::limits::CHAIN_CHECK_INTERVAL_MS) and execute the effects in this order.
 
-use crate::corruption::{Adoption, Known, judge};
+use crate::corruption::{Adoption, Comparison, evaluate};
 use crate::ids::{Index, MemberId};
 use disk::Disk;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -60,14 +60,14 @@ impl ChainDriver {
     }
 
     fn decide(&mut self, leader: MemberId, members: usize, reports: &BTreeMap<MemberId, Report>) {
-        let verdict = judge(Known { me: self.me, leader, members, reports, undecided: self.undecided });
+        let verdict = evaluate(Comparison { me: self.me, leader, members, reports, undecided: self.undecided });
         self.undecided = if verdict.undecided { self.undecided + 1 } else { 0 };
         if self.undecided == 1 {
             self.effects.push_back(Effect::Undecided(verdict.index));
         }
         self.effects.extend(verdict.adopt.map(Effect::Adopt));
         for member in verdict.corrupt {
-            let alarm = verdict.speaks.then(|| alarm_request(member));
+            let alarm = verdict.raises_alarm.then(|| alarm_request(member));
             self.effects.push_back(Effect::Corrupt { member, index: verdict.index, alarm });
         }
     }
@@ -89,7 +89,7 @@ fn alarm_request(member_id: MemberId) -> Box<InternalRaftRequest> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::corruption::WAITED_COMPARISONS;
+    use crate::corruption::UNDECIDED_COMPARISONS_MAX;
     use disk::{SimDisk, SimFaults};
     use prost::Message;
     use store::chain::Link;
@@ -123,7 +123,7 @@ mod tests {
     fn an_undecided_mismatch_warns_once_and_raises_the_alarm_later() {
         let (store, mut driver) = (store(), ChainDriver::new(1));
         assert_eq!(effects(&mut driver, &store, &[5, 6]), [Effect::Undecided(9)]);
-        for _ in 1..WAITED_COMPARISONS {
+        for _ in 1..UNDECIDED_COMPARISONS_MAX {
             // A round without responses neither counts nor resets the count.
             driver.compare(&store.view(), 1, BTreeMap::new());
             assert_eq!(effects(&mut driver, &store, &[5, 6]), []);

@@ -4,12 +4,12 @@
 //! is one heartbeat interval. Store receives no entry beyond min(commit, durable), so a member never acknowledges a
 //! write that is not on its own disk (etcd #14370).
 
-mod aside;
 mod bounds;
 mod changes;
 mod config;
 mod dispatch;
 pub(crate) mod entry;
+mod forwarded;
 mod proposals;
 mod reads;
 mod rejection;
@@ -18,7 +18,7 @@ mod sent;
 use crate::ids::{IdMaker, Index, MemberId, ReadId, RequestId, Term};
 use crate::limits;
 use bytes::Bytes;
-use changes::{Alters, Change, Changes};
+use changes::{Change, Changes, VoterChange};
 use raft::{AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refused, Restored, Role, SnapshotMeta};
 use std::collections::VecDeque;
 
@@ -31,10 +31,10 @@ pub use rejection::TurnedBack;
 
 /// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
 /// term.
-const BINDS_WITHIN: u64 = 2;
+const TERM_BINDING_TICKS: u64 = 2;
 
 /// A leader's disk counts as stalled if its log makes no progress for an election timeout divided by this.
-const STUCK_SHARE: u64 = 5;
+const STALL_DIVISOR: u64 = 5;
 
 /// An input to Core.
 #[derive(Debug)]
@@ -129,13 +129,13 @@ pub struct Outputs {
     /// Reads that failed.
     pub failed_reads: Vec<(ReadId, TurnedBack)>,
     /// Rejected proposals.
-    pub turned_back: Vec<(RequestId, TurnedBack)>,
+    pub rejected: Vec<(RequestId, TurnedBack)>,
     /// Proposals that are [superseded](TurnedBack::Overtaken) unless they already have a response.
-    pub overtaken: Vec<RequestId>,
+    pub superseded: Vec<RequestId>,
     /// Log may release the entries up to this index.
     pub release: Option<Index>,
     /// Invalid messages to report to the operator.
-    pub strange: Vec<Strange>,
+    pub invalid_messages: Vec<Strange>,
     /// The indexes of rejected snapshots, once for each received copy. Their files can be discarded.
     pub unwanted_snapshots: Vec<Index>,
 }
@@ -150,10 +150,10 @@ impl Outputs {
             applies,
             reads,
             failed_reads,
-            turned_back,
-            overtaken,
+            rejected,
+            superseded,
             release,
-            strange,
+            invalid_messages,
             unwanted_snapshots,
         } = self;
         messages.is_empty()
@@ -161,10 +161,10 @@ impl Outputs {
             && applies.is_empty()
             && reads.is_empty()
             && failed_reads.is_empty()
-            && turned_back.is_empty()
-            && overtaken.is_empty()
+            && rejected.is_empty()
+            && superseded.is_empty()
             && release.is_none()
-            && strange.is_empty()
+            && invalid_messages.is_empty()
             && unwanted_snapshots.is_empty()
     }
 }
@@ -218,11 +218,11 @@ pub struct Core {
     led_since: (Term, u64),
     leader_changes: u64,
     applied: Index,
-    handed: Index,
-    proposals: proposals::Held,
+    dispatched: Index,
+    proposals: proposals::ProposalQueue,
     sent: sent::Sent,
-    overtaken: Vec<RequestId>,
-    aside: aside::Aside,
+    superseded: Vec<RequestId>,
+    forwarded: forwarded::ForwardedQueue,
     changes: Changes,
     reads: reads::Reads,
     /// The sizes of the entries passed to Store and still in memory, to limit their total.
@@ -234,16 +234,16 @@ pub struct Core {
     compacted: Index,
     synced: Index,
     batch: Vec<Bytes>,
-    strange: Vec<Strange>,
+    invalid_messages: Vec<Strange>,
     unwanted_snapshots: Vec<Index>,
     /// A deferred append that only updates the commit index.
     deferred: Option<raft::Append>,
     /// Whether there was a tick since the last [`Core::take`].
     ticked: bool,
     /// The log's durable index, and the tick since which it has not advanced.
-    stuck: (Index, u64),
+    stalled: (Index, u64),
     /// The tick of the last leadership transfer that a stalled disk caused.
-    handed_over: u64,
+    last_transfer: u64,
 }
 
 impl Core {
@@ -261,17 +261,17 @@ impl Core {
         let conf_state = raft.conf_state();
         Core {
             reads: reads::Reads::new(IdMaker::new(config.raft.id, config.birth), config.read_retry_ticks),
-            proposals: proposals::Held::default(),
+            proposals: proposals::ProposalQueue::default(),
             sent: sent::Sent::default(),
-            overtaken: Vec::new(),
-            aside: aside::Aside::default(),
+            superseded: Vec::new(),
+            forwarded: forwarded::ForwardedQueue::default(),
             changes: Changes::default(),
             conf_state,
             leader: 0,
             led_since: (0, 0),
             leader_changes: 0,
             applied,
-            handed: applied,
+            dispatched: applied,
             tail,
             tail_bytes,
             backlog: VecDeque::new(),
@@ -280,12 +280,12 @@ impl Core {
             synced: applied,
             output: raft::Output::default(),
             batch: Vec::new(),
-            strange: Vec::new(),
+            invalid_messages: Vec::new(),
             unwanted_snapshots: Vec::new(),
             deferred: None,
             ticked: false,
-            stuck: (0, 0),
-            handed_over: 0,
+            stalled: (0, 0),
+            last_transfer: 0,
             ticks: 0,
             raft,
             config,
@@ -296,19 +296,19 @@ impl Core {
     pub fn step(&mut self, input: Input) {
         match input {
             Input::Tick => self.tick(),
-            Input::Message(message) => self.hear(message),
+            Input::Message(message) => self.receive(message),
             Input::Propose(proposal) => self.proposals.wait(proposal, self.ticks),
             Input::ProposeChange(request, kind, data) => {
-                self.put_change(Change::Own { request, kind, data, as_leader: false });
+                self.put_change(Change::Local { request, kind, data, as_leader: false });
             }
             Input::Promote(promotion) => {
                 let request = promotion.request;
                 if let Err(why) = self.promote(promotion) {
-                    self.proposals.turn_back(request, why);
+                    self.proposals.reject(request, why);
                 }
             }
-            Input::Read(id) => self.reads.ask(id, self.ticks),
-            Input::ReadAsLeader(id) => self.reads.ask_as_leader(id, self.ticks),
+            Input::Read(id) => self.reads.push(id, self.ticks),
+            Input::ReadAsLeader(id) => self.reads.push_as_leader(id, self.ticks),
             Input::Appended(mark) => self.raft.appended(mark),
             Input::Applied(applied) => self.applied(applied),
             Input::Synced(index) => {
@@ -325,26 +325,25 @@ impl Core {
 
     /// Handles a message from a peer. Raft rejects messages that are malformed, contradictory or misaddressed, so a
     /// peer cannot crash this member with them.
-    fn hear(&mut self, message: Message) {
-        let brings_entries =
-            matches!(message.kind, MessageKind::App | MessageKind::Prop) && !message.entries.is_empty();
-        if brings_entries && self.is_behind() {
+    fn receive(&mut self, message: Message) {
+        let has_entries = matches!(message.kind, MessageKind::App | MessageKind::Prop) && !message.entries.is_empty();
+        if has_entries && self.is_behind() {
             // Drop the message as if the network had lost it. A leader resends entries, and a forwarded proposal times
             // out.
             return;
         }
         if message.kind == MessageKind::Prop && self.raft.is_transferring() {
-            return self.aside.put(message, self.ticks, &self.config.bounds);
+            return self.forwarded.put(message, self.ticks, &self.config.bounds);
         }
         let changes = message.entries.iter().any(|entry| entry.kind.is_change());
         if message.kind == MessageKind::Prop && changes && self.raft.role() == Role::Leader {
-            return self.put_change(Change::Passed(Box::new(message)));
+            return self.put_change(Change::Forwarded(Box::new(message)));
         }
-        self.hand_in(message);
+        self.step_raft(message);
     }
 
     /// Passes a message to raft.
-    fn hand_in(&mut self, message: Message) {
+    fn step_raft(&mut self, message: Message) {
         let (from, kind) = (message.from, message.kind);
         let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.meta.index);
         let stepped = self.raft.step(message);
@@ -352,8 +351,8 @@ impl Core {
         let Err(why) = stepped else { return };
         // These rejections are normal when the membership or the leader changes.
         let is_usual = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
-        if !is_usual && self.strange.len() < limits::REFUSED_TOLD_MAX {
-            self.strange.push(Strange { from, kind, why });
+        if !is_usual && self.invalid_messages.len() < limits::INVALID_REPORTS_MAX {
+            self.invalid_messages.push(Strange { from, kind, why });
         }
     }
 
@@ -361,7 +360,7 @@ impl Core {
     /// formed here.
     pub fn take(&mut self, outputs: &mut Outputs) {
         // This comes first, so that a round started for a new leader is not mistaken for one of the previous leader.
-        self.notice_leader();
+        self.update_leader();
         self.propose_waiting(outputs);
         self.reads.start(&mut self.raft, self.ticks);
         self.raft.take(&mut self.output);
@@ -377,12 +376,12 @@ impl Core {
         if let Some(snapshot) = restore.take() {
             let meta = snapshot.meta;
             assert!(
-                meta.index > self.handed,
+                meta.index > self.dispatched,
                 "the snapshot at {} is not after the last entry passed to Store ({})",
                 meta.index,
-                self.handed
+                self.dispatched
             );
-            self.handed = meta.index;
+            self.dispatched = meta.index;
             self.conf_state = meta.conf_state.clone();
             self.sent.replaced(meta.term);
             self.compacted = meta.index;
@@ -391,13 +390,13 @@ impl Core {
             outputs.applies.push(Apply::Restore(meta));
         }
         let entries: Vec<raft::Entry> = std::mem::take(committed);
-        self.hand_on(entries, outputs);
+        self.dispatch_entries(entries, outputs);
         self.reads.release(self.applied, &mut outputs.reads);
         outputs.failed_reads.append(&mut self.reads.failed);
         self.compact(outputs);
-        outputs.turned_back.append(&mut self.proposals.turned_back);
-        outputs.overtaken.append(&mut self.overtaken);
-        outputs.strange.append(&mut self.strange);
+        outputs.rejected.append(&mut self.proposals.rejected);
+        outputs.superseded.append(&mut self.superseded);
+        outputs.invalid_messages.append(&mut self.invalid_messages);
         outputs.unwanted_snapshots.append(&mut self.unwanted_snapshots);
     }
 
@@ -450,12 +449,12 @@ impl Core {
     fn tick(&mut self) {
         self.ticks += 1;
         self.raft.tick();
-        self.hand_over_if_stuck();
+        self.transfer_if_stalled();
         self.proposals.expire(self.ticks, self.config.hold_ticks);
         self.sent.expire(self.ticks, self.config.hold_ticks);
-        self.aside.expire(self.ticks, self.config.hold_ticks);
+        self.forwarded.expire(self.ticks, self.config.hold_ticks);
         for (request, why) in self.changes.expire(self.ticks, self.config.hold_ticks) {
-            self.proposals.turn_back(request, why);
+            self.proposals.reject(request, why);
         }
         self.reads.tick(self.ticks, self.config.hold_ticks);
         self.ticked = true;
@@ -463,32 +462,32 @@ impl Core {
 
     /// A leader with a stalled disk cannot respond to requests, and accumulates them. After an election timeout it
     /// transfers leadership to the most up-to-date voter.
-    fn hand_over_if_stuck(&mut self) {
+    fn transfer_if_stalled(&mut self) {
         if self.raft.role() != Role::Leader {
-            self.stuck = (0, self.ticks);
+            self.stalled = (0, self.ticks);
             return;
         }
         let status = self.raft.status();
-        if status.durable == status.last || status.durable != self.stuck.0 {
-            self.stuck = (status.durable, self.ticks);
+        if status.durable == status.last || status.durable != self.stalled.0 {
+            self.stalled = (status.durable, self.ticks);
             return;
         }
-        if self.ticks - self.stuck.1.max(self.handed_over) < u64::from(self.config.raft.election_ticks) {
+        if self.ticks - self.stalled.1.max(self.last_transfer) < u64::from(self.config.raft.election_ticks) {
             return;
         }
         // Raft resets `recent_active` once per election timeout. If no peer is active, the next tick tries again: after
         // another timeout it would be reset again.
-        let heir = status.peers.iter().filter(|(id, peer)| **id != status.id && !peer.learner && peer.recent_active);
-        if let Some((&heir, _)) = heir.max_by_key(|(_, peer)| peer.matched) {
-            self.raft.transfer_leader(heir);
-            self.handed_over = self.ticks;
+        let target = status.peers.iter().filter(|(id, peer)| **id != status.id && !peer.learner && peer.recent_active);
+        if let Some((&target, _)) = target.max_by_key(|(_, peer)| peer.matched) {
+            self.raft.transfer_leader(target);
+            self.last_transfer = self.ticks;
         }
     }
 
     /// Whether this leader's disk has stalled, so that it cannot respond to requests.
-    fn is_stuck(&self) -> bool {
-        let patience = u64::from(self.config.raft.election_ticks) / STUCK_SHARE;
-        self.ticks - self.stuck.1 >= patience.max(2)
+    fn is_stalled(&self) -> bool {
+        let timeout = u64::from(self.config.raft.election_ticks) / STALL_DIVISOR;
+        self.ticks - self.stalled.1 >= timeout.max(2)
     }
 
     /// Only the leader knows a learner's progress. As in etcd, a learner is ready when it has 90 % of the leader's log.
@@ -503,14 +502,14 @@ impl Core {
         }
         let data = promotion.change.ok_or(TurnedBack::TooFewStarted)?;
         let (request, kind) = (promotion.request, raft::EntryKind::ConfChange);
-        self.put_change(Change::Own { request, kind, data, as_leader: true });
+        self.put_change(Change::Local { request, kind, data, as_leader: true });
         Ok(())
     }
 
     fn put_change(&mut self, change: Change) {
-        let is_late = self.raft.role() == Role::Leader && !self.raft.takes_change();
-        if let Some((request, why)) = self.changes.put(change, self.ticks, is_late, &self.config.bounds) {
-            self.proposals.turn_back(request, why);
+        let is_blocked = self.raft.role() == Role::Leader && !self.raft.takes_change();
+        if let Some((request, why)) = self.changes.put(change, self.ticks, is_blocked, &self.config.bounds) {
+            self.proposals.reject(request, why);
         }
     }
 
@@ -523,15 +522,15 @@ impl Core {
             }
             let status = self.raft.status();
             let is_checked = leads && self.config.checks_changes;
-            match self.changes.next(|alters| !is_checked || keeps_majority(&status, alters)) {
-                Some(Change::Own { request, as_leader: true, .. }) if !leads => {
-                    self.proposals.turn_back(request, TurnedBack::NotLeader);
+            match self.changes.next(|voter_change| !is_checked || keeps_majority(&status, voter_change)) {
+                Some(Change::Local { request, as_leader: true, .. }) if !leads => {
+                    self.proposals.reject(request, TurnedBack::NotLeader);
                 }
-                Some(Change::Own { request, kind, data, .. }) => match self.raft.propose_change(kind, data) {
-                    Ok(()) => self.note_sent([request].into_iter()),
-                    Err(_) => self.proposals.turn_back(request, TurnedBack::TooMany),
+                Some(Change::Local { request, kind, data, .. }) => match self.raft.propose_change(kind, data) {
+                    Ok(()) => self.record_sent([request].into_iter()),
+                    Err(_) => self.proposals.reject(request, TurnedBack::TooMany),
                 },
-                Some(Change::Passed(message)) => self.hand_in(*message),
+                Some(Change::Forwarded(message)) => self.step_raft(*message),
                 None => return,
             }
         }
@@ -539,7 +538,12 @@ impl Core {
 
     fn applied(&mut self, applied: Applied) {
         assert!(applied.index >= self.applied, "applied went back: {} then {}", self.applied, applied.index);
-        assert!(applied.index <= self.handed, "applied {} was never passed to Store ({})", applied.index, self.handed);
+        assert!(
+            applied.index <= self.dispatched,
+            "applied {} was never passed to Store ({})",
+            applied.index,
+            self.dispatched
+        );
         self.applied = applied.index;
         while let Some((_, size)) = self.backlog.pop_front_if(|(index, _)| *index <= applied.index) {
             self.backlog_bytes -= size;
@@ -548,14 +552,14 @@ impl Core {
             self.conf_state = self.raft.apply_change(change);
         }
         self.raft.applied(applied.index);
-        self.sent.applied(applied.index, &mut self.overtaken);
+        self.sent.applied(applied.index, &mut self.superseded);
     }
 
     /// Records proposals that raft has just accepted.
-    fn note_sent(&mut self, ids: impl Iterator<Item = RequestId>) {
+    fn record_sent(&mut self, ids: impl Iterator<Item = RequestId>) {
         if let Some(term) = self.raft.binding_term() {
             let last = (self.raft.role() == Role::Leader).then(|| self.raft.last_index());
-            self.sent.note(term, self.ticks, last, ids);
+            self.sent.record(term, self.ticks, last, ids);
         }
     }
 
@@ -563,16 +567,16 @@ impl Core {
     fn propose_waiting(&mut self, outputs: &mut Outputs) {
         while self.raft.leader_id() != 0
             && !self.raft.is_transferring()
-            && let Some(message) = self.aside.next()
+            && let Some(message) = self.forwarded.next()
         {
-            self.hear(message);
+            self.receive(message);
         }
         self.propose_changes();
         if self.proposals.is_empty() {
             return;
         }
         if self.raft.commit().saturating_sub(self.applied) > limits::APPLY_BACKLOG_MAX || self.is_behind() {
-            self.proposals.refuse_all(TurnedBack::TooMany);
+            self.proposals.reject_all(TurnedBack::TooMany);
             return;
         }
         // Keep the proposals for the next leader.
@@ -581,18 +585,18 @@ impl Core {
             return;
         }
         // A leader that cannot answer renewals must not revoke leases.
-        let counts = self.raft.role() == Role::Leader && !self.is_stuck();
-        let leads = counts.then_some(self.raft.term());
+        let may_revoke = self.raft.role() == Role::Leader && !self.is_stalled();
+        let leads = may_revoke.then_some(self.raft.term());
         // Split the proposals into messages within the peers' size limit.
-        while self.proposals.take_some(leads, self.config.raft.message_bytes_max, &mut self.batch) {
+        while self.proposals.take_batch(leads, self.config.raft.message_bytes_max, &mut self.batch) {
             if self.raft.propose(std::mem::take(&mut self.batch)).is_err() {
                 // Too much is uncommitted.
-                outputs.turned_back.append(&mut self.proposals.dropped());
-                self.proposals.refuse_all(TurnedBack::TooMany);
+                outputs.rejected.append(&mut self.proposals.dropped());
+                self.proposals.reject_all(TurnedBack::TooMany);
                 return;
             }
             let mut ids = self.proposals.proposed();
-            self.note_sent(ids.drain(..));
+            self.record_sent(ids.drain(..));
             self.proposals.reuse(ids);
         }
     }
@@ -602,7 +606,7 @@ impl Core {
         self.backlog_bytes > self.config.backlog_bytes_max
     }
 
-    fn notice_leader(&mut self) {
+    fn update_leader(&mut self) {
         if self.raft.role() != Role::Leader {
             self.reads.follow();
         }
@@ -623,12 +627,12 @@ impl Core {
     /// that announces that it binds proposals to their term. Proposals wait briefly for that heartbeat, so that they
     /// can be retried if this leader fails too.
     fn may_propose(&self) -> bool {
-        let is_new = self.ticks - self.led_since.1 < BINDS_WITHIN;
-        let awaits_word = is_new && self.raft.binding_term().is_none();
-        self.raft.leader_id() != 0 && !self.raft.is_transferring() && !awaits_word
+        let is_new = self.ticks - self.led_since.1 < TERM_BINDING_TICKS;
+        let awaits_binding = is_new && self.raft.binding_term().is_none();
+        self.raft.leader_id() != 0 && !self.raft.is_transferring() && !awaits_binding
     }
 
-    fn hand_on(&mut self, entries: Vec<raft::Entry>, outputs: &mut Outputs) {
+    fn dispatch_entries(&mut self, entries: Vec<raft::Entry>, outputs: &mut Outputs) {
         if entries.is_empty() {
             return;
         }
@@ -636,9 +640,9 @@ impl Core {
         let mut batch = Vec::with_capacity(entries.len().min(bounds.apply_batch));
         let mut bytes = 0;
         for entry in entries {
-            assert_eq!(entry.index, self.handed + 1, "entries are passed to Store once and in order");
-            self.handed = entry.index;
-            self.sent.handed(entry.index, entry.term);
+            assert_eq!(entry.index, self.dispatched + 1, "entries are passed to Store once and in order");
+            self.dispatched = entry.index;
+            self.sent.dispatched(entry.index, entry.term);
             let size = entry.data.len() as u64;
             self.tail.push_back((entry.index, size));
             self.tail_bytes += size;
@@ -693,15 +697,18 @@ impl Core {
 }
 
 /// Whether the active voters are still a majority after the change. This is etcd's rule for a healthy cluster.
-fn keeps_majority(status: &raft::Status, alters: Alters) -> bool {
-    let answers = |id: MemberId| id == status.id || status.peers.get(&id).is_some_and(|peer| peer.recent_active);
+fn keeps_majority(status: &raft::Status, voter_change: VoterChange) -> bool {
+    let is_active = |id: MemberId| id == status.id || status.peers.get(&id).is_some_and(|peer| peer.recent_active);
     let voters: Vec<MemberId> = status.peers.iter().filter(|(_, peer)| !peer.learner).map(|(id, _)| *id).collect();
-    let active = |without: Option<MemberId>| voters.iter().filter(|id| Some(**id) != without && answers(**id)).count();
-    match alters {
-        Alters::Nothing => true,
-        Alters::Adds(id) => voters.len() == 1 || active(None) + usize::from(answers(id)) > voters.len().div_ceil(2),
-        Alters::Removes(id) if !voters.contains(&id) => true,
-        Alters::Removes(id) => active(Some(id)) > (voters.len() - 1) / 2,
+    let active =
+        |without: Option<MemberId>| voters.iter().filter(|id| Some(**id) != without && is_active(**id)).count();
+    match voter_change {
+        VoterChange::Nothing => true,
+        VoterChange::Adds(id) => {
+            voters.len() == 1 || active(None) + usize::from(is_active(id)) > voters.len().div_ceil(2)
+        }
+        VoterChange::Removes(id) if !voters.contains(&id) => true,
+        VoterChange::Removes(id) => active(Some(id)) > (voters.len() - 1) / 2,
     }
 }
 

@@ -21,22 +21,22 @@ use store::chain::{Link, Report};
 use store::{AlarmKind, Alarms};
 
 /// The member id in an alarm that does not identify the corrupt member, as in etcd.
-pub const NOBODY_IN_PARTICULAR: MemberId = 0;
+pub const UNKNOWN_MEMBER: MemberId = 0;
 
 /// The number of consecutive comparisons that wait for missing reports which could complete a quorum. Waiting is
 /// worthwhile, because an alarm for member 0 stops all members.
-pub const WAITED_COMPARISONS: u32 = 20;
+pub const UNDECIDED_COMPARISONS_MAX: u32 = 20;
 
 /// Whether a CORRUPT alarm names this member or member 0. The member then serves no keys or leases.
 // RENAME: is_marked_corrupt
 pub fn concerns(alarms: &Alarms, me: MemberId) -> bool {
-    let concerned = [me, NOBODY_IN_PARTICULAR];
+    let concerned = [me, UNKNOWN_MEMBER];
     !alarms.is_empty() && alarms.list(AlarmKind::CORRUPT).iter().any(|alarm| concerned.contains(&alarm.member))
 }
 
 /// The input of a comparison.
 #[derive(Clone, Copy, Debug)]
-pub struct Known<'a> {
+pub struct Comparison<'a> {
     /// This member.
     pub me: MemberId,
     /// The leader, or 0 if none is known.
@@ -63,12 +63,12 @@ pub struct Adoption {
 /// The result of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// Members that differ, or [`NOBODY_IN_PARTICULAR`].
+    /// Members that differ, or [`UNKNOWN_MEMBER`].
     pub corrupt: Vec<MemberId>,
     /// The chains differ, and missing reports could complete a quorum.
     pub undecided: bool,
     /// Whether this member raises the alarm. Only one member does.
-    pub speaks: bool,
+    pub raises_alarm: bool,
     /// The index at which the chains were compared.
     pub index: Index,
     /// A chain with a lower base, which this member should adopt.
@@ -76,41 +76,41 @@ pub struct Verdict {
 }
 
 /// Compares the chains of this member's base.
-pub fn judge(known: Known<'_>) -> Verdict {
-    let Some(mine) = known.reports.get(&known.me) else { return Verdict::default() };
-    let alike = || known.reports.iter().filter(|(_, report)| report.base == mine.base);
-    let adopt = lower_base(mine, known.reports);
-    let Some(index) = most_common(alike().map(|(_, report)| report)) else {
+pub fn evaluate(input: Comparison<'_>) -> Verdict {
+    let Some(mine) = input.reports.get(&input.me) else { return Verdict::default() };
+    let same_base = || input.reports.iter().filter(|(_, report)| report.base == mine.base);
+    let adopt = lower_base(mine, input.reports);
+    let Some(index) = most_common(same_base().map(|(_, report)| report)) else {
         return Verdict { adopt, ..Verdict::default() };
     };
-    let mut camps: Vec<(Link, BTreeSet<MemberId>)> = Vec::new();
-    for (&id, report) in alike() {
+    let mut groups: Vec<(Link, BTreeSet<MemberId>)> = Vec::new();
+    for (&id, report) in same_base() {
         let Some(link) = report.at(index) else { continue };
-        match camps.iter_mut().find(|(other, _)| *other == link) {
-            Some((_, camp)) => {
-                camp.insert(id);
+        match groups.iter_mut().find(|(other, _)| *other == link) {
+            Some((_, group)) => {
+                group.insert(id);
             }
-            None => camps.push((link, BTreeSet::from([id]))),
+            None => groups.push((link, BTreeSet::from([id]))),
         }
     }
-    if camps.len() < 2 {
+    if groups.len() < 2 {
         return Verdict { index, adopt, ..Verdict::default() };
     }
-    let quorum = known.members / 2 + 1;
-    let everybody: BTreeSet<MemberId> = camps.iter().flat_map(|(_, camp)| camp.iter().copied()).collect();
-    let sound = camps.iter().map(|(_, camp)| camp).find(|camp| camp.len() >= quorum);
-    let silent = known.members.saturating_sub(everybody.len());
-    let largest = camps.iter().map(|(_, camp)| camp.len()).max().unwrap_or(0);
-    let undecided = sound.is_none() && largest + silent >= quorum;
-    let corrupt = match sound {
-        Some(sound) => everybody.difference(sound).copied().collect(),
-        None if undecided && known.undecided < WAITED_COMPARISONS => Vec::new(),
-        None => vec![NOBODY_IN_PARTICULAR],
+    let quorum = input.members / 2 + 1;
+    let compared: BTreeSet<MemberId> = groups.iter().flat_map(|(_, group)| group.iter().copied()).collect();
+    let majority = groups.iter().map(|(_, group)| group).find(|group| group.len() >= quorum);
+    let missing = input.members.saturating_sub(compared.len());
+    let largest = groups.iter().map(|(_, group)| group.len()).max().unwrap_or(0);
+    let undecided = majority.is_none() && largest + missing >= quorum;
+    let corrupt = match majority {
+        Some(majority) => compared.difference(majority).copied().collect(),
+        None if undecided && input.undecided < UNDECIDED_COMPARISONS_MAX => Vec::new(),
+        None => vec![UNKNOWN_MEMBER],
     };
     // The leader raises the alarm if it is trusted, otherwise the trusted member with the lowest id.
-    let trusted = sound.unwrap_or(&everybody);
-    let speaker = if trusted.contains(&known.leader) { Some(&known.leader) } else { trusted.first() };
-    Verdict { corrupt, undecided, speaks: speaker == Some(&known.me), index, adopt }
+    let trusted = majority.unwrap_or(&compared);
+    let proposer = if trusted.contains(&input.leader) { Some(&input.leader) } else { trusted.first() };
+    Verdict { corrupt, undecided, raises_alarm: proposer == Some(&input.me), index, adopt }
 }
 
 /// Returns the index that most reports contain, preferring the newest. Returns `None` if no two reports share an index.
@@ -146,7 +146,7 @@ mod tests {
     }
 
     fn verdict(me: MemberId, leader: MemberId, members: usize, reports: &[(MemberId, Report)]) -> Verdict {
-        judge(Known { me, leader, members, reports: &reports.iter().cloned().collect(), undecided: 0 })
+        evaluate(Comparison { me, leader, members, reports: &reports.iter().cloned().collect(), undecided: 0 })
     }
 
     #[test]
@@ -161,12 +161,12 @@ mod tests {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)])), (3, report(0, &[(9, 5)]))];
         for me in 1..=3 {
             let verdict = verdict(me, 3, 3, &reports);
-            assert_eq!((verdict.corrupt, verdict.speaks), (vec![2], me == 3));
+            assert_eq!((verdict.corrupt, verdict.raises_alarm), (vec![2], me == 3));
         }
         // A corrupt leader does not raise the alarm.
         for me in 1..=3 {
             let verdict = verdict(me, 2, 3, &reports);
-            assert_eq!((verdict.corrupt, verdict.speaks), (vec![2], me == 1));
+            assert_eq!((verdict.corrupt, verdict.raises_alarm), (vec![2], me == 1));
         }
     }
 
@@ -174,21 +174,22 @@ mod tests {
     fn without_a_quorum_the_corrupt_member_is_unknown() {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)]))];
         let verdict_of_two = verdict(2, 2, 2, &reports);
-        assert_eq!((verdict_of_two.corrupt, verdict_of_two.speaks), (vec![NOBODY_IN_PARTICULAR], true));
+        assert_eq!((verdict_of_two.corrupt, verdict_of_two.raises_alarm), (vec![UNKNOWN_MEMBER], true));
         let third = (3, report(0, &[(9, 7)]));
         let reports = [reports[0].clone(), reports[1].clone(), third];
-        assert_eq!(verdict(1, 0, 3, &reports).corrupt, [NOBODY_IN_PARTICULAR], "three different chains");
+        assert_eq!(verdict(1, 0, 3, &reports).corrupt, [UNKNOWN_MEMBER], "three different chains");
     }
 
     #[test]
     fn missing_reports_that_could_complete_a_quorum_delay_the_alarm() {
         let reports = BTreeMap::from([(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)]))]);
-        let judged = |members, undecided| judge(Known { me: 2, leader: 2, members, reports: &reports, undecided });
-        let early = judged(3, WAITED_COMPARISONS - 1);
+        let evaluated =
+            |members, undecided| evaluate(Comparison { me: 2, leader: 2, members, reports: &reports, undecided });
+        let early = evaluated(3, UNDECIDED_COMPARISONS_MAX - 1);
         assert_eq!((early.corrupt, early.undecided), (vec![], true));
-        let late = judged(3, WAITED_COMPARISONS);
-        assert_eq!((late.corrupt, late.speaks), (vec![NOBODY_IN_PARTICULAR], true));
-        assert!(judged(4, 0).undecided, "the two others may agree with one of them");
+        let late = evaluated(3, UNDECIDED_COMPARISONS_MAX);
+        assert_eq!((late.corrupt, late.raises_alarm), (vec![UNKNOWN_MEMBER], true));
+        assert!(evaluated(4, 0).undecided, "the two others may agree with one of them");
     }
 
     #[test]

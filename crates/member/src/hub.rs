@@ -87,7 +87,7 @@ pub struct Stats {
     /// The most event bytes in flight to any one stream.
     pub most_pending_bytes: usize,
     /// Slices of history that ended at a limit, before the current revision.
-    pub cut_slices: u64,
+    pub partial_slices: u64,
 }
 
 /// All watchers of a member.
@@ -95,20 +95,20 @@ pub struct Hub<D: Disk> {
     settings: Settings,
     view: View<D>,
     /// Every synced watcher has received all its events up to this revision, or starts after it.
-    told: i64,
+    sent_revision: i64,
     now: Millis,
     streams: BTreeMap<StreamId, Stream>,
     watchers: BTreeMap<WatcherId, Watcher>,
     matching: Matching,
     behind: BTreeSet<WatcherId>,
     /// The round-robin position after which the next catch-up batch begins.
-    turn: WatcherId,
+    round_robin: WatcherId,
     /// Watchers by the time of their next progress notification.
-    notices: BTreeSet<(Millis, WatcherId)>,
+    progress_timers: BTreeSet<(Millis, WatcherId)>,
     out: Vec<(StreamId, Response)>,
     events: u64,
     /// Slices of history that ended at a limit.
-    cut_slices: u64,
+    partial_slices: u64,
 }
 
 #[derive(Debug, Default)]
@@ -122,7 +122,7 @@ struct Stream {
 }
 
 impl Stream {
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.in_flight < limits::WATCH_RESPONSES_MAX && self.in_flight_bytes < limits::WATCH_BYTES_MAX
     }
 }
@@ -138,8 +138,8 @@ struct Watcher {
     no_put: bool,
     no_delete: bool,
     /// When the next progress notification is due, if the watcher requested them.
-    notice: Option<Millis>,
-    sent_since_notice: bool,
+    progress_due: Option<Millis>,
+    sent_since_progress: bool,
 }
 
 impl Watcher {
@@ -157,18 +157,18 @@ impl<D: Disk> Hub<D> {
     pub fn new(settings: Settings, view: View<D>) -> Hub<D> {
         Hub {
             settings,
-            told: view.revision(),
+            sent_revision: view.revision(),
             view,
             now: 0,
             streams: BTreeMap::new(),
             watchers: BTreeMap::new(),
             matching: Matching::default(),
             behind: BTreeSet::new(),
-            turn: (0, 0),
-            notices: BTreeSet::new(),
+            round_robin: (0, 0),
+            progress_timers: BTreeSet::new(),
             out: Vec::new(),
             events: 0,
-            cut_slices: 0,
+            partial_slices: 0,
         }
     }
 
@@ -184,7 +184,7 @@ impl<D: Disk> Hub<D> {
         let ids: Vec<WatcherId> =
             self.watchers.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).map(|(&id, _)| id).collect();
         for id in ids {
-            self.forget(id);
+            self.remove_watcher(id);
         }
         self.out.retain(|(to, _)| *to != stream);
     }
@@ -223,10 +223,10 @@ impl<D: Disk> Hub<D> {
         if self.watchers.contains_key(&id) || state.ended.contains(&watch_id) {
             return self.refuse(stream, REASON_DUPLICATE_ID);
         }
-        let present = self.view.revision();
-        let cursor = if request.start_revision == 0 { present + 1 } else { request.start_revision };
+        let current = self.view.revision();
+        let cursor = if request.start_revision == 0 { current + 1 } else { request.start_revision };
         let filter = |kind: i32| request.filters.contains(&kind);
-        let notice = request.progress_notify.then(|| self.next_notice(id));
+        let progress_due = request.progress_notify.then(|| self.next_progress_time(id));
         let watcher = Watcher {
             key,
             end,
@@ -235,25 +235,25 @@ impl<D: Disk> Hub<D> {
             fragment: request.fragment,
             no_put: filter(0),
             no_delete: filter(1),
-            notice,
-            sent_since_notice: false,
+            progress_due,
+            sent_since_progress: false,
         };
-        if let Some(due) = notice {
-            self.notices.insert((due, id));
+        if let Some(due) = progress_due {
+            self.progress_timers.insert((due, id));
         }
-        if cursor > self.told {
+        if cursor > self.sent_revision {
             self.matching.insert(id, &watcher.key, &watcher.end);
         } else {
             self.behind.insert(id);
         }
         self.watchers.insert(id, watcher);
-        self.send(stream, Response { watch_id, revision: present, created: true, ..Response::default() });
+        self.send(stream, Response { watch_id, revision: current, created: true, ..Response::default() });
     }
 
     /// Cancels a watch. An unknown id gets no response.
     pub fn cancel(&mut self, stream: StreamId, watch_id: WatchId) {
         let ended = self.streams.get_mut(&stream).is_some_and(|state| state.ended.remove(&watch_id));
-        if ended || self.forget((stream, watch_id)) {
+        if ended || self.remove_watcher((stream, watch_id)) {
             let revision = self.view.revision();
             self.send(stream, Response { watch_id, revision, canceled: true, ..Response::default() });
         }
@@ -267,16 +267,16 @@ impl<D: Disk> Hub<D> {
         if ended || watchers.peek().is_none() {
             return;
         }
-        if watchers.all(|(id, watcher)| !self.behind.contains(id) && watcher.cursor <= self.told + 1) {
-            self.send(stream, Response { watch_id: -1, revision: self.told, ..Response::default() });
+        if watchers.all(|(id, watcher)| !self.behind.contains(id) && watcher.cursor <= self.sent_revision + 1) {
+            self.send(stream, Response { watch_id: -1, revision: self.sent_revision, ..Response::default() });
         }
     }
 
-    /// Takes a new View from Store. `news` are the changes since the previous View, in ascending order.
+    /// Takes a new View from Store. `changes` are the changes since the previous View, in ascending order.
     ///
     /// # Errors
     /// If a previous value cannot be read.
-    pub fn publish(&mut self, view: View<D>, news: &[Events]) -> Result<(), Fault> {
+    pub fn publish(&mut self, view: View<D>, changes: &[Events]) -> Result<(), Fault> {
         if view.applied() <= self.view.applied() {
             // Hub's View already contains these changes. Watchers read them from its history.
             return Ok(());
@@ -284,10 +284,10 @@ impl<D: Disk> Hub<D> {
         let follows = !self.lags();
         self.view = view;
         if follows {
-            for change in news {
-                self.tell_synced(change)?;
+            for change in changes {
+                self.notify_synced(change)?;
             }
-            self.told = self.view.revision();
+            self.sent_revision = self.view.revision();
         }
         Ok(())
     }
@@ -297,26 +297,26 @@ impl<D: Disk> Hub<D> {
         if view.applied() > self.view.applied() {
             self.view = view;
         }
-        if self.nobody_is_synced() {
+        if self.none_synced() {
             // No synced watcher needs the skipped revisions.
-            self.told = self.view.revision();
+            self.sent_revision = self.view.revision();
         }
     }
 
-    fn nobody_is_synced(&self) -> bool {
+    fn none_synced(&self) -> bool {
         self.watchers.len() == self.behind.len()
     }
 
     /// Whether the View has revisions that were not sent to the synced watchers.
     fn lags(&self) -> bool {
-        self.told < self.view.revision()
+        self.sent_revision < self.view.revision()
     }
 
     /// Takes the View of an installed snapshot. All watchers continue from its history.
     pub fn replaced(&mut self, view: View<D>) {
         self.all_fall_behind();
         self.view = view;
-        self.told = self.view.revision();
+        self.sent_revision = self.view.revision();
     }
 
     /// Marks all watchers as behind.
@@ -326,7 +326,7 @@ impl<D: Disk> Hub<D> {
                 self.matching.remove(id, &watcher.key, &watcher.end);
                 // A synced watcher has received all sent revisions. One that starts in the future keeps its cursor
                 // (etcd #15271, #20221).
-                watcher.cursor = watcher.cursor.max(self.told + 1);
+                watcher.cursor = watcher.cursor.max(self.sent_revision + 1);
             }
         }
     }
@@ -334,21 +334,21 @@ impl<D: Disk> Hub<D> {
     /// Advances the time and sends the progress notifications that are due.
     pub fn tick(&mut self, now: Millis) {
         self.now = now;
-        let told = self.told;
-        while let Some(&(due, id)) = self.notices.first() {
+        let sent_revision = self.sent_revision;
+        while let Some(&(due, id)) = self.progress_timers.first() {
             if due > now {
                 break;
             }
-            self.notices.remove(&(due, id));
-            let next = self.next_notice(id);
-            self.notices.insert((next, id));
+            self.progress_timers.remove(&(due, id));
+            let next = self.next_progress_time(id);
+            self.progress_timers.insert((next, id));
             let behind = self.behind.contains(&id);
             let watcher = self.watchers.get_mut(&id).expect("a scheduled notification has a watcher");
-            watcher.notice = Some(next);
-            let quiet = !std::mem::take(&mut watcher.sent_since_notice);
-            if quiet && !behind && watcher.cursor <= told + 1 {
+            watcher.progress_due = Some(next);
+            let quiet = !std::mem::take(&mut watcher.sent_since_progress);
+            if quiet && !behind && watcher.cursor <= sent_revision + 1 {
                 let (stream, watch_id) = id;
-                self.send(stream, Response { watch_id, revision: told, ..Response::default() });
+                self.send(stream, Response { watch_id, revision: sent_revision, ..Response::default() });
             }
         }
     }
@@ -367,25 +367,25 @@ impl<D: Disk> Hub<D> {
             events: self.events,
             pending: self.streams.values().map(|stream| stream.in_flight).sum(),
             most_pending_bytes: self.streams.values().map(|stream| stream.in_flight_bytes).max().unwrap_or(0),
-            cut_slices: self.cut_slices,
+            partial_slices: self.partial_slices,
         }
     }
 
     /// Sends one revision to all matching synced watchers.
-    fn tell_synced(&mut self, change: &Events) -> Result<(), Fault> {
+    fn notify_synced(&mut self, change: &Events) -> Result<(), Fault> {
         let mut matched: BTreeMap<WatcherId, Vec<usize>> = BTreeMap::new();
         for (position, event) in change.events.iter().enumerate() {
             self.matching.find(&event.key, |id| matched.entry(id).or_default().push(position));
         }
         for (id, positions) in matched {
-            self.tell(id, change, &positions)?;
+            self.notify(id, change, &positions)?;
         }
-        self.told = change.revision;
+        self.sent_revision = change.revision;
         Ok(())
     }
 
     /// Sends one revision to one synced watcher.
-    fn tell(&mut self, id: WatcherId, change: &Events, positions: &[usize]) -> Result<(), Fault> {
+    fn notify(&mut self, id: WatcherId, change: &Events, positions: &[usize]) -> Result<(), Fault> {
         let watcher = &self.watchers[&id];
         if change.revision < watcher.cursor {
             return Ok(());
@@ -400,7 +400,7 @@ impl<D: Disk> Hub<D> {
         if events.is_empty() {
             return Ok(());
         }
-        if self.streams[&id.0].has_room() {
+        if self.streams[&id.0].has_capacity() {
             self.deliver(id, change.revision, change.revision, change.revision, events);
         } else {
             let watcher = self.watchers.get_mut(&id).expect("it was found above");
@@ -421,7 +421,7 @@ impl<D: Disk> Hub<D> {
             watcher.cursor
         );
         watcher.cursor = last + 1;
-        watcher.sent_since_notice = true;
+        watcher.sent_since_progress = true;
         self.events += events.len() as u64;
         let (stream, watch_id) = id;
         let limit = if watcher.fragment { self.settings.fragment_bytes } else { usize::MAX };
@@ -452,19 +452,19 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Removes a watcher everywhere; false if there was none.
-    fn forget(&mut self, id: WatcherId) -> bool {
+    fn remove_watcher(&mut self, id: WatcherId) -> bool {
         let Some(watcher) = self.watchers.remove(&id) else { return false };
         if !self.behind.remove(&id) {
             self.matching.remove(id, &watcher.key, &watcher.end);
         }
-        if let Some(due) = watcher.notice {
-            self.notices.remove(&(due, id));
+        if let Some(due) = watcher.progress_due {
+            self.progress_timers.remove(&(due, id));
         }
         true
     }
 
     /// Returns the time one interval from now, with jitter so that many watchers are not notified at once.
-    fn next_notice(&self, id: WatcherId) -> Millis {
+    fn next_progress_time(&self, id: WatcherId) -> Millis {
         let interval = self.settings.progress_interval_ms;
         let spread = (interval / 10).max(1);
         let jitter = (id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ id.1 as u64) % spread;

@@ -25,9 +25,9 @@ pub struct IdMaker {
 }
 
 impl IdMaker {
-    /// `birth` must differ at each start of the member. Only its lower 40 bits are used.
-    pub fn new(member: MemberId, birth: u64) -> IdMaker {
-        IdMaker { prefix: (member & 0xffff) << 48, suffix: (birth & ((1 << 40) - 1)) << 8 }
+    /// `incarnation` must differ at each start of the member. Only its lower 40 bits are used.
+    pub fn new(member: MemberId, incarnation: u64) -> IdMaker {
+        IdMaker { prefix: (member & 0xffff) << 48, suffix: (incarnation & ((1 << 40) - 1)) << 8 }
     }
 
     /// The next id.
@@ -45,9 +45,9 @@ mod tests {
     fn ids_differ_between_members_and_restarts() {
         let mut first = IdMaker::new(1, 1_000);
         let mut second = IdMaker::new(2, 1_000);
-        let mut reborn = IdMaker::new(1, 2_000);
+        let mut restarted = IdMaker::new(1, 2_000);
         let made: std::collections::BTreeSet<u64> =
-            (0..1_000).flat_map(|_| [first.next_id(), second.next_id(), reborn.next_id()]).collect();
+            (0..1_000).flat_map(|_| [first.next_id(), second.next_id(), restarted.next_id()]).collect();
         assert_eq!(made.len(), 3_000);
     }
 }

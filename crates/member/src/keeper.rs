@@ -32,7 +32,7 @@ pub type Millis = u64;
 /// The lease deadlines of a member.
 #[derive(Debug, Default)]
 pub struct Keeper {
-    leads: Option<Reign>,
+    leads: Option<Leadership>,
     leases: BTreeMap<LeaseId, Lease>,
     /// (deadline, lease) of leases that are counted down.
     deadlines: BTreeSet<(Millis, LeaseId)>,
@@ -47,7 +47,7 @@ pub struct Keeper {
 
 /// The term in which this member is the leader.
 #[derive(Clone, Copy, Debug)]
-struct Reign {
+struct Leadership {
     term: Term,
     since: Millis,
     /// The extra time that all leases get at the start of the term.
@@ -85,7 +85,7 @@ struct Lease {
     remaining_seconds: i64,
     deadline: Option<Millis>,
     /// Checkpoints of this term that were proposed and are not applied yet.
-    on_way: u32,
+    in_flight: u32,
     /// A checkpoint of 0 is in flight. Renewals wait for it.
     clearing: bool,
     checkpoint_due: Option<Millis>,
@@ -93,7 +93,7 @@ struct Lease {
 
 impl Lease {
     fn new(ttl_seconds: i64, remaining_seconds: i64) -> Lease {
-        Lease { ttl_seconds, remaining_seconds, deadline: None, on_way: 0, clearing: false, checkpoint_due: None }
+        Lease { ttl_seconds, remaining_seconds, deadline: None, in_flight: 0, clearing: false, checkpoint_due: None }
     }
 
     /// The seconds that a new leader gives the lease.
@@ -137,17 +137,17 @@ impl Keeper {
     pub fn reset(&mut self, leases: impl Iterator<Item = Granted>, now: Millis, extend: Millis) {
         let lease = |granted: Granted| (granted.id, Lease::new(granted.ttl_seconds, granted.remaining_seconds));
         self.leases = leases.map(lease).collect();
-        self.forget();
-        if let Some(reign) = self.leads {
-            self.lead(reign.term, now, extend);
+        self.clear_term_state();
+        if let Some(leadership) = self.leads {
+            self.lead(leadership.term, now, extend);
         }
     }
 
     /// Starts leading in `term`. Every lease gets its full TTL or its checkpointed time, plus `extend` (an election
     /// timeout).
     pub fn lead(&mut self, term: Term, now: Millis, extend: Millis) {
-        self.leads = Some(Reign { term, since: now, extend });
-        self.forget();
+        self.leads = Some(Leadership { term, since: now, extend });
+        self.clear_term_state();
         for (&id, lease) in &mut self.leases {
             let deadline = now.saturating_add(millis(lease.seconds())).saturating_add(extend);
             lease.deadline = Some(deadline);
@@ -162,11 +162,11 @@ impl Keeper {
     /// This member no longer leads.
     pub fn follow(&mut self) {
         self.leads = None;
-        self.forget();
+        self.clear_term_state();
     }
 
     /// Clears the state that belongs to one term.
-    fn forget(&mut self) {
+    fn clear_term_state(&mut self) {
         self.deadlines.clear();
         self.checkpoints.clear();
         self.revoking.clear();
@@ -197,11 +197,11 @@ impl Keeper {
     pub fn checkpointed(&mut self, id: LeaseId, remaining_seconds: i64, now: Millis) {
         let Some(lease) = self.leases.get_mut(&id) else { return };
         lease.remaining_seconds = remaining_seconds;
-        lease.on_way = if remaining_seconds > 0 { lease.on_way.saturating_sub(1) } else { 0 };
-        if let Some(reign) = self.leads {
+        lease.in_flight = if remaining_seconds > 0 { lease.in_flight.saturating_sub(1) } else { 0 };
+        if let Some(leadership) = self.leads {
             // The checkpoint may come from an earlier leader. The lease gets at least the deadline that it would have
             // had at the start of this term.
-            let least = reign.since.saturating_add(millis(lease.seconds())).saturating_add(reign.extend);
+            let least = leadership.since.saturating_add(millis(lease.seconds())).saturating_add(leadership.extend);
             self.prolong(id, least);
             self.schedule(id, now);
         }
@@ -212,7 +212,7 @@ impl Keeper {
     /// # Errors
     /// If this member does not lead.
     pub fn keep_alive(&mut self, id: LeaseId, now: Millis) -> Result<Renewal, NotLeading> {
-        let Some(reign) = self.leads else { return Err(NotLeading) };
+        let Some(leadership) = self.leads else { return Err(NotLeading) };
         if self.revoking.contains(&id) {
             return Ok(Renewal::Ended);
         }
@@ -224,10 +224,10 @@ impl Keeper {
             // The lease has expired, even if no poll has found it yet.
             return Ok(Renewal::Ended);
         }
-        if lease.remaining_seconds > 0 || lease.on_way > 0 {
+        if lease.remaining_seconds > 0 || lease.in_flight > 0 {
             lease.clearing = true;
             self.stats.cleared += 1;
-            return Ok(Renewal::Waits(Some(reign.term)));
+            return Ok(Renewal::Waits(Some(leadership.term)));
         }
         Ok(Renewal::Renewed(self.renew(id, now)))
     }
@@ -305,14 +305,14 @@ impl Keeper {
     /// [`Keeper::retry`].
     pub fn expired(&mut self, now: Millis) -> Option<(Term, Vec<LeaseId>)> {
         let term = self.leads?.term;
-        let room = limits::REVOKES_IN_FLIGHT_MAX.saturating_sub(self.revoking.len());
+        let capacity = limits::REVOKES_IN_FLIGHT_MAX.saturating_sub(self.revoking.len());
         let ended: Vec<LeaseId> = self
             .deadlines
             .iter()
             .take_while(|&&(deadline, _)| is_over(deadline, now))
             .map(|&(_, id)| id)
             .filter(|id| !self.revoking.contains(id) && !self.leases[id].clearing)
-            .take(room.min(limits::EXPIRED_LEASES_PER_LOOK))
+            .take(capacity.min(limits::EXPIRED_LEASES_PER_POLL))
             .collect();
         self.revoking.extend(&ended);
         self.stats.expired += ended.len() as u64;
@@ -340,7 +340,7 @@ impl Keeper {
             // Rounded up: a lease may live longer, never shorter.
             let left_seconds = i64::try_from(left.div_ceil(1_000)).unwrap_or(i64::MAX);
             if left > 0 && left_seconds < lease.ttl_seconds && !lease.clearing && !self.revoking.contains(&id) {
-                lease.on_way += 1;
+                lease.in_flight += 1;
                 due.push((id, left_seconds));
             }
             self.schedule(id, now);
@@ -352,7 +352,7 @@ impl Keeper {
     /// A checkpoint did not get into the log.
     pub fn not_checkpointed(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&id) {
-            lease.on_way = lease.on_way.saturating_sub(1);
+            lease.in_flight = lease.in_flight.saturating_sub(1);
         }
     }
 

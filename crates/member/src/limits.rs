@@ -29,7 +29,7 @@ pub const KEPT_PROPOSAL_BYTES_MAX: usize = 64 << 20;
 pub const WAITING_CHANGES_MAX: usize = 64;
 
 /// Invalid messages that are reported per round. Further ones are dropped silently.
-pub const REFUSED_TOLD_MAX: usize = 16;
+pub const INVALID_REPORTS_MAX: usize = 16;
 
 /// Peer messages that wait in Core's inbox; beyond it appends are dropped
 /// (raft repeats them) while votes and heartbeats are still taken.
@@ -85,7 +85,7 @@ pub const WATCH_CATCH_UP_BATCH: usize = 512;
 pub const WATCH_CATCH_UP_BYTES: usize = 4 << 20;
 
 /// Expired leases proposed for revocation in one poll (etcd: 500 each 500 ms).
-pub const EXPIRED_LEASES_PER_LOOK: usize = 500;
+pub const EXPIRED_LEASES_PER_POLL: usize = 500;
 
 /// Revocations in flight (etcd: 16; Quorate uses larger batches).
 pub const REVOKES_IN_FLIGHT_MAX: usize = 512;
@@ -94,7 +94,7 @@ pub const REVOKES_IN_FLIGHT_MAX: usize = 512;
 pub const CHECKPOINTS_PER_PROPOSAL: usize = 1_000;
 
 /// Checkpoints proposed in one poll (etcd: 500 each 500 ms).
-pub const CHECKPOINT_PROPOSALS_PER_LOOK: usize = 20;
+pub const CHECKPOINT_PROPOSALS_PER_POLL: usize = 20;
 
 /// The interval between comparisons of hash chains. A diverged member is detected within a second.
 pub const CHAIN_CHECK_INTERVAL_MS: u64 = 500;

@@ -24,9 +24,9 @@ pub use frame::Identity;
 pub use recover::Recovered;
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
-const GROWS_TIMES: u64 = 16;
+const GROWTH_FACTOR_MAX: u64 = 16;
 /// The absolute limit on that growth. Beyond either limit, appends fail.
-const GROWS_BYTES_MAX: u64 = 1 << 30;
+const GROWTH_BYTES_MAX: u64 = 1 << 30;
 
 /// The write-ahead log.
 pub struct Log<D: Disk> {
@@ -122,7 +122,7 @@ impl<D: Disk> Log<D> {
     /// As [`Log::append`].
     pub fn append_with(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<Option<AppendMark>, Fault> {
         let Some(last) = batch.last() else { return Ok(None) };
-        if self.writer.len() >= (self.segment_bytes * GROWS_TIMES).min(GROWS_BYTES_MAX) {
+        if self.writer.len() >= (self.segment_bytes * GROWTH_FACTOR_MAX).min(GROWTH_BYTES_MAX) {
             // The segment grew because there was no space for the next one. Offsets are limited to 4 GiB.
             self.cut()?;
         }

@@ -73,10 +73,10 @@ pub struct StoreDriver<D: Disk> {
     /// The commit index at startup.
     committed_at_start: Index,
     /// The index up to which a sync is complete or in progress.
-    asked: Index,
+    sync_requested: Index,
     /// The last durable index that was reported to Core.
-    told: Index,
-    /// Bytes of entries since `asked`.
+    reported: Index,
+    /// Bytes of entries since `sync_requested`.
     bytes: u64,
     effects: VecDeque<Effect<D>>,
 }
@@ -84,9 +84,18 @@ pub struct StoreDriver<D: Disk> {
 impl<D: Disk> StoreDriver<D> {
     /// Drives the store of this member.
     pub fn new(store: Store<D>, member_id: u64, committed_at_start: Index, rule: SyncRule) -> StoreDriver<D> {
-        let (asked, _) = store.applied();
+        let (sync_requested, _) = store.applied();
         let own_ids = member_id & 0xffff;
-        StoreDriver { store, rule, own_ids, committed_at_start, asked, told: asked, bytes: 0, effects: VecDeque::new() }
+        StoreDriver {
+            store,
+            rule,
+            own_ids,
+            committed_at_start,
+            sync_requested,
+            reported: sync_requested,
+            bytes: 0,
+            effects: VecDeque::new(),
+        }
     }
 
     /// The store.
@@ -112,7 +121,7 @@ impl<D: Disk> StoreDriver<D> {
             return Ok(None);
         }
         let sync = self.store.begin_sync()?;
-        (self.asked, self.bytes) = (sync.1, 0);
+        (self.sync_requested, self.bytes) = (sync.1, 0);
         Ok(Some(Effect::Sync(sync)))
     }
 
@@ -128,16 +137,16 @@ impl<D: Disk> StoreDriver<D> {
         self.store.is_brief(entries) && !self.syncs_after(entries.len() as u64, bytes_of(entries))
     }
 
-    /// Applies entries. Calls `look` with the result before any effect is queued.
+    /// Applies entries. Calls `observe` with the result before any effect is queued.
     ///
     /// # Errors
     /// As [`Store::apply`]: the store must not be used any more.
-    pub fn apply(&mut self, entries: &[Entry], look: impl FnOnce(&store::Applied, &Store<D>)) -> Result<(), Fault> {
+    pub fn apply(&mut self, entries: &[Entry], observe: impl FnOnce(&store::Applied, &Store<D>)) -> Result<(), Fault> {
         self.bytes += bytes_of(entries);
         let lagged = self.catches_up();
         let own = self.own_ids;
         let applied = self.store.apply(entries, &|id| id >> 48 == own)?;
-        look(&applied, &self.store);
+        observe(&applied, &self.store);
         let caught_up = lagged && applied.index >= self.committed_at_start;
         let notifies = !applied.roster.is_empty() || applied.alarms_changed || caught_up;
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
@@ -151,7 +160,7 @@ impl<D: Disk> StoreDriver<D> {
         if notifies {
             self.effects.push_back(Effect::Notify);
         }
-        self.tell_durable();
+        self.report_durable();
         Ok(())
     }
 
@@ -162,25 +171,25 @@ impl<D: Disk> StoreDriver<D> {
         self.effects.push_back(Effect::ReplaceLeases(view));
         self.effects.push_back(Effect::Applied(Applied { index, changes: Vec::new() }));
         self.effects.push_back(Effect::Notify);
-        self.tell_durable();
+        self.report_durable();
     }
 
     /// Records that a requested sync is complete.
     pub fn synced(&mut self, (file, index, length): &Sync<D::File>) {
         self.store.note_synced(file, *index, *length);
-        self.tell_durable();
+        self.report_durable();
     }
 
     /// Whether a sync is due after applying `entries` more entries with `bytes` bytes.
     fn syncs_after(&self, entries: u64, bytes: u64) -> bool {
         let (applied, _) = self.store.applied();
-        applied + entries >= self.asked + self.rule.entries || self.bytes + bytes >= self.rule.bytes
+        applied + entries >= self.sync_requested + self.rule.entries || self.bytes + bytes >= self.rule.bytes
     }
 
-    fn tell_durable(&mut self) {
+    fn report_durable(&mut self) {
         let durable = self.store.durable();
-        if durable > self.told {
-            self.told = durable;
+        if durable > self.reported {
+            self.reported = durable;
             self.effects.push_back(Effect::Forget(durable));
         }
     }

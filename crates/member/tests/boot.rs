@@ -11,7 +11,7 @@ use proto::etcdserverpb as pb;
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 use store::Store;
 
-const WHO: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 
 fn disk() -> SimDisk {
     SimDisk::new(5, SimFaults::default())
@@ -19,7 +19,7 @@ fn disk() -> SimDisk {
 
 fn config() -> Config {
     Config {
-        raft: raft::Config::new(WHO.member_id, 3),
+        raft: raft::Config::new(IDENTITY.member_id, 3),
         catch_up_entries: 10,
         read_retry_ticks: 5,
         hold_ticks: 70,
@@ -41,7 +41,7 @@ fn settings() -> store::Settings {
 }
 
 fn try_open(disk: &SimDisk, start: Start) -> Result<Opened<SimDisk>, Fault> {
-    boot::open(disk.clone(), WHO, start, config(), settings())
+    boot::open(disk.clone(), IDENTITY, start, config(), settings())
 }
 
 fn open(disk: &SimDisk) -> Opened<SimDisk> {
@@ -106,7 +106,7 @@ fn a_single_member_cluster_writes_and_recovers_after_a_restart() {
     let disk = disk();
     assert_eq!(boot::identity(&disk).unwrap(), None);
     let mut opened = open(&disk);
-    assert_eq!(opened.identity, WHO);
+    assert_eq!(opened.identity, IDENTITY);
     lead(&mut opened).unwrap();
     for id in 1..=20 {
         write(&mut opened, id, "k").unwrap();
@@ -114,7 +114,7 @@ fn a_single_member_cluster_writes_and_recovers_after_a_restart() {
     assert_eq!(opened.store.view().revision(), 21);
     assert_eq!(opened.store.view().conf_state().voters, [7]);
     drop(opened);
-    assert_eq!(boot::identity(&disk).unwrap(), Some(WHO));
+    assert_eq!(boot::identity(&disk).unwrap(), Some(IDENTITY));
     // The revision log was not synced. Lost entries are applied again from the write-ahead log.
     let mut again = open(&disk.restart());
     lead(&mut again).unwrap();
@@ -139,7 +139,7 @@ fn a_blank_log_is_initialized_like_a_new_one() {
     let disk = disk();
     // The process ended after the log was created and before its first entry.
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-    Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
+    Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let mut opened = open(&disk);
     lead(&mut opened).unwrap();
     write(&mut opened, 1, "k").unwrap();
@@ -152,24 +152,24 @@ fn an_existing_log_determines_the_identity() {
     drop(open(&disk));
     let other = Identity { member_id: 1, cluster_id: 1 };
     let opened = boot::open(disk, other, Start::Join, config(), settings()).unwrap();
-    assert_eq!(opened.identity, WHO);
+    assert_eq!(opened.identity, IDENTITY);
 }
 
 #[test]
 fn a_first_start_recovers_from_a_crash_at_any_operation() {
-    let story = |disk: &SimDisk| -> Result<u64, Fault> {
+    let workload = |disk: &SimDisk| -> Result<u64, Fault> {
         let mut opened = try_open(disk, first_start())?;
         lead(&mut opened)?;
         write(&mut opened, 1, "k")?;
         Ok(1)
     };
     let whole = disk();
-    story(&whole).unwrap();
+    workload(&whole).unwrap();
     let operations = whole.operations();
     assert!(operations > 10, "{operations}");
     for dies_at in 1..=operations {
         let disk = SimDisk::new(dies_at, SimFaults { dies_at: Some(dies_at), ..SimFaults::default() });
-        assert!(story(&disk).is_err(), "the disk died at {dies_at}");
+        assert!(workload(&disk).is_err(), "the disk died at {dies_at}");
         let disk = disk.restart();
         let mut opened = match try_open(&disk, first_start()) {
             Ok(opened) => opened,
@@ -183,16 +183,16 @@ fn a_first_start_recovers_from_a_crash_at_any_operation() {
 }
 
 /// Stores a received image and its sidecar, as the drivers do.
-fn receive(disk: &SimDisk, index: u64, image: &[u8], beside: &str) -> std::io::Result<()> {
+fn receive(disk: &SimDisk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
     let (part, file) = boot::begin_snapshot(disk, index, 3)?;
     file.write_at(0, &[image])?;
     file.sync()?;
-    boot::name_snapshot(disk, &part, index, beside.as_bytes())
+    boot::commit_snapshot(disk, &part, index, sidecar.as_bytes())
 }
 
-/// Writes a log that starts from a snapshot which Store has not installed. Stores the snapshot's files only if `beside`
+/// Writes a log that starts from a snapshot which Store has not installed. Stores the snapshot's files only if `sidecar`
 /// is given. Returns the index and the image.
-fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
+fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
     drop(open(disk));
     let donor = self::disk();
     let mut ahead = open(&donor);
@@ -213,8 +213,8 @@ fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
         Ok(())
     })
     .unwrap();
-    if let Some(beside) = beside {
-        receive(disk, meta.index, &image, beside).unwrap();
+    if let Some(sidecar) = sidecar {
+        receive(disk, meta.index, &image, sidecar).unwrap();
     }
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, member::limits::LOG_SEGMENT_BYTES).unwrap();
     let hard_state = HardState { term: meta.term, vote: 0, commit: meta.index };
@@ -231,17 +231,18 @@ fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
 }
 
 /// A sidecar as etcd 3.5 sends it, with the published attributes of this member and of one that is not in the roster.
-fn said_beside() -> String {
+fn v2_sidecar() -> String {
     let published = r#""{\"name\":\"renamed\",\"clientURLs\":[\"http://a:2379\"]}""#;
     let attributes = |id: u64| format!(r#""{id:x}":{{"Children":{{"attributes":{{"Value":{published}}}}}}}"#);
-    let members = format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, attributes(WHO.member_id), attributes(0xabcd));
+    let members =
+        format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, attributes(IDENTITY.member_id), attributes(0xabcd));
     format!(r#"{{"Root":{{"Children":{{"0":{{"Children":{members}}}}}}}}}"#)
 }
 
 #[test]
 fn a_pending_snapshot_is_installed_at_start() {
     let disk = disk();
-    waiting_snapshot(&disk, Some(""));
+    pending_snapshot(&disk, Some(""));
     let mut opened = open(&disk);
     assert_eq!(opened.store.view().revision(), 51);
     assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the file is removed");
@@ -256,17 +257,17 @@ fn a_pending_snapshot_is_installed_at_start() {
 #[test]
 fn the_sidecar_is_installed_with_its_snapshot() {
     let disk = disk();
-    let (index, _) = waiting_snapshot(&disk, Some(&said_beside()));
-    let file = disk.open(&boot::beside_path(index), OpenMode::ReadWrite).unwrap();
+    let (index, _) = pending_snapshot(&disk, Some(&v2_sidecar()));
+    let file = disk.open(&boot::sidecar_path(index), OpenMode::ReadWrite).unwrap();
     let mut before = [0];
     file.read_at(7, &mut before).unwrap();
     file.write_at(7, &[b"X"]).unwrap();
-    let words = refusal(&disk);
-    assert!(words.contains(".snap.v2 does not match its checksum"), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains(".snap.v2 does not match its checksum"), "{message}");
     file.write_at(7, &[&before]).unwrap();
     for _ in 0..2 {
         let view = open(&disk).store.view();
-        let member = view.roster().get(WHO.member_id).unwrap();
+        let member = view.roster().get(IDENTITY.member_id).unwrap();
         assert_eq!((member.name.as_str(), &member.client_urls[..]), ("renamed", &["http://a:2379".to_owned()][..]));
         assert_eq!(view.roster().get(0xabcd), None);
         assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the files are removed");
@@ -278,20 +279,20 @@ fn the_sidecar_is_installed_with_its_snapshot() {
 #[test]
 fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
     let whole = disk();
-    let (index, image) = waiting_snapshot(&whole, Some(&said_beside()));
+    let (index, image) = pending_snapshot(&whole, Some(&v2_sidecar()));
     let before = whole.operations();
-    receive(&whole, index, &image, &said_beside()).unwrap();
+    receive(&whole, index, &image, &v2_sidecar()).unwrap();
     let operations = whole.operations() - before;
     assert!(operations >= 9, "{operations}");
     // The seed determines which unsynced data survives.
     for (step, seed) in (1..=operations).flat_map(|step| (0..20).map(move |seed| (step, seed))) {
         let disk = SimDisk::new(seed, SimFaults::default());
-        waiting_snapshot(&disk, Some(&said_beside()));
+        pending_snapshot(&disk, Some(&v2_sidecar()));
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + step), ..SimFaults::default() });
-        assert!(receive(&disk, index, &image, &said_beside()).is_err(), "the disk died at step {step}");
+        assert!(receive(&disk, index, &image, &v2_sidecar()).is_err(), "the disk died at step {step}");
         let opened = try_open(&disk.restart(), first_start());
         let opened = opened.unwrap_or_else(|fault| panic!("died at step {step}, seed {seed}: {fault}"));
-        let name = opened.store.view().roster().get(WHO.member_id).map(|member| member.name.clone());
+        let name = opened.store.view().roster().get(IDENTITY.member_id).map(|member| member.name.clone());
         assert_eq!(name.as_deref(), Some("renamed"), "died at step {step}, seed {seed}");
     }
 }
@@ -299,14 +300,14 @@ fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
 #[test]
 fn a_crash_while_installing_at_start_is_tried_again() {
     let whole = disk();
-    waiting_snapshot(&whole, Some(""));
+    pending_snapshot(&whole, Some(""));
     let before = whole.operations();
     drop(open(&whole));
     let operations = whole.operations() - before;
     assert!(operations > 5, "{operations}");
     for step in 1..=operations {
         let disk = disk();
-        waiting_snapshot(&disk, Some(""));
+        pending_snapshot(&disk, Some(""));
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + step), ..SimFaults::default() });
         assert!(try_open(&disk, first_start()).is_err(), "the disk died at step {step}");
         let opened = try_open(&disk.restart(), first_start());
@@ -319,9 +320,9 @@ fn a_crash_while_installing_at_start_is_tried_again() {
 #[test]
 fn a_missing_snapshot_file_is_reported() {
     let disk = disk();
-    waiting_snapshot(&disk, None);
-    let words = refusal(&disk);
-    assert!(words.contains("snapshot at index") && words.contains("removed and added again"), "{words}");
+    pending_snapshot(&disk, None);
+    let message = refusal(&disk);
+    assert!(message.contains("snapshot at index") && message.contains("removed and added again"), "{message}");
 }
 
 #[test]
@@ -332,7 +333,7 @@ fn old_snapshot_files_are_swept_at_start() {
     // This includes later indexes, from snapshots that were rejected or interrupted.
     for index in [0, 1 << 40] {
         for name in
-            [boot::snapshot_path(index), boot::beside_path(index), format!("{}.3.part", boot::snapshot_path(index))]
+            [boot::snapshot_path(index), boot::sidecar_path(index), format!("{}.3.part", boot::snapshot_path(index))]
         {
             disk.open(&name, OpenMode::Create).unwrap();
         }
@@ -364,8 +365,8 @@ fn with_data() -> SimDisk {
 fn a_store_whose_log_is_gone_is_not_wiped() {
     let disk = with_data();
     remove_all(&disk, dirs::LOG);
-    let words = refusal(&disk);
-    assert!(words.contains("there is no write-ahead log in member/log"), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains("there is no write-ahead log in member/log"), "{message}");
     assert!(!disk.list(dirs::STORE).unwrap().is_empty(), "the data is still there");
 }
 
@@ -373,8 +374,8 @@ fn a_store_whose_log_is_gone_is_not_wiped() {
 fn a_log_whose_store_is_gone_is_refused() {
     let disk = with_data();
     remove_all(&disk, dirs::STORE);
-    let words = refusal(&disk);
-    assert!(words.contains(dirs::STORE), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains(dirs::STORE), "{message}");
 }
 
 #[test]
@@ -382,16 +383,16 @@ fn two_logs_of_different_times_are_refused() {
     // The revision log is newer than the write-ahead log.
     let disk = with_data();
     remove_all(&disk, dirs::LOG);
-    Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
-    let words = refusal(&disk);
-    assert!(words.contains("has applied index 7") && words.contains("removed and added again"), "{words}");
+    Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
+    let message = refusal(&disk);
+    assert!(message.contains("has applied index 7") && message.contains("removed and added again"), "{message}");
 }
 
 #[test]
 fn a_log_that_ends_before_its_own_commit_is_refused() {
     let disk = disk();
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-    let mut log = Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
+    let mut log = Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let entry = Entry { kind: EntryKind::Normal, term: 1, index: 1, data: Bytes::new() };
     let append = Append {
         mark: AppendMark::default(),
@@ -402,6 +403,6 @@ fn a_log_that_ends_before_its_own_commit_is_refused() {
     };
     log.append(&[append]).unwrap();
     drop(log);
-    let words = refusal(&disk);
-    assert!(words.contains("ends at index 1, but index 30 was committed"), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains("ends at index 1, but index 30 was committed"), "{message}");
 }

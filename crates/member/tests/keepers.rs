@@ -20,9 +20,9 @@ enum Entry {
 }
 
 /// A seeded random number generator.
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -45,7 +45,7 @@ struct Counts {
 }
 
 struct Cluster {
-    chance: Chance,
+    rng: Rng,
     keepers: Vec<Keeper>,
     applied: Vec<usize>,
     log: Vec<Entry>,
@@ -65,7 +65,7 @@ struct Cluster {
 impl Cluster {
     fn new(seed: u64, interval: Option<u64>) -> Cluster {
         let mut cluster = Cluster {
-            chance: Chance(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1),
+            rng: Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1),
             keepers: (0..MEMBERS).map(|_| Keeper::new(interval)).collect(),
             applied: vec![0; MEMBERS],
             log: Vec::new(),
@@ -148,19 +148,19 @@ impl Cluster {
         self.waiting.clear();
         // Pending proposals are lost, or committed before any entry of the next term.
         while !self.proposed.is_empty() {
-            if self.chance.one_in(2) {
+            if self.rng.one_in(2) {
                 self.commit();
             } else {
                 self.proposed.clear();
             }
         }
         self.changed = self.now;
-        self.leader = self.chance.below(MEMBERS as u64) as usize;
+        self.leader = self.rng.below(MEMBERS as u64) as usize;
         self.term += 1;
-        if self.chance.one_in(2) {
+        if self.rng.one_in(2) {
             self.apply(self.leader, self.log.len());
         }
-        if self.chance.one_in(3) {
+        if self.rng.one_in(3) {
             // The member has restarted and loads its leases from the store.
             let (mut leases, upto) = (BTreeMap::new(), self.applied[self.leader]);
             for entry in &self.log[..upto] {
@@ -195,25 +195,25 @@ impl Cluster {
     }
 
     fn step(&mut self, step: u64) {
-        self.now += self.chance.below(200);
-        match self.chance.below(12) {
+        self.now += self.rng.below(200);
+        match self.rng.below(12) {
             0 => {
-                let (id, ttl) = (step as LeaseId + 1, 1 + self.chance.below(20) as i64);
+                let (id, ttl) = (step as LeaseId + 1, 1 + self.rng.below(20) as i64);
                 self.log.push(Entry::Grant(id, ttl));
                 self.promised.insert(id, (self.now + ttl as u64 * 1_000, ttl));
             }
             1..=3 => {
-                let at = self.chance.below(self.promised.len().max(1) as u64) as usize;
+                let at = self.rng.below(self.promised.len().max(1) as u64) as usize;
                 if let Some((&id, _)) = self.promised.iter().nth(at) {
                     self.keep_alive(id);
                 }
             }
-            4 if self.chance.one_in(10) => self.change_leader(),
+            4 if self.rng.one_in(10) => self.change_leader(),
             5..=7 => self.commit(),
             8 | 9 => {
-                let member = self.chance.below(MEMBERS as u64) as usize;
+                let member = self.rng.below(MEMBERS as u64) as usize;
                 let behind = (self.log.len() - self.applied[member]) as u64;
-                let upto = self.applied[member] + self.chance.below(behind + 1) as usize;
+                let upto = self.applied[member] + self.rng.below(behind + 1) as usize;
                 self.apply(member, upto);
             }
             _ => {
@@ -226,10 +226,10 @@ impl Cluster {
                     assert_eq!(term, self.term);
                     self.proposed.extend(due.iter().map(|&(id, seconds)| Entry::Checkpoint(id, seconds)));
                     // The hardest case: a renewal concurrent with a checkpoint, followed by a leader change.
-                    if self.chance.one_in(2) {
+                    if self.rng.one_in(2) {
                         self.keep_alive(due[0].0);
                     }
-                    if self.chance.one_in(4) {
+                    if self.rng.one_in(4) {
                         while !self.proposed.is_empty() {
                             self.commit();
                         }

@@ -6,10 +6,10 @@ use member::log::{Identity, Log, Recovered};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 
 const DIR: &str = "log";
-const WHO: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 const SEGMENT_BYTES: u64 = 4_096;
 
-fn quiet_disk() -> SimDisk {
+fn healthy_disk() -> SimDisk {
     SimDisk::new(1, SimFaults::default())
 }
 
@@ -34,7 +34,7 @@ fn run(first: u64, last: u64, term: u64) -> Append {
 }
 
 fn create(disk: &SimDisk) -> Log<SimDisk> {
-    Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES).expect("the log is created")
+    Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES).expect("the log is created")
 }
 
 fn reopen(disk: &SimDisk) -> (Log<SimDisk>, Recovered) {
@@ -47,13 +47,13 @@ fn indexes(recovered: &Recovered) -> Vec<(u64, u64)> {
 
 #[test]
 fn entries_identity_and_hard_state_are_recovered() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     let mark = log.append(&[run(1, 3, 1), run(4, 5, 2)]).unwrap();
     assert_eq!(mark, Some(AppendMark { sequence: 5, index: 5, term: 2 }), "the mark is the last append's");
     drop(log);
     let (log, recovered) = reopen(&disk);
-    assert_eq!(log.identity(), WHO);
+    assert_eq!(log.identity(), IDENTITY);
     assert_eq!(recovered.base, (0, 0));
     assert_eq!(indexes(&recovered), vec![(1, 1), (2, 1), (3, 1), (4, 2), (5, 2)]);
     assert_eq!(recovered.entries[4].data, Bytes::from("entry 5 of term 2"));
@@ -63,7 +63,7 @@ fn entries_identity_and_hard_state_are_recovered() {
 
 #[test]
 fn a_new_leader_overwrites_uncommitted_entries() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 6, 1)]).unwrap();
     log.append(&[run(4, 5, 3)]).unwrap();
@@ -74,7 +74,7 @@ fn a_new_leader_overwrites_uncommitted_entries() {
 
 #[test]
 fn a_snapshot_resets_the_log() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 4, 1)]).unwrap();
     let meta = SnapshotMeta { index: 100, term: 5, ..SnapshotMeta::default() };
@@ -88,7 +88,7 @@ fn a_snapshot_resets_the_log() {
 
 #[test]
 fn released_segments_are_removed_and_the_base_is_recovered() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     for index in 1..=400 {
         log.append(&[run(index, index, 1 + index / 100)]).unwrap();
@@ -109,7 +109,7 @@ fn released_segments_are_removed_and_the_base_is_recovered() {
 
 #[test]
 fn an_overwrite_across_released_segments_is_recovered() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 200, 1)]).unwrap();
     log.append(&[run(150, 260, 4)]).unwrap();
@@ -125,8 +125,8 @@ fn an_overwrite_across_released_segments_is_recovered() {
 #[test]
 fn a_crash_at_any_operation_keeps_acknowledged_entries() {
     // Count the disk operations of the workload, then crash at each of them.
-    let story = |disk: &SimDisk, acknowledged: &mut u64| -> Result<(), member::Fault> {
-        let mut log = Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES)?;
+    let workload = |disk: &SimDisk, acknowledged: &mut u64| -> Result<(), member::Fault> {
+        let mut log = Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES)?;
         for index in 1..=60 {
             log.append(&[run(index, index, 1)])?;
             *acknowledged = index;
@@ -136,14 +136,14 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
         }
         Ok(())
     };
-    let whole = quiet_disk();
-    story(&whole, &mut 0).unwrap();
+    let whole = healthy_disk();
+    workload(&whole, &mut 0).unwrap();
     let operations = whole.operations();
     assert!(operations > 100, "{operations} operations");
     for dies_at in 1..=operations {
         let disk = SimDisk::new(dies_at, SimFaults { dies_at: Some(dies_at), ..SimFaults::default() });
         let mut acknowledged = 0;
-        assert!(story(&disk, &mut acknowledged).is_err(), "the disk died at {dies_at}");
+        assert!(workload(&disk, &mut acknowledged).is_err(), "the disk died at {dies_at}");
         let disk = disk.restart();
         if !Log::exists(&disk, DIR).unwrap() {
             assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (died at {dies_at})");
@@ -163,7 +163,7 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
 
 #[test]
 fn a_flipped_bit_in_a_closed_segment_is_reported_with_file_and_offset() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     for index in 1..=200 {
         log.append(&[run(index, index, 1)]).unwrap();
@@ -171,8 +171,8 @@ fn a_flipped_bit_in_a_closed_segment_is_reported_with_file_and_offset() {
     drop(log);
     let path = format!("{DIR}/{}", disk.list(DIR).unwrap()[0]);
     disk.flip_bit(&path, 700, 4).unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("corruption is detected").to_string();
-    assert!(words.contains(&path) && words.contains("corrupt at offset"), "{words}");
+    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("corruption is detected").to_string();
+    assert!(message.contains(&path) && message.contains("corrupt at offset"), "{message}");
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn an_append_to_a_full_disk_fails_and_can_be_retried() {
 /// If the next segment cannot be created, the open one keeps growing until there is free space.
 #[test]
 fn a_segment_that_cannot_be_created_is_made_later() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     disk.set_faults(SimFaults { files_max: Some(1), ..SimFaults::default() });
     for index in 1..=300 {
@@ -228,7 +228,7 @@ fn a_segment_that_cannot_be_created_is_made_later() {
 
 #[test]
 fn a_missing_segment_between_others_is_corruption() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     for index in 1..=300 {
         log.append(&[run(index, index, 1)]).unwrap();
@@ -237,8 +237,8 @@ fn a_missing_segment_between_others_is_corruption() {
     let names = disk.list(DIR).unwrap();
     assert!(names.len() > 3);
     disk.remove(&format!("{DIR}/{}", names[1])).unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("the gap is detected").to_string();
-    assert!(words.contains(&names[1]), "{words}");
+    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("the gap is detected").to_string();
+    assert!(message.contains(&names[1]), "{message}");
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn a_loss_of_power_while_segments_are_released_leaves_no_hole() {
 /// Found by the fuzz target `wal_frames`: a frame with a valid checksum and impossible contents.
 #[test]
 fn a_decreasing_term_is_reported_with_file_and_offset() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 2, 5)]).unwrap();
     log.close().unwrap();
@@ -282,6 +282,6 @@ fn a_decreasing_term_is_reported_with_file_and_offset() {
         writer.append(&[(kind, &[&body])]).unwrap();
     }
     writer.sync().unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a decreasing term is rejected").to_string();
-    assert!(words.contains(&path) && words.contains("entry 2 of term 4 after one of term 5"), "{words}");
+    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a decreasing term is rejected").to_string();
+    assert!(message.contains(&path) && message.contains("entry 2 of term 4 after one of term 5"), "{message}");
 }

@@ -1,6 +1,6 @@
 //! The kinds of faults and their schedule. Each seed draws its own mix.
 
-use crate::chance::between;
+use crate::random::between;
 use crate::time::Micros;
 use fastrand::Rng;
 
@@ -175,26 +175,29 @@ pub const HEAL: usize = 6;
 impl Fault {
     /// Returns the position of the variant in the enum.
     pub fn kind(&self) -> usize {
-        let words = format!("{self:?}");
-        let name = words.split('(').next().unwrap_or_default();
+        let debug = format!("{self:?}");
+        let name = debug.split('(').next().unwrap_or_default();
         NAMES.iter().position(|known| *known == name).expect("every kind has a name")
     }
 }
 
 /// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `beyond` corrupt more than one
 /// disk at a time.
-pub fn can_meet(one: usize, other: usize, beyond: bool) -> bool {
-    one != other && one != HEAL && other != HEAL && (beyond || !(ROT.contains(&one) && ROT.contains(&other)))
+pub fn can_overlap(one: usize, other: usize, beyond: bool) -> bool {
+    one != other
+        && one != HEAL
+        && other != HEAL
+        && (beyond || !(CORRUPTIONS.contains(&one) && CORRUPTIONS.contains(&other)))
 }
 
 /// The kinds that corrupt or lose a disk.
-const ROT: [usize; 5] = [24, 25, 26, 34, 35];
+const CORRUPTIONS: [usize; 5] = [24, 25, 26, 34, 35];
 
 /// A tick of the slowest clock.
-pub const TICK_MOST: Micros = 110_000;
+pub const TICK_MAX: Micros = 110_000;
 
 /// The maximum delay between a fault and a follow-up fault.
-pub const SOON: Micros = 300_000;
+pub const FOLLOW_UP_MAX: Micros = 300_000;
 
 /// How often faults come in a run.
 #[derive(Clone, Copy, Debug)]
@@ -218,7 +221,7 @@ impl Plan {
         let mut weights = std::array::from_fn(|_| if rng.bool() { rng.u32(1..10) } else { 0 });
         let pair = (rng.usize(..KINDS), rng.usize(..KINDS));
         (weights[pair.0], weights[pair.1]) = (40, 40);
-        let pair = can_meet(pair.0, pair.1, beyond).then_some(pair);
+        let pair = can_overlap(pair.0, pair.1, beyond).then_some(pair);
         Plan { every: rng.u64(300_000..4_000_000), weights, pair }
     }
 
@@ -226,7 +229,7 @@ impl Plan {
     pub fn draw_beyond(rng: &mut Rng) -> Plan {
         let mut plan = Plan::draw_for(rng, true);
         plan.every = rng.u64(200_000..1_500_000);
-        ROT.into_iter().for_each(|kind| plan.weights[kind] = rng.u32(2..6));
+        CORRUPTIONS.into_iter().for_each(|kind| plan.weights[kind] = rng.u32(2..6));
         plan
     }
 
@@ -242,14 +245,14 @@ impl Plan {
 
     /// Whether a member loses power while it installs the snapshot that has
     /// just come.
-    pub fn strikes_snapshots(&self, rng: &mut Rng) -> bool {
+    pub fn interrupts_snapshot(&self, rng: &mut Rng) -> bool {
         self.weights[1] > 0 && rng.u8(..3) == 0
     }
 
     /// Draws the time to the next fault. One in four follows its predecessor shortly.
     pub fn wait(&self, rng: &mut Rng) -> Micros {
         if !self.is_none() && rng.u8(..4) == 0 {
-            return rng.u64(1_000..SOON);
+            return rng.u64(1_000..FOLLOW_UP_MAX);
         }
         between(rng, self.every / 4, self.every)
     }
@@ -306,7 +309,7 @@ impl Fault {
             19 => Fault::BadReads(one),
             20 => Fault::ClientsCut(one, rng.u64(50_000..6_000_000)),
             21 => Fault::Stop(one),
-            22 => Fault::ClockDrift(one, rng.u64(90_000..TICK_MOST)),
+            22 => Fault::ClockDrift(one, rng.u64(90_000..TICK_MAX)),
             23 => Fault::ClockFrozen(one, rng.u64(200_000..6_000_000)),
             24 => Fault::DiskLost(one),
             25 => Fault::BitFlips(one),

@@ -20,7 +20,6 @@
 //! A run has three phases. First, faults and load run together. Then the faults end, and the cluster must quiesce and
 //! converge. Finally, the record is checked.
 
-pub mod chance;
 pub mod check;
 pub mod faults;
 pub mod ledger;
@@ -29,6 +28,7 @@ pub mod member;
 pub mod model;
 pub mod mutant;
 pub mod net;
+pub mod random;
 pub mod record;
 pub mod scenario;
 pub mod time;

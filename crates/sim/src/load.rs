@@ -10,7 +10,7 @@ use proto::etcdserverpb::{
 
 /// One client request.
 #[derive(Clone, Debug)]
-pub enum Ask {
+pub enum Request {
     /// Goes through the log.
     Write(Box<InternalRaftRequest>),
     /// Answered from a View.
@@ -62,7 +62,7 @@ impl Default for Mix {
 const KEYS: u32 = 24;
 
 /// Generates a request. `revision` is the approximate current revision, and `leases` are the ids to choose from.
-pub fn ask(rng: &mut Rng, mix: &Mix, number: u64, revision: i64, leases: &[i64]) -> Ask {
+pub fn ask(rng: &mut Rng, mix: &Mix, number: u64, revision: i64, leases: &[i64]) -> Request {
     let write = InternalRaftRequest::default();
     let Mix { puts, deletes, txns, reads, compactions, grants, keep_alives, revocations, filler } = *mix;
     let weights = [puts, deletes, txns, reads, compactions, grants, keep_alives, revocations];
@@ -76,12 +76,12 @@ pub fn ask(rng: &mut Rng, mix: &Mix, number: u64, revision: i64, leases: &[i64])
         0 => InternalRaftRequest { put: Some(put(rng, number, leases, filler)), ..write },
         1 => InternalRaftRequest { delete_range: Some(delete(rng)), ..write },
         2 => InternalRaftRequest { txn: Some(valid_txn(rng, number, revision)), ..write },
-        3 => return Ask::Read(range(rng, revision)),
+        3 => return Request::Read(range(rng, revision)),
         4 => {
             let revision = revision - rng.i64(0..80);
             InternalRaftRequest { compaction: Some(CompactionRequest { revision, physical: false }), ..write }
         }
-        6 if !leases.is_empty() => return Ask::KeepAlive(leases[rng.usize(..leases.len())]),
+        6 if !leases.is_empty() => return Request::KeepAlive(leases[rng.usize(..leases.len())]),
         7 if !leases.is_empty() => {
             let revoke = LeaseRevokeRequest { id: leases[rng.usize(..leases.len())] };
             InternalRaftRequest { lease_revoke: Some(revoke), ..write }
@@ -91,7 +91,7 @@ pub fn ask(rng: &mut Rng, mix: &Mix, number: u64, revision: i64, leases: &[i64])
             InternalRaftRequest { lease_grant: Some(grant), ..write }
         }
     };
-    Ask::Write(Box::new(request))
+    Request::Write(Box::new(request))
 }
 
 /// A key of the run.

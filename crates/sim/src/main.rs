@@ -1,12 +1,12 @@
 //! `sim replay SEED`, `sim seeds N`, `sim minutes N`, `sim beyond N`, `sim mutants N`, `sim matrix N`; see `usage`.
 
-use sim::check::room::Waiting;
-use sim::faults::{HEAL, KINDS, NAMES, can_meet};
-use sim::ledger::Kinds;
+use sim::check::queues::QueueSizes;
+use sim::faults::{HEAL, KINDS, NAMES, can_overlap};
+use sim::ledger::FaultStats;
 use sim::load::Mix;
-use sim::mutant::{ALL, Mutant, Stage};
+use sim::mutant::{ALL, Detector, Mutant};
 use sim::record::Counts;
-use sim::scenario::Story;
+use sim::scenario::Variant;
 use sim::{Outcome, Settings, World, run, scenario};
 use std::ops::Range;
 use std::process::ExitCode;
@@ -15,37 +15,37 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    match (number_of(&mut words, "--from"), number_of(&mut words, "--members")) {
-        (Ok(from), Ok(members)) => told(&words, from.unwrap_or(0), members).unwrap_or_else(usage),
+    let mut args: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    match (number_of(&mut args, "--from"), number_of(&mut args, "--members")) {
+        (Ok(from), Ok(members)) => run_command(&args, from.unwrap_or(0), members).unwrap_or_else(usage),
         _ => usage(),
     }
 }
 
 /// Removes a flag and its numeric value from the arguments, and returns the value.
-fn number_of(words: &mut Vec<&str>, flag: &str) -> Result<Option<u64>, ()> {
-    let Some(at) = words.iter().position(|word| *word == flag) else { return Ok(None) };
-    let number = words.get(at + 1).and_then(|number| number.parse().ok()).ok_or(())?;
-    words.drain(at..at + 2);
+fn number_of(args: &mut Vec<&str>, flag: &str) -> Result<Option<u64>, ()> {
+    let Some(at) = args.iter().position(|arg| *arg == flag) else { return Ok(None) };
+    let number = args.get(at + 1).and_then(|number| number.parse().ok()).ok_or(())?;
+    args.drain(at..at + 2);
     Ok(Some(number))
 }
 
 /// Runs a command. Returns `None` if the arguments are invalid.
-fn told(words: &[&str], from: u64, members: Option<u64>) -> Option<ExitCode> {
+fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCode> {
     let members = match members {
         Some(members @ 1..=7) => Some(members as usize),
         Some(_) => return None,
         None => None,
     };
     let world = |seed| Settings { members, ..Settings::of(seed) };
-    Some(match *words {
+    Some(match *args {
         ["replay", seed] => replay(world(seed.parse().ok()?)),
-        ["seeds", count] => many(world, from..from.saturating_add(count.parse().ok()?), None),
-        ["minutes", minutes] => many(world, from..u64::MAX, Some(minutes.parse().ok()?)),
+        ["seeds", count] => run_many(world, from..from.saturating_add(count.parse().ok()?), None),
+        ["minutes", minutes] => run_many(world, from..u64::MAX, Some(minutes.parse().ok()?)),
         ["beyond", count] => beyond(from..from.saturating_add(count.parse().ok()?)),
         ["beyond", "replay", seed] => replay(Settings { beyond: true, ..world(seed.parse().ok()?) }),
-        ["scenario", name, seed] => tell(name, seed.parse().ok()?, None),
-        ["scenario", name, seed, mutant] => tell(name, seed.parse().ok()?, Some(mutant)),
+        ["scenario", name, seed] => run_scenario(name, seed.parse().ok()?, None),
+        ["scenario", name, seed, mutant] => run_scenario(name, seed.parse().ok()?, Some(mutant)),
         ["mutants", seeds] => mutants(seeds.parse().ok()?, None),
         ["mutants", seeds, name] => mutants(seeds.parse().ok()?, Some(name)),
         ["history", requests] => history(requests.parse().ok()?),
@@ -65,13 +65,13 @@ fn usage() -> ExitCode {
 }
 
 fn replay(settings: Settings) -> ExitCode {
-    let outcome = run(Settings { tell: true, ..settings });
+    let outcome = run(Settings { verbose: true, ..settings });
     println!("seed {} passed: {outcome:?}", settings.seed);
     ExitCode::SUCCESS
 }
 
 /// Runs one scenario, optionally with a mutant.
-fn tell(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
+fn run_scenario(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
     let known =
         |wanted: &str| ALL.into_iter().map(|(mutant, ..)| mutant).find(|mutant| format!("{mutant:?}") == wanted);
     let broken = mutant.and_then(known);
@@ -83,7 +83,7 @@ fn tell(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
         eprintln!("no mutant is called {mutant:?}");
         return ExitCode::from(2);
     }
-    println!("{name} passed: {:?}", scenario(Story { seed, mutant: broken }));
+    println!("{name} passed: {:?}", scenario(Variant { seed, mutant: broken }));
     ExitCode::SUCCESS
 }
 
@@ -94,8 +94,8 @@ struct Total {
     simulated_seconds: f64,
     seconds_under_faults: f64,
     counts: Counts,
-    kinds: Kinds,
-    most: Waiting,
+    kinds: FaultStats,
+    most: QueueSizes,
     halted: u64,
     failed: Vec<u64>,
 }
@@ -118,10 +118,10 @@ impl Total {
         sum.progress += one.progress;
         sum.renewals += one.renewals;
         sum.revoked += one.revoked;
-        sum.met.add(&one.met);
+        sum.limit_hits.add(&one.limit_hits);
         sum.replaced += one.replaced;
         self.kinds.add(&outcome.kinds);
-        self.most.widen(&outcome.most_waiting);
+        self.most.merge_max(&outcome.peak_queues);
     }
 }
 
@@ -139,7 +139,7 @@ fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: 
                     if seed >= seeds.end || deadline() {
                         return;
                     }
-                    one(world(seed), &total);
+                    run_one(world(seed), &total);
                 }
             });
         }
@@ -148,7 +148,7 @@ fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: 
 }
 
 /// Runs a range of seeds, optionally with a time limit, and prints statistics.
-fn many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: Option<u64>) -> ExitCode {
+fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: Option<u64>) -> ExitCode {
     // The runner may read the real clock. Simulations may not.
     #[allow(clippy::disallowed_methods)]
     let started = std::time::Instant::now();
@@ -180,9 +180,9 @@ fn many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: Opti
         counts.replaced,
         total.failed.len(),
     );
-    println!("peak queue sizes: {:?}; limits reached: {:?}", total.most, counts.met);
-    tell_kinds(&total.kinds, false);
-    told_failures(&total, "")
+    println!("peak queue sizes: {:?}; limits reached: {:?}", total.most, counts.limit_hits);
+    print_fault_stats(&total.kinds, false);
+    report_failures(&total, "")
 }
 
 /// Runs seeds that corrupt the disks of any number of members.
@@ -202,12 +202,12 @@ fn beyond(seeds: Range<u64>) -> ExitCode {
         counts.crashes,
         total.failed.len(),
     );
-    tell_kinds(&total.kinds, true);
-    told_failures(&total, " --beyond")
+    print_fault_stats(&total.kinds, true);
+    report_failures(&total, " --beyond")
 }
 
 /// Prints the fault kinds that had no effect and the pairs that never overlapped.
-fn tell_kinds(kinds: &Kinds, beyond: bool) {
+fn print_fault_stats(kinds: &FaultStats, beyond: bool) {
     let named = |wanted: &dyn Fn(usize) -> bool| {
         // Healing is not a fault.
         let names: Vec<&str> =
@@ -216,32 +216,32 @@ fn tell_kinds(kinds: &Kinds, beyond: bool) {
     };
     println!(
         "{} faults drawn, {} with effect; kinds never drawn: {}; kinds without effect: {}",
-        kinds.all_drawn(),
-        kinds.all_struck(),
+        kinds.total_drawn(),
+        kinds.total_effective(),
         named(&|kind| kinds.drawn[kind] == 0),
-        named(&|kind| kinds.drawn[kind] > 0 && kinds.struck[kind] == 0),
+        named(&|kind| kinds.drawn[kind] > 0 && kinds.effective[kind] == 0),
     );
     let mut rarest: Vec<usize> = (0..KINDS).filter(|&kind| kind != HEAL).collect();
-    rarest.sort_by_key(|&kind| kinds.struck[kind]);
+    rarest.sort_by_key(|&kind| kinds.effective[kind]);
     let rarest: Vec<String> = rarest[..5]
         .iter()
-        .map(|&kind| format!("{} {} of {}", NAMES[kind], kinds.struck[kind], kinds.drawn[kind]))
+        .map(|&kind| format!("{} {} of {}", NAMES[kind], kinds.effective[kind], kinds.drawn[kind]))
         .collect();
     println!("  fewest: {}", rarest.join(", "));
     let pairs = (0..KINDS).flat_map(|one| (0..one).map(move |other| (other, one)));
-    let possible: Vec<(usize, usize)> = pairs.filter(|&(one, other)| can_meet(one, other, beyond)).collect();
-    let apart: Vec<String> = possible
+    let possible: Vec<(usize, usize)> = pairs.filter(|&(one, other)| can_overlap(one, other, beyond)).collect();
+    let missing: Vec<String> = possible
         .iter()
-        .filter(|&&(one, other)| !kinds.have_met(one, other))
+        .filter(|&&(one, other)| !kinds.have_overlapped(one, other))
         .map(|&(one, other)| format!("{} and {}", NAMES[one], NAMES[other]))
         .collect();
-    println!("{} of {} pairs of kinds overlapped in time", possible.len() - apart.len(), possible.len());
-    if !apart.is_empty() {
-        println!("  never: {}", apart.join("; "));
+    println!("{} of {} pairs of kinds overlapped in time", possible.len() - missing.len(), possible.len());
+    if !missing.is_empty() {
+        println!("  never: {}", missing.join("; "));
     }
 }
 
-fn told_failures(total: &Total, how: &str) -> ExitCode {
+fn report_failures(total: &Total, how: &str) -> ExitCode {
     if total.failed.is_empty() {
         return ExitCode::SUCCESS;
     }
@@ -255,20 +255,20 @@ fn told_failures(total: &Total, how: &str) -> ExitCode {
 fn mutants(seeds: u64, name: Option<&str>) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let mut all = true;
-    for (mutant, stage, _) in
+    for (mutant, detector, _) in
         ALL.into_iter().filter(|(mutant, ..)| name.is_none_or(|name| format!("{mutant:?}") == name))
     {
         // The runner may read the real clock. Simulations may not.
         #[allow(clippy::disallowed_methods)]
         let started = std::time::Instant::now();
-        let caught = (0..seeds).find_map(|seed| Some((seed, stage.catches(mutant, seed)?)));
+        let caught = (0..seeds).find_map(|seed| Some((seed, detector.catches(mutant, seed)?)));
         all &= caught.is_some();
         match caught {
-            Some((seed, words)) => {
+            Some((seed, message)) => {
                 let seconds = started.elapsed().as_secs_f64();
-                println!("{mutant:?} | {} | {seed} | {seconds:.1} | {}", stage.name(), brief(&words));
+                println!("{mutant:?} | {} | {seed} | {seconds:.1} | {}", detector.name(), brief(&message));
             }
-            None => println!("{mutant:?} | {} | not caught by {seeds} seeds", stage.name()),
+            None => println!("{mutant:?} | {} | not caught by {seeds} seeds", detector.name()),
         }
     }
     if all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -276,17 +276,17 @@ fn mutants(seeds: u64, name: Option<&str>) -> ExitCode {
 
 /// Generates one long history and measures how long checking it takes.
 fn history(requests: u64) -> ExitCode {
-    let mut world = World::directed(Story::of(1), 3);
-    world.clients_ask(Mix::default(), 2_000, None);
+    let mut world = World::scripted(Variant::of(1), 3);
+    world.set_load(Mix::default(), 2_000, None);
     while world.counts().asked < requests {
-        world.go_on(1_000_000);
+        world.run_for(1_000_000);
     }
     // The runner may read the real clock. Simulations may not.
     #[allow(clippy::disallowed_methods)]
     let now = std::time::Instant::now;
-    let mut rested = now();
-    let outcome = world.finish_noting(|| rested = now());
-    let seconds = rested.elapsed().as_secs_f64();
+    let mut quiesced = now();
+    let outcome = world.finish_with(|| quiesced = now());
+    let seconds = quiesced.elapsed().as_secs_f64();
     let (counts, simulated) = (outcome.counts, outcome.simulated / 1_000_000);
     println!(
         "{} requests, {} answers and {} events in {simulated} simulated seconds: checked in {seconds:.1} s",
@@ -299,10 +299,11 @@ fn history(requests: u64) -> ExitCode {
 fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     for (name, scenario) in scenario::ALL.into_iter().filter(|(name, _)| only.is_none_or(|only| only == *name)) {
-        let notices = |mutant: Mutant| (0..seeds).find_map(|seed| Stage::Told(scenario).catches(mutant, seed));
+        let progress_notify =
+            |mutant: Mutant| (0..seeds).find_map(|seed| Detector::Scenario(scenario).catches(mutant, seed));
         let noticed: Vec<String> = ALL
             .into_iter()
-            .filter(|&(mutant, ..)| notices(mutant).is_some())
+            .filter(|&(mutant, ..)| progress_notify(mutant).is_some())
             .map(|(mutant, ..)| format!("{mutant:?}"))
             .collect();
         println!("{name}: {}", noticed.join(", "));
@@ -311,21 +312,21 @@ fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
 }
 
 /// Returns the first line of a message, truncated.
-fn brief(words: &str) -> String {
-    words.lines().next().unwrap_or_default().chars().take(140).collect()
+fn brief(message: &str) -> String {
+    message.lines().next().unwrap_or_default().chars().take(140).collect()
 }
 
 /// Returns the user and system CPU time of this process, if available.
 fn processor_seconds() -> Option<f64> {
-    let told = std::fs::read_to_string("/proc/self/stat").ok()?;
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The process name may contain any character. After it, utime and stime are the 12th and 13th fields.
-    let fields: Vec<&str> = told.rsplit_once(')')?.1.split_whitespace().collect();
+    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks: u64 = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
     // Linux reports 100 ticks per second to user space, regardless of its internal rate.
     Some(ticks as f64 / 100.0)
 }
 
-fn one(settings: Settings, total: &Mutex<Total>) {
+fn run_one(settings: Settings, total: &Mutex<Total>) {
     let seed = settings.seed;
     let outcome = std::panic::catch_unwind(|| {
         let outcome = run(settings);

@@ -1,15 +1,15 @@
 //! One incarnation of a simulated member, from a start to the next exit: the components of crate `member` and the
 //! queues between them.
 
-mod broken;
 mod job;
 pub mod leases;
-mod storing;
+mod mutations;
+mod store_effects;
 
 use crate::check;
-use crate::check::room::{Bounds, Waiting};
+use crate::check::queues::{Bounds, QueueSizes};
 use crate::mutant::Mutant;
-use crate::record::{Met, Record};
+use crate::record::{LimitHits, Record};
 use crate::time::{Micros, TIMING};
 use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;
@@ -32,7 +32,7 @@ pub use job::{Done, Job};
 
 /// The tuning of the members in a run. Many values are small, so that members fall behind the log and need snapshots.
 #[derive(Clone, Copy, Debug)]
-pub struct Habits {
+pub struct Tuning {
     /// Applied entries after which the revision log is synced.
     pub sync_every: u64,
     /// Applied bytes after which the revision log is synced.
@@ -65,10 +65,10 @@ pub struct Habits {
     pub mutant: Option<Mutant>,
 }
 
-impl Habits {
+impl Tuning {
     /// Draws the tuning of a run.
-    pub fn draw(rng: &mut fastrand::Rng, mutant: Option<Mutant>) -> Habits {
-        Habits {
+    pub fn draw(rng: &mut fastrand::Rng, mutant: Option<Mutant>) -> Tuning {
+        Tuning {
             sync_every: [8, 24, 64, 64][rng.usize(..4)],
             sync_bytes: [4 << 10, limits::UNSYNCED_BYTES_MAX, limits::UNSYNCED_BYTES_MAX][rng.usize(..3)],
             catch_up_entries: [4, 16, 48, 200][rng.usize(..4)],
@@ -88,8 +88,8 @@ impl Habits {
     }
 
     /// Sets the limits on queues and batches to their production values.
-    pub fn roomy(self) -> Habits {
-        Habits {
+    pub fn with_production_limits(self) -> Tuning {
+        Tuning {
             backlog_bytes: limits::APPLY_BACKLOG_BYTES_MAX,
             uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
             in_flight_bytes: limits::IN_FLIGHT_BYTES_MAX,
@@ -118,14 +118,14 @@ fn default_message_bytes() -> usize {
 
 /// Draws each of Core's limits: either the production value or one so small that the run reaches it.
 fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
-    let ships = core::Bounds::default();
+    let production = core::Bounds::default();
     core::Bounds {
-        apply_batch: [ships.apply_batch, ships.apply_batch, 3][rng.usize(..3)],
-        apply_batch_bytes: [ships.apply_batch_bytes, ships.apply_batch_bytes, 500][rng.usize(..3)],
-        tail_bytes: [ships.tail_bytes, ships.tail_bytes, 3_000][rng.usize(..3)],
-        held: [ships.held, ships.held, 2][rng.usize(..3)],
-        held_bytes: [ships.held_bytes, ships.held_bytes, 300][rng.usize(..3)],
-        changes: [ships.changes, ships.changes, 1][rng.usize(..3)],
+        apply_batch: [production.apply_batch, production.apply_batch, 3][rng.usize(..3)],
+        apply_batch_bytes: [production.apply_batch_bytes, production.apply_batch_bytes, 500][rng.usize(..3)],
+        tail_bytes: [production.tail_bytes, production.tail_bytes, 3_000][rng.usize(..3)],
+        held: [production.held, production.held, 2][rng.usize(..3)],
+        held_bytes: [production.held_bytes, production.held_bytes, 300][rng.usize(..3)],
+        changes: [production.changes, production.changes, 1][rng.usize(..3)],
     }
 }
 
@@ -158,28 +158,28 @@ pub struct Member {
     /// The time of the last flush.
     flushed: Micros,
     /// The counters of Store and Hub at the last sample, and the batches applied since.
-    met: Met,
+    limit_hits: LimitHits,
     batches: u64,
     /// The View that clients read.
     published: View<SimDisk>,
     before: View<SimDisk>,
-    habits: Habits,
+    tuning: Tuning,
     /// For a mutant: appends that are acknowledged but not written.
     unwritten: Vec<Append>,
     /// For a mutant: an effect that is executed after its successor.
     swapped: Option<Effect<SimDisk>>,
     /// For a mutant: the View and events withheld from Hub.
-    untold: Option<(View<SimDisk>, AppliedEvents)>,
+    withheld_view: Option<(View<SimDisk>, AppliedEvents)>,
     /// For a mutant: the changes withheld from the lease driver.
-    unheard: Vec<LeaseChange>,
+    withheld_leases: Vec<LeaseChange>,
     /// For a mutant: forwarded requests that are not applied yet, each with its term.
     forwarded: BTreeMap<u64, (u64, bytes::Bytes)>,
     /// For a mutant: the delayed response of each stream.
     held: BTreeMap<u64, Response>,
     /// Whether this member corrupts the value of the next put.
-    pub spoils_next: bool,
+    pub corrupts_next: bool,
     /// Snapshots in flight, at most one per peer.
-    pub under_way: BTreeMap<u64, Weak<Image>>,
+    pub snapshots_in_flight: BTreeMap<u64, Weak<Image>>,
     /// The chain driver.
     pub chains: ChainDriver,
     receipts: Receipts,
@@ -187,11 +187,11 @@ pub struct Member {
 
 /// The values that differ at each start of a member.
 #[derive(Clone, Copy, Debug)]
-pub struct Born {
+pub struct Startup {
     /// The time on the member's monotonic clock.
     pub now: Micros,
     /// A random number from which ids are derived.
-    pub birth: u64,
+    pub id_seed: u64,
 }
 
 /// A snapshot in flight.
@@ -211,7 +211,7 @@ pub struct Content {
     /// etcd's database file.
     pub bytes: Vec<u8>,
     /// The data in the snapshot message itself.
-    pub beside: Vec<u8>,
+    pub sidecar: Vec<u8>,
 }
 
 impl Member {
@@ -221,48 +221,48 @@ impl Member {
         identity: Identity,
         start: Start,
         seed: u64,
-        born: Born,
-        habits: Habits,
+        startup: Startup,
+        tuning: Tuning,
     ) -> Result<Member, Fault> {
-        let Born { now, mut birth } = born;
-        if habits.mutant == Some(Mutant::WallStandsStill) {
-            birth = 1;
+        let Startup { now, mut id_seed } = startup;
+        if tuning.mutant == Some(Mutant::WallStandsStill) {
+            id_seed = 1;
         }
-        let mut core = Config::new(identity.member_id, seed, birth, TIMING, habits.catch_up_entries);
-        core.raft.inflight_bytes_max = habits.in_flight_bytes;
-        core.raft.message_bytes_max = habits.message_bytes.min(habits.in_flight_bytes);
-        core.raft.uncommitted_bytes_max = habits.uncommitted_bytes;
-        core.bounds = habits.core;
+        let mut core = Config::new(identity.member_id, seed, id_seed, TIMING, tuning.catch_up_entries);
+        core.raft.inflight_bytes_max = tuning.in_flight_bytes;
+        core.raft.message_bytes_max = tuning.message_bytes.min(tuning.in_flight_bytes);
+        core.raft.uncommitted_bytes_max = tuning.uncommitted_bytes;
+        core.bounds = tuning.core;
         core.checks_changes = false;
-        core.backlog_bytes_max = match habits.mutant {
+        core.backlog_bytes_max = match tuning.mutant {
             Some(Mutant::StoreUnbounded) => u64::MAX,
-            _ => habits.backlog_bytes,
+            _ => tuning.backlog_bytes,
         };
         let settings = Settings {
             member_id: identity.member_id,
             cluster_id: identity.cluster_id,
             segment_bytes: 32 << 10,
-            resident_bytes: habits.resident_bytes,
-            frame_bytes: habits.frame_bytes,
+            resident_bytes: tuning.resident_bytes,
+            frame_bytes: tuning.frame_bytes,
             tells_links: true,
             ..Settings::default()
         };
         let Opened { core, log, mut store, .. } =
-            boot::open_sized(disk.clone(), identity, start, core, settings, habits.log_segment_bytes)?;
+            boot::open_sized(disk.clone(), identity, start, core, settings, tuning.log_segment_bytes)?;
         // Space is freed as soon as Store finds the disk full.
-        let room = disk.clone();
+        let full_disk = disk.clone();
         store.wait_when_full(Box::new(move |_| {
-            room.set_faults(disk::SimFaults { capacity_bytes: None, ..room.faults() });
+            full_disk.set_faults(disk::SimFaults { capacity_bytes: None, ..full_disk.faults() });
             true
         }));
         let hub_settings = hub::Settings {
-            catch_up_revisions: habits.slice.0,
-            catch_up_bytes: habits.slice.1,
-            ..hub::Settings::new(2_000, habits.fragment_bytes)
+            catch_up_revisions: tuning.slice.0,
+            catch_up_bytes: tuning.slice.1,
+            ..hub::Settings::new(2_000, tuning.fragment_bytes)
         };
-        let leases = Leases::new(&store.view(), now, habits.checkpoint_ms, habits.mutant);
+        let leases = Leases::new(&store.view(), now, tuning.checkpoint_ms, tuning.mutant);
         let committed = core.status().commit;
-        let rule = SyncRule { entries: habits.sync_every, bytes: habits.sync_bytes };
+        let rule = SyncRule { entries: tuning.sync_every, bytes: tuning.sync_bytes };
         Ok(Member {
             hub: Hub::new(hub_settings, store.view()),
             core,
@@ -275,22 +275,22 @@ impl Member {
             store_busy: false,
             syncs: VecDeque::new(),
             sync_busy: false,
-            ids: IdMaker::new(identity.member_id, birth),
+            ids: IdMaker::new(identity.member_id, id_seed),
             leads: None,
             flushed: now,
-            met: Met { frames: store.stats().frames, ..Met::default() },
+            limit_hits: LimitHits { frames: store.stats().frames, ..LimitHits::default() },
             batches: 0,
             published: store.view(),
             before: store.view(),
-            habits,
+            tuning,
             unwritten: Vec::new(),
             swapped: None,
-            untold: None,
-            unheard: Vec::new(),
+            withheld_view: None,
+            withheld_leases: Vec::new(),
             forwarded: BTreeMap::new(),
             held: BTreeMap::new(),
-            spoils_next: false,
-            under_way: BTreeMap::new(),
+            corrupts_next: false,
+            snapshots_in_flight: BTreeMap::new(),
             chains: ChainDriver::new(identity.member_id),
             receipts: Receipts::default(),
             store: StoreDriver::new(store, identity.member_id, committed, rule),
@@ -299,20 +299,20 @@ impl Member {
 
     /// Returns the limits on the member's queues.
     pub fn bounds(&self) -> Bounds {
-        let Habits { backlog_bytes, uncommitted_bytes, in_flight_bytes, .. } = self.habits;
+        let Tuning { backlog_bytes, uncommitted_bytes, in_flight_bytes, .. } = self.tuning;
         Bounds { backlog_bytes: backlog_bytes as usize, uncommitted_bytes, in_flight_bytes }
     }
 
     /// Returns the sizes of the queues between the components.
-    pub fn waiting(&self) -> Waiting {
+    pub fn queue_sizes(&self) -> QueueSizes {
         let bytes_of = |append: &Append| append.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         let status = self.core.status();
-        let mut waiting = Waiting {
+        let mut waiting = QueueSizes {
             appends: self.log_jobs.len(),
             append_bytes: self.log_jobs.iter().map(bytes_of).sum(),
             held: status.held,
             held_bytes: status.held_bytes,
-            ..Waiting::default()
+            ..QueueSizes::default()
         };
         for job in &self.store_jobs {
             if let Job::Apply(Apply::Entries(entries)) = job {
@@ -324,34 +324,34 @@ impl Member {
     }
 
     /// Returns the sizes of Core's and Hub's buffers, which are sampled once per tick.
-    pub fn kept(&self) -> Waiting {
+    pub fn buffer_sizes(&self) -> QueueSizes {
         let status = self.core.raft_status();
-        Waiting {
+        QueueSizes {
             tail_bytes: status.tail_bytes,
             in_flight_bytes: status.peers.values().map(|peer| peer.inflight_bytes).max().unwrap_or(0),
             watch_bytes: self.hub.stats().most_pending_bytes,
-            ..Waiting::default()
+            ..QueueSizes::default()
         }
     }
 
     /// Returns the limits that were reached since the last call.
-    pub fn met_bounds(&mut self) -> Met {
-        let bounds = self.habits.core;
-        let (frames, slices) = (self.store.store().stats().frames, self.hub.stats().cut_slices);
-        let met = Met {
+    pub fn take_limit_hits(&mut self) -> LimitHits {
+        let bounds = self.tuning.core;
+        let (frames, slices) = (self.store.store().stats().frames, self.hub.stats().partial_slices);
+        let limit_hits = LimitHits {
             tails: u64::from(self.core.raft_status().tail_bytes as u64 > bounds.tail_bytes),
-            frames: (frames - self.met.frames).saturating_sub(self.batches),
-            slices: slices - self.met.slices,
-            ..Met::default()
+            frames: (frames - self.limit_hits.frames).saturating_sub(self.batches),
+            slices: slices - self.limit_hits.slices,
+            ..LimitHits::default()
         };
-        (self.met.frames, self.met.slices, self.batches) = (frames, slices, 0);
-        met
+        (self.limit_hits.frames, self.limit_hits.slices, self.batches) = (frames, slices, 0);
+        limit_hits
     }
 
     /// Whether a batch for Store has reached a limit.
     pub fn is_full_batch(&self, entries: &[store::Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-        entries.len() >= self.habits.core.apply_batch || bytes >= self.habits.core.apply_batch_bytes
+        entries.len() >= self.tuning.core.apply_batch || bytes >= self.tuning.core.apply_batch_bytes
     }
 
     /// The published View.
@@ -360,7 +360,7 @@ impl Member {
     }
 
     /// Store's current View, for the checkers.
-    pub fn present(&self) -> View<SimDisk> {
+    pub fn current_view(&self) -> View<SimDisk> {
         self.store.store().view()
     }
 
@@ -370,15 +370,15 @@ impl Member {
     }
 
     /// Whether this mutant is active.
-    pub fn breaks(&self, rule: Mutant) -> bool {
-        self.habits.mutant == Some(rule)
+    pub fn has_mutant(&self, rule: Mutant) -> bool {
+        self.tuning.mutant == Some(rule)
     }
 
     /// Writes all queued appends as one batch.
     pub fn write_log(&mut self, record: &mut Record) -> Result<(), Fault> {
         let mut batch = std::mem::take(&mut self.log_jobs);
         let id = self.log.identity().member_id;
-        if self.breaks(Mutant::AcknowledgesBeforeWriting) {
+        if self.has_mutant(Mutant::AcknowledgesBeforeWriting) {
             let mark = batch.last().map(|last| last.mark);
             std::mem::swap(&mut batch, &mut self.unwritten);
             check::raft::writes(&mut record.raft, id, &batch);
@@ -388,10 +388,10 @@ impl Member {
             return Ok(());
         }
         for append in &mut batch {
-            if self.habits.mutant == Some(Mutant::SkipsSync) {
+            if self.tuning.mutant == Some(Mutant::SkipsSync) {
                 append.must_sync = false;
             }
-            if self.habits.mutant == Some(Mutant::ForgetsVotes) {
+            if self.tuning.mutant == Some(Mutant::ForgetsVotes) {
                 append.hard_state = None;
             }
         }
@@ -405,7 +405,7 @@ impl Member {
         }
         match written {
             Ok(mark) => mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark))),
-            Err(fault) if fault.is_full() && self.breaks(Mutant::FullMeansDone) => {
+            Err(fault) if fault.is_full() && self.has_mutant(Mutant::FullMeansDone) => {
                 batch.last().into_iter().for_each(|last| self.core.step(Input::Appended(last.mark)));
             }
             Err(fault) if fault.is_full() => {
@@ -433,7 +433,7 @@ impl Member {
     }
 
     /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.
-    pub fn notice_leadership(&mut self, now: Micros) -> Option<u64> {
+    pub fn update_leadership(&mut self, now: Micros) -> Option<u64> {
         let leads = self.core.status().leader_term();
         if leads == self.leads {
             return None;
@@ -454,14 +454,14 @@ impl Member {
         })
         .map_err(|error| Fault::Mismatch(format!("writing to memory failed: {error}")))?;
         let conf_state = boot::raft_conf_state(&view.conf_state());
-        let index = view.applied() - u64::from(self.breaks(Mutant::SnapshotMisplaced));
+        let index = view.applied() - u64::from(self.has_mutant(Mutant::SnapshotMisplaced));
         let meta = raft::SnapshotMeta { index, term: view.term(), conf_state };
-        Ok((meta, Content { bytes: image, beside: plan.beside() }))
+        Ok((meta, Content { bytes: image, sidecar: plan.beside() }))
     }
 
     /// Starts a read round for a renewal.
-    pub fn prove_that_it_leads(&mut self, id: u64) {
-        let waits_on = self.breaks(Mutant::WaitsForItsDisk);
+    pub fn confirm_leadership(&mut self, id: u64) {
+        let waits_on = self.has_mutant(Mutant::WaitsForItsDisk);
         self.core.step(if waits_on { Input::Read(id) } else { Input::ReadAsLeader(id) });
     }
 
@@ -473,18 +473,18 @@ impl Member {
     /// Records that a snapshot has reached a peer. Returns false if it is not the one in flight.
     pub fn has_arrived(&mut self, to: u64, number: u64) -> bool {
         let is_this = |image: &Weak<Image>| image.upgrade().is_none_or(|image| image.number == number);
-        if !self.under_way.get(&to).is_some_and(is_this) {
+        if !self.snapshots_in_flight.get(&to).is_some_and(is_this) {
             return false;
         }
-        self.under_way.remove(&to);
+        self.snapshots_in_flight.remove(&to);
         true
     }
 
     /// Returns the peers whose snapshot in flight was lost.
     pub fn lost_snapshots(&mut self) -> Vec<u64> {
         let lost: Vec<u64> =
-            self.under_way.iter().filter(|(_, image)| image.strong_count() == 0).map(|(&to, _)| to).collect();
-        self.under_way.retain(|_, image| image.strong_count() > 0);
+            self.snapshots_in_flight.iter().filter(|(_, image)| image.strong_count() == 0).map(|(&to, _)| to).collect();
+        self.snapshots_in_flight.retain(|_, image| image.strong_count() > 0);
         lost
     }
 
@@ -508,17 +508,17 @@ impl Member {
         for (number, chunk) in image.bytes.chunks(4_096).enumerate() {
             file.write_at(number as u64 * 4_096, &[chunk])?;
         }
-        if !self.breaks(Mutant::SnapshotUnsynced) {
+        if !self.has_mutant(Mutant::SnapshotUnsynced) {
             file.sync()?;
         }
-        boot::check_image(&self.disk, part, &image.beside).map_err(std::io::Error::other)?;
-        self.receipts.name(&self.disk, part, index, &image.beside)
+        boot::check_image(&self.disk, part, &image.sidecar).map_err(std::io::Error::other)?;
+        self.receipts.name(&self.disk, part, index, &image.sidecar)
     }
 
     /// Takes Hub's ready responses.
-    pub fn told(&mut self) -> Vec<(u64, Response)> {
+    pub fn take_responses(&mut self) -> Vec<(u64, Response)> {
         let mut out = Vec::new();
         self.hub.take(&mut out);
-        self.break_told(out)
+        self.mutate_responses(out)
     }
 }

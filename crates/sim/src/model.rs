@@ -94,11 +94,11 @@ impl Model {
     /// Applies a committed command.
     pub fn apply(&mut self, request: &InternalRaftRequest) -> Result<Said, Refusal> {
         self.txn_changed = false;
-        let said = self.command(request);
+        let response = self.command(request);
         if std::mem::take(&mut self.txn_changed) {
             self.revision += 1;
         }
-        said
+        response
     }
 
     fn command(&mut self, request: &InternalRaftRequest) -> Result<Said, Refusal> {
@@ -169,20 +169,20 @@ impl Model {
 
     /// Answers a range from the state at `request.revision`.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Refusal> {
-        let present = self.next_revision();
-        if request.revision > present {
+        let current = self.next_revision();
+        if request.revision > current {
             return Err(Refusal::FutureRev);
         }
         if request.revision > 0 && request.revision < self.compacted {
             return Err(Refusal::Compacted);
         }
         let mut found: Vec<KeyValue> = match request.revision {
-            revision if revision > 0 && revision < present => self.at(revision, request),
+            revision if revision > 0 && revision < current => self.at(revision, request),
             _ => self.keys.values().filter(|kv| covers(&request.key, &request.range_end, &kv.key)).cloned().collect(),
         };
         let count = found.len() as i64;
         if request.count_only {
-            return Ok(RangeResponse { header: header(present), kvs: Vec::new(), more: false, count });
+            return Ok(RangeResponse { header: header(current), kvs: Vec::new(), more: false, count });
         }
         let limit = if request.limit > 0 { request.limit as usize } else { usize::MAX };
         let within = |number, least, most| (least == 0 || number >= least) && (most == 0 || number <= most);
@@ -203,7 +203,7 @@ impl Model {
             let reads = request.sort_target() == SortTarget::Value;
             found.iter_mut().for_each(|kv| (kv.value, kv.lease) = (Bytes::new(), if reads { kv.lease } else { 0 }));
         }
-        Ok(RangeResponse { header: header(present), kvs: found, more, count })
+        Ok(RangeResponse { header: header(current), kvs: found, more, count })
     }
 
     /// Returns a range at a past revision, ordered by key.
@@ -269,10 +269,10 @@ impl Model {
     }
 
     fn delete(&mut self, delete: &DeleteRangeRequest) -> DeleteRangeResponse {
-        let doomed: Vec<Key> =
+        let matching: Vec<Key> =
             self.keys.keys().filter(|key| covers(&delete.key, &delete.range_end, key)).cloned().collect();
-        let deleted = doomed.len() as i64;
-        let gone: Vec<KeyValue> = doomed.into_iter().map(|key| self.remove(key)).collect();
+        let deleted = matching.len() as i64;
+        let gone: Vec<KeyValue> = matching.into_iter().map(|key| self.remove(key)).collect();
         let prev_kvs = if delete.prev_kv { gone } else { Vec::new() };
         DeleteRangeResponse { header: header(self.next_revision()), deleted, prev_kvs }
     }
@@ -340,8 +340,8 @@ impl Model {
         range.all(|kv| self.holds_for(compare, Some(kv)))
     }
 
-    fn holds_for(&self, compare: &Compare, present: Option<&KeyValue>) -> bool {
-        let kv = present.cloned().unwrap_or_default();
+    fn holds_for(&self, compare: &Compare, current: Option<&KeyValue>) -> bool {
+        let kv = current.cloned().unwrap_or_default();
         let union = compare.target_union.as_ref();
         let order = match CompareTarget::try_from(compare.target) {
             Ok(CompareTarget::Version) => kv.version.cmp(&number(union)),
@@ -350,7 +350,7 @@ impl Model {
             Ok(CompareTarget::Lease) => kv.lease.cmp(&number(union)),
             _ => {
                 let Some(TargetUnion::Value(value)) = union else { return false };
-                if present.is_none() {
+                if current.is_none() {
                     return false;
                 }
                 kv.value[..].cmp(&value[..])

@@ -6,7 +6,7 @@
 
 mod detection;
 
-pub use detection::{ALL, Stage};
+pub use detection::{ALL, Detector};
 
 /// One broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

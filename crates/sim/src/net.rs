@@ -1,39 +1,39 @@
 //! The simulated network: partitions, delays, loss and duplication.
 
-use crate::chance::{between, happens};
-use crate::ledger::{Lasting, Ledger, TroubleId};
+use crate::ledger::{Condition, FaultId, Ledger};
+use crate::random::{between, happens};
 use crate::time::Micros;
 use fastrand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The baseline behaviour of the network, drawn once per run.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct NetProfile {
     /// Shortest delay of a message.
-    pub delay_least: Micros,
+    pub delay_min: Micros,
     /// Longest usual delay.
-    pub delay_most: Micros,
+    pub delay_max: Micros,
     /// The probability that a message is lost.
     pub loss: f64,
     /// The probability that a message is duplicated.
     pub double: f64,
 }
 
-impl Weather {
+impl NetProfile {
     /// Draws a profile, from a fast local network to a slow and lossy one.
-    pub fn draw(rng: &mut Rng) -> Weather {
-        let delay_least = rng.u64(20..500);
-        Weather {
-            delay_least,
-            delay_most: delay_least + rng.u64(100..20_000),
+    pub fn draw(rng: &mut Rng) -> NetProfile {
+        let delay_min = rng.u64(20..500);
+        NetProfile {
+            delay_min,
+            delay_max: delay_min + rng.u64(100..20_000),
             loss: [0.0, 0.001, 0.02, 0.1][rng.usize(..4)],
             double: [0.0, 0.0, 0.01, 0.2][rng.usize(..4)],
         }
     }
 
     /// No losses, short delays.
-    pub fn fair() -> Weather {
-        Weather { delay_least: 50, delay_most: 500, loss: 0.0, double: 0.0 }
+    pub fn reliable() -> NetProfile {
+        NetProfile { delay_min: 50, delay_max: 500, loss: 0.0, double: 0.0 }
     }
 }
 
@@ -41,25 +41,25 @@ impl Weather {
 #[derive(Debug)]
 pub struct Net {
     /// The current profile.
-    pub weather: Weather,
+    pub profile: NetProfile,
     /// Directed links that drop all messages, with the fault that cut each first.
-    cut: BTreeMap<(usize, usize), TroubleId>,
+    cut: BTreeMap<(usize, usize), FaultId>,
     /// Directed links that hold messages back.
-    clogged: BTreeMap<(usize, usize), Lasting>,
+    clogged: BTreeMap<(usize, usize), Condition>,
     /// Directed links that deliver one message at a time, with the time of the last delivery.
-    trickling: BTreeMap<(usize, usize), (Lasting, Micros)>,
+    throttled: BTreeMap<(usize, usize), (Condition, Micros)>,
     /// While active, every message takes up to [`SLOW`] longer.
-    slow: Lasting,
+    slow: Condition,
     /// Members whose messages, in both directions, take up to [`SLOW`] more.
-    slow_members: BTreeMap<usize, Lasting>,
+    slow_members: BTreeMap<usize, Condition>,
     /// While active, messages may be delivered again later.
-    echoes: Lasting,
+    echoes: Condition,
     /// While active, 30 % of messages are lost.
-    lossy: Lasting,
+    lossy: Condition,
 }
 
 /// The maximum time per message on a throttled link.
-const TRICKLE: Micros = 60_000;
+const THROTTLE_MAX: Micros = 60_000;
 /// The loss probability of a lossy network.
 const LOSSY: f64 = 0.3;
 /// The probability and the maximum delay of a late duplicate.
@@ -70,54 +70,54 @@ const SLOW: Micros = 500_000;
 
 impl Net {
     /// Creates a fully connected network.
-    pub fn new(weather: Weather) -> Net {
+    pub fn new(profile: NetProfile) -> Net {
         Net {
-            weather,
+            profile,
             cut: BTreeMap::new(),
             clogged: BTreeMap::new(),
-            trickling: BTreeMap::new(),
-            slow: Lasting::default(),
+            throttled: BTreeMap::new(),
+            slow: Condition::default(),
             slow_members: BTreeMap::new(),
-            echoes: Lasting::default(),
-            lossy: Lasting::default(),
+            echoes: Condition::default(),
+            lossy: Condition::default(),
         }
     }
 
     /// Returns the delay of each copy of a message. The result is empty if the message is lost.
     pub fn arrivals(&mut self, rng: &mut Rng, ledger: &mut Ledger, now: Micros, from: usize, to: usize) -> Vec<Micros> {
         if let Some(&by) = self.cut.get(&(from, to)) {
-            ledger.strikes(by, now);
+            ledger.record_effect(by, now);
             return Vec::new();
         }
-        if happens(rng, self.weather.loss) {
+        if happens(rng, self.profile.loss) {
             return Vec::new();
         }
-        if self.lossy.lasts(now) && happens(rng, LOSSY) {
-            self.lossy.strikes(ledger, now);
+        if self.lossy.is_active(now) && happens(rng, LOSSY) {
+            self.lossy.record_effect(ledger, now);
             return Vec::new();
         }
-        let copies = if happens(rng, self.weather.double) { 2 } else { 1 };
+        let copies = if happens(rng, self.profile.double) { 2 } else { 1 };
         let clog = self.clogged.get(&(from, to)).map_or(0, |clogged| {
-            clogged.holds_up(ledger, now);
+            clogged.record_blocking(ledger, now);
             clogged.until.saturating_sub(now)
         });
-        let mut slow = self.slow.strikes(ledger, now);
+        let mut slow = self.slow.record_effect(ledger, now);
         for member in [from, to] {
-            slow |= self.slow_members.get(&member).is_some_and(|crawls| crawls.strikes(ledger, now));
+            slow |= self.slow_members.get(&member).is_some_and(|slowdown| slowdown.record_effect(ledger, now));
         }
         let slow = if slow { SLOW } else { 0 };
-        let (least, most) = (self.weather.delay_least, self.weather.delay_most + slow);
+        let (least, most) = (self.profile.delay_min, self.profile.delay_max + slow);
         let mut arrivals: Vec<Micros> = (0..copies).map(|_| clog + between(rng, least, most)).collect();
-        if let Some((trickles, through)) = self.trickling.get_mut(&(from, to))
-            && trickles.strikes(ledger, now)
+        if let Some((throttle, through)) = self.throttled.get_mut(&(from, to))
+            && throttle.record_effect(ledger, now)
         {
-            *through = (*through).max(now) + rng.u64(1_000..TRICKLE);
+            *through = (*through).max(now) + rng.u64(1_000..THROTTLE_MAX);
             let behind = *through - now;
             arrivals.iter_mut().for_each(|wait| *wait += behind);
         }
         let (seldom, later) = ECHO;
-        if self.echoes.lasts(now) && happens(rng, seldom) {
-            self.echoes.strikes(ledger, now);
+        if self.echoes.is_active(now) && happens(rng, seldom) {
+            self.echoes.record_effect(ledger, now);
             arrivals.push(rng.u64(SLOW..later));
         }
         arrivals
@@ -129,21 +129,21 @@ impl Net {
     }
 
     /// Whether there are no faults for [`Net::heal`] to end.
-    pub fn is_whole(&self) -> bool {
-        let for_now = [self.slow, self.echoes, self.lossy].iter().all(|lasting| lasting.until == 0);
+    pub fn is_healthy(&self) -> bool {
+        let for_now = [self.slow, self.echoes, self.lossy].iter().all(|condition| condition.until == 0);
         for_now
             && self.cut.is_empty()
             && self.clogged.is_empty()
-            && self.trickling.is_empty()
+            && self.throttled.is_empty()
             && self.slow_members.is_empty()
     }
 
     /// Cuts one direction.
-    pub fn cut(&mut self, from: usize, to: usize, by: TroubleId) {
+    pub fn cut(&mut self, from: usize, to: usize, by: FaultId) {
         self.cut.entry((from, to)).or_insert(by);
     }
 
-    fn cut_all(&mut self, links: impl Iterator<Item = (usize, usize)>, by: TroubleId) {
+    fn cut_all(&mut self, links: impl Iterator<Item = (usize, usize)>, by: FaultId) {
         links.for_each(|(from, to)| self.cut(from, to, by));
     }
 
@@ -153,63 +153,63 @@ impl Net {
     }
 
     /// Holds back the messages in one direction.
-    pub fn clog(&mut self, from: usize, to: usize, clogged: Lasting) {
+    pub fn clog(&mut self, from: usize, to: usize, clogged: Condition) {
         self.clogged.insert((from, to), clogged);
     }
 
     /// Limits one direction to one message at a time.
-    pub fn trickle(&mut self, from: usize, to: usize, trickles: Lasting) {
-        self.trickling.insert((from, to), (trickles, 0));
+    pub fn throttle(&mut self, from: usize, to: usize, throttle: Condition) {
+        self.throttled.insert((from, to), (throttle, 0));
     }
 
     /// Slows down all links of a member.
-    pub fn slow_member(&mut self, member: usize, crawls: Lasting) {
-        self.slow_members.insert(member, crawls);
+    pub fn slow_member(&mut self, member: usize, slowdown: Condition) {
+        self.slow_members.insert(member, slowdown);
     }
 
     /// Delivers some messages again later.
-    pub fn echo(&mut self, echoes: Lasting) {
+    pub fn echo(&mut self, echoes: Condition) {
         self.echoes = echoes;
     }
 
     /// Drops many messages.
-    pub fn lose(&mut self, lossy: Lasting) {
+    pub fn lose(&mut self, lossy: Condition) {
         self.lossy = lossy;
     }
 
     /// Of `count` members each reaches its two neighbours only.
-    pub fn ring(&mut self, count: usize, by: TroubleId) {
+    pub fn ring(&mut self, count: usize, by: FaultId) {
         let apart = |a: usize, b: usize| a != b && (a + 1) % count != b && (b + 1) % count != a;
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
         self.cut_all(pairs.filter(|&(a, b)| apart(a, b)), by);
     }
 
     /// Two halves of `count` members, and one that reaches both.
-    pub fn bridge(&mut self, middle: usize, count: usize, by: TroubleId) {
+    pub fn bridge(&mut self, middle: usize, count: usize, by: FaultId) {
         let left = |member: usize| (member + count - middle) % count <= count / 2;
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
         self.cut_all(pairs.filter(|&(a, b)| a != middle && b != middle && left(a) != left(b)), by);
     }
 
     /// Cuts a member's outgoing links if `mute` is set, otherwise its incoming links.
-    pub fn one_way(&mut self, member: usize, mute: bool, count: usize, by: TroubleId) {
+    pub fn one_way(&mut self, member: usize, mute: bool, count: usize, by: FaultId) {
         let others = (0..count).filter(|other| *other != member);
         self.cut_all(others.map(|other| if mute { (member, other) } else { (other, member) }), by);
     }
 
     /// Slows down all links.
-    pub fn slow_down(&mut self, slow: Lasting) {
+    pub fn slow_down(&mut self, slow: Condition) {
         self.slow = slow;
     }
 
     /// Cuts both directions between two sides.
-    pub fn split(&mut self, side: &BTreeSet<usize>, count: usize, by: TroubleId) {
+    pub fn split(&mut self, side: &BTreeSet<usize>, count: usize, by: FaultId) {
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
         self.cut_all(pairs.filter(|(a, b)| side.contains(a) != side.contains(b)), by);
     }
 
     /// Ends all network faults.
     pub fn heal(&mut self) {
-        *self = Net::new(self.weather);
+        *self = Net::new(self.profile);
     }
 }

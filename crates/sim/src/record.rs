@@ -1,9 +1,9 @@
 //! The history of a run for the checkers: committed entries, responses and watch events.
 
-use crate::check::ends::Ends;
 use crate::check::once::Applied;
+use crate::check::queues::QueueSizes;
 use crate::check::raft::{self, Logs};
-use crate::check::room::Waiting;
+use crate::check::revocations::Revocations;
 use crate::model::Model;
 use bytes::Bytes;
 use prost::Message;
@@ -16,7 +16,7 @@ use store::{Entry, EntryKind, Header, Refusal};
 #[derive(Debug, Default)]
 pub struct Record {
     /// The initial index and state. Both are empty unless the cluster was restored from a backup.
-    pub begins_with: (u64, Model),
+    pub initial: (u64, Model),
     /// Committed entries by index, as the first member to know them saw them.
     pub committed: BTreeMap<u64, Entry>,
     /// Where a request was committed, by its id.
@@ -32,7 +32,7 @@ pub struct Record {
     /// Compactions that watches were cancelled for.
     pub cancelled_for: BTreeSet<i64>,
     /// The highest revision in any watch response.
-    pub spoken_of: i64,
+    pub max_watch_revision: i64,
     /// The highest index that some client knows to be committed.
     pub known: u64,
     /// (term, leader) pairs seen.
@@ -50,11 +50,11 @@ pub struct Record {
     /// The state of the raft checker.
     pub raft: Logs,
     /// The state of the revocation checker.
-    pub ends: Ends,
+    pub ends: Revocations,
     /// The hash chain after each entry, as the first member to apply it had it.
     pub links: BTreeMap<u64, Link>,
     /// The peak queue sizes of any member.
-    pub most_waiting: Waiting,
+    pub peak_queues: QueueSizes,
     /// Statistics.
     pub counts: Counts,
 }
@@ -89,12 +89,12 @@ pub struct Counts {
     /// Leases revoked by clients.
     pub revoked: u64,
     /// Limits that were reached.
-    pub met: Met,
+    pub limit_hits: LimitHits,
 }
 
 /// How often each limit split a batch or rejected work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Met {
+pub struct LimitHits {
     /// Batches for Store.
     pub batches: u64,
     /// Frames of the revision log beyond the first of a batch.
@@ -107,10 +107,10 @@ pub struct Met {
     pub slices: u64,
 }
 
-impl Met {
+impl LimitHits {
     /// Adds the counts of `other`.
-    pub fn add(&mut self, other: &Met) {
-        let Met { batches, frames, tails, held, slices } = *other;
+    pub fn add(&mut self, other: &LimitHits) {
+        let LimitHits { batches, frames, tails, held, slices } = *other;
         self.batches += batches;
         self.frames += frames;
         self.tails += tails;
@@ -203,7 +203,7 @@ impl Record {
             );
             return;
         }
-        raft::hands_on(&self.raft, member, entry);
+        raft::applies(&self.raft, member, entry);
         if entry.kind == EntryKind::Normal
             && !entry.data.is_empty()
             && let Ok(request) = InternalRaftRequest::decode(entry.data.clone())

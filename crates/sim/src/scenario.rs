@@ -58,10 +58,10 @@ mod variant;
 
 use crate::world::Outcome;
 
-pub use variant::Story;
+pub use variant::Variant;
 
 /// A scenario.
-pub type Scenario = fn(Story) -> Outcome;
+pub type Scenario = fn(Variant) -> Outcome;
 
 /// The scenarios that can run with a mutant, by name.
 pub const ALL: [(&str, Scenario); 50] = [

@@ -2,40 +2,40 @@
 
 mod backups;
 mod beyond;
+mod chain_check;
 mod changes;
 mod client_state;
 mod clients;
-mod comparing;
-mod directed;
+mod components;
+mod disk_faults;
 mod event;
-mod harms;
-mod keeping;
+mod injection;
+mod leases;
 mod operator;
-mod parts;
 mod pending_changes;
 mod queue;
-mod rest;
+mod quiesce;
+mod scripted;
 mod sending;
 mod slot;
-mod trouble;
+mod watch_client;
 mod watchers;
-mod watching;
 
-use crate::chance::Chances;
 use crate::check;
-use crate::check::room::Waiting;
+use crate::check::queues::QueueSizes;
 use crate::faults::Plan;
-use crate::ledger::{Kinds, Lasting, Ledger, TroubleId};
+use crate::ledger::{Condition, FaultId, FaultStats, Ledger};
 use crate::load::Mix;
-use crate::member::{Content, Habits, Image, Member};
+use crate::member::{Content, Image, Member, Tuning};
 use crate::mutant::Mutant;
-use crate::net::{Net, Weather};
+use crate::net::{Net, NetProfile};
+use crate::random::Rngs;
 use crate::record::{Counts, Record};
 use crate::time::{Micros, SECOND, TICK};
 use crate::trace::Trace;
 use client_state::Client;
+use disk_faults::DiskFault;
 use event::Event;
-use harms::Harm;
 use member::hub::Response;
 use pending_changes::Changes;
 use prost::Message as _;
@@ -44,7 +44,7 @@ use queue::Queue;
 use slot::Slot;
 use std::collections::BTreeMap;
 use std::rc::Weak;
-use watching::Watcher;
+use watch_client::Watcher;
 
 /// The cluster's id.
 const CLUSTER: u64 = 77;
@@ -57,9 +57,9 @@ pub struct Settings {
     /// The source of all randomness.
     pub seed: u64,
     /// How long faults and load last.
-    pub storm: Micros,
+    pub duration: Micros,
     /// Print everything that happens.
-    pub tell: bool,
+    pub verbose: bool,
     /// Break this rule on purpose.
     pub mutant: Option<Mutant>,
     /// Overrides the cluster size that the seed chooses.
@@ -71,7 +71,7 @@ pub struct Settings {
 impl Settings {
     /// The run of a seed as `cargo x sim` makes it.
     pub fn of(seed: u64) -> Settings {
-        Settings { seed, storm: 20 * SECOND, tell: false, mutant: None, members: None, beyond: false }
+        Settings { seed, duration: 20 * SECOND, verbose: false, mutant: None, members: None, beyond: false }
     }
 }
 
@@ -81,7 +81,7 @@ pub struct Outcome {
     /// The hash of all traced events.
     pub trace_hash: u64,
     /// The number of traced events.
-    pub happenings: u64,
+    pub traced_events: u64,
     /// The total simulated time.
     pub simulated: Micros,
     /// How much of it was under faults and load.
@@ -91,9 +91,9 @@ pub struct Outcome {
     /// Statistics.
     pub counts: Counts,
     /// Fault statistics by kind.
-    pub kinds: Kinds,
+    pub kinds: FaultStats,
     /// The peak queue sizes of any member.
-    pub most_waiting: Waiting,
+    pub peak_queues: QueueSizes,
     /// Whether a majority was permanently down at the end. This happens only beyond the fault model.
     pub halted: bool,
 }
@@ -104,7 +104,7 @@ pub struct Outcome {
 /// If a guarantee is violated. The message names it, and the seed reproduces it.
 pub fn run(settings: Settings) -> Outcome {
     let mut world = World::new(settings);
-    world.storm();
+    world.run_load();
     if settings.beyond { world.end_beyond() } else { world.finish() }
 }
 
@@ -112,15 +112,15 @@ pub fn run(settings: Settings) -> Outcome {
 pub struct World {
     now: Micros,
     queue: Queue,
-    chances: Chances,
+    rngs: Rngs,
     net: Net,
     plan: Plan,
-    habits: Habits,
+    tuning: Tuning,
     mix: Mix,
     /// The longest pause of a client between two requests.
-    client_rest: Micros,
+    think_time: Micros,
     /// The request timeout of clients.
-    patience: Micros,
+    client_timeout: Micros,
     /// The slot that clients use, or `None` for a random one.
     clients_at: Option<usize>,
     /// The leases that clients use. If empty, they use recent ones.
@@ -136,55 +136,55 @@ pub struct World {
     pending: BTreeMap<(usize, u64), usize>,
     /// Membership changes that scenarios have requested.
     changes: Changes,
-    storm_ends: Micros,
-    calm: bool,
+    load_ends: Micros,
+    quiescing: bool,
     /// Any number of disks may be corrupted, and a member that exits on one stays down.
     beyond: bool,
     /// Members restart after 50 ms.
     quick_restarts: bool,
     /// Disables the chain checker, so that the members must detect divergence themselves.
-    chains_unwatched: bool,
+    chain_checker_off: bool,
     /// Snapshots in flight. Some may already have arrived.
     images: Vec<Weak<Image>>,
     /// For a mutant: the previous snapshot.
-    content_before: Option<Content>,
+    previous_snapshot: Option<Content>,
     /// For a mutant: the original id of each retried request.
-    asked_before: BTreeMap<u64, u64>,
+    original_ids: BTreeMap<u64, u64>,
     /// For a mutant: the context of each member's newest heartbeat.
     newest_heartbeats: BTreeMap<usize, bytes::Bytes>,
     /// The responses of streams that belong to no simulated client.
-    apart: BTreeMap<u64, Vec<Response>>,
+    standalone: BTreeMap<u64, Vec<Response>>,
     record: Record,
     trace: Trace,
     /// The injected faults.
     ledger: Ledger,
     /// No follow-up fault is scheduled before this time.
-    pair_rests: Micros,
+    next_follow_up: Micros,
     /// The period in which the last requested leadership transfer can have an effect.
-    transfer: Lasting,
+    transfer: Condition,
     /// Proposed alarms: the request, its time and the fault.
-    alarms_asked: Vec<(u64, Micros, TroubleId)>,
+    alarms_asked: Vec<(u64, Micros, FaultId)>,
 }
 
 impl World {
     /// A cluster whose members are about to start.
     pub fn new(settings: Settings) -> World {
-        let mut chances = Chances::new(settings.seed);
-        let drawn = [3, 3, 3, 5, 5, 1, 2, 4, 6, 7][chances.faults.usize(..10)];
+        let mut rngs = Rngs::new(settings.seed);
+        let drawn = [3, 3, 3, 5, 5, 1, 2, 4, 6, 7][rngs.faults.usize(..10)];
         let count = settings.members.unwrap_or(drawn);
-        let weather = Weather::draw(&mut chances.net);
+        let profile = NetProfile::draw(&mut rngs.net);
         let plan = match settings.beyond {
-            true => Plan::draw_beyond(&mut chances.faults),
-            false => Plan::draw(&mut chances.faults),
+            true => Plan::draw_beyond(&mut rngs.faults),
+            false => Plan::draw(&mut rngs.faults),
         };
-        World::with(settings, chances, count, weather, plan)
+        World::with(settings, rngs, count, profile, plan)
     }
 
-    fn with(settings: Settings, mut chances: Chances, count: usize, weather: Weather, plan: Plan) -> World {
-        let mut slots: Vec<Slot> = (0..count).map(|_| Slot::new(&mut chances.births)).collect();
-        if count >= 4 && !plan.is_none() && chances.births.bool() {
+    fn with(settings: Settings, mut rngs: Rngs, count: usize, profile: NetProfile, plan: Plan) -> World {
+        let mut slots: Vec<Slot> = (0..count).map(|_| Slot::new(&mut rngs.members)).collect();
+        if count >= 4 && !plan.is_none() && rngs.members.bool() {
             let last = slots.last_mut().expect("four or more");
-            (last.joins, last.learner) = (true, chances.births.bool());
+            (last.joins, last.learner) = (true, rngs.members.bool());
         }
         let mut ids: Vec<u64> = slots.iter().filter(|slot| !slot.joins).map(|slot| slot.id).collect();
         ids.sort_unstable();
@@ -193,114 +193,114 @@ impl World {
         let mut world = World {
             now: 1,
             queue: Queue::default(),
-            net: Net::new(weather),
+            net: Net::new(profile),
             plan,
-            habits: Habits::draw(&mut chances.faults, settings.mutant),
+            tuning: Tuning::draw(&mut rngs.faults, settings.mutant),
             mix: Mix::default(),
-            client_rest: [5_000, 20_000, 60_000, 250_000][chances.load.usize(..4)],
-            patience: client_state::PATIENCE,
+            think_time: [5_000, 20_000, 60_000, 250_000][rngs.load.usize(..4)],
+            client_timeout: client_state::TIMEOUT,
             clients_at: None,
             leases: Vec::new(),
             watches_at: None,
             slots,
             first_changes: ids.iter().map(|&id| first_change(id)).collect(),
-            clients: (0..chances.load.usize(2..8)).map(|_| Client::default()).collect(),
-            watchers: watching::draw(&mut chances.load),
+            clients: (0..rngs.load.usize(2..8)).map(|_| Client::default()).collect(),
+            watchers: watch_client::draw(&mut rngs.load),
             next_stream: 1,
             pending: BTreeMap::new(),
             changes: Changes::default(),
-            storm_ends: settings.storm,
-            calm: false,
+            load_ends: settings.duration,
+            quiescing: false,
             beyond: settings.beyond,
             quick_restarts: false,
-            chains_unwatched: false,
+            chain_checker_off: false,
             images: Vec::new(),
-            content_before: None,
-            asked_before: BTreeMap::new(),
+            previous_snapshot: None,
+            original_ids: BTreeMap::new(),
             newest_heartbeats: BTreeMap::new(),
-            apart: BTreeMap::new(),
+            standalone: BTreeMap::new(),
             record,
-            trace: Trace::new(settings.tell),
+            trace: Trace::new(settings.verbose),
             ledger: Ledger::default(),
-            pair_rests: 0,
-            transfer: Lasting::default(),
+            next_follow_up: 0,
+            transfer: Condition::default(),
             alarms_asked: Vec::new(),
-            chances,
+            rngs,
         };
         check::raft::begins(&mut world.record.raft, world.first_changes.len());
         for slot in 0..count {
-            let at = world.chances.births.u64(1..BOOT_SPREAD);
+            let at = world.rngs.members.u64(1..BOOT_SPREAD);
             world.at(at, Event::Restart(slot));
         }
         for client in 0..world.clients.len() {
-            world.at(SECOND, Event::Ask(client));
+            world.at(SECOND, Event::Request(client));
         }
         for watcher in 0..world.watchers.len() {
             world.at(SECOND * 2, Event::Connect(watcher));
-            world.at(SECOND * 3, Event::Look(watcher));
+            world.at(SECOND * 3, Event::PollWatches(watcher));
         }
         world.at(SECOND, Event::Operate);
-        let first = world.plan.wait(&mut world.chances.faults);
+        let first = world.plan.wait(&mut world.rngs.faults);
         world.at(first, Event::Fault);
         world
     }
 
     /// Runs the phase with faults and load.
-    fn storm(&mut self) {
-        while let Some((at, event)) = self.queue.pop_before(self.storm_ends) {
+    fn run_load(&mut self) {
+        while let Some((at, event)) = self.queue.pop_before(self.load_ends) {
             self.now = at;
-            self.happen(event);
+            self.handle(event);
         }
-        self.now = self.storm_ends;
+        self.now = self.load_ends;
     }
 
     fn at(&mut self, time: Micros, event: Event) {
         self.queue.push(time, event);
     }
 
-    fn happen(&mut self, event: Event) {
-        if let Some(slot) = event.concerns()
-            && self.slots[slot].paused.lasts(self.now)
+    fn handle(&mut self, event: Event) {
+        if let Some(slot) = event.slot()
+            && self.slots[slot].paused.is_active(self.now)
         {
             // The events of a suspended process are postponed.
-            let place = &self.slots[slot];
-            if place.alive.is_some() {
-                place.paused.holds_up(&mut self.ledger, self.now);
+            let machine = &self.slots[slot];
+            if machine.alive.is_some() {
+                machine.paused.record_blocking(&mut self.ledger, self.now);
             }
-            return self.at(place.paused.until, event);
+            return self.at(machine.paused.until, event);
         }
         match event {
-            Event::Tick(slot, life) => self.tick(slot, life),
-            Event::Log(slot, life) => self.write_log(slot, life),
-            Event::Store(slot, life) => self.work_store(slot, life),
-            Event::Sync(slot, life) => self.work_sync(slot, life),
+            Event::Tick(slot, incarnation) => self.tick(slot, incarnation),
+            Event::Log(slot, incarnation) => self.write_log(slot, incarnation),
+            Event::Store(slot, incarnation) => self.work_store(slot, incarnation),
+            Event::Sync(slot, incarnation) => self.work_sync(slot, incarnation),
             Event::Deliver(slot, message, image) => self.deliver(slot, *message, image),
-            Event::SnapshotSent(slot, life, to, arrived) => self.snapshot_sent(slot, life, to, arrived),
+            Event::SnapshotSent(slot, incarnation, to, arrived) => self.snapshot_sent(slot, incarnation, to, arrived),
             Event::Restart(slot) => self.restart(slot),
-            Event::Ask(client) => self.ask(client),
-            Event::GiveUp(client, number) => self.give_up(client, number),
+            Event::Request(client) => self.ask(client),
+            Event::Timeout(client, number) => self.time_out(client, number),
             Event::Connect(watcher) => self.connect(watcher),
-            Event::Look(watcher) => self.look_at_watches(watcher),
-            Event::Credit(slot, life, stream, bytes) => self.read(slot, life, stream, bytes),
+            Event::PollWatches(watcher) => self.poll_watches(watcher),
+            Event::Credit(slot, incarnation, stream, bytes) => self.read(slot, incarnation, stream, bytes),
             Event::Fault => self.fault(),
             Event::FaultOf(kind) => self.fault_of(kind),
             Event::Operate => self.operate(),
-            Event::Compare(slot, life) => self.compare(slot, life),
+            Event::Compare(slot, incarnation) => self.compare(slot, incarnation),
             Event::Flap(from, to, left, by) => self.flap(from, to, left, by),
-            Event::Room(slot, life) => {
-                let place = &mut self.slots[slot];
-                if place.life == life {
-                    place.look_at_disk(&mut self.ledger, self.now);
-                    place.mend_disk(Harm::Full);
+            Event::SpaceFreed(slot, incarnation) => {
+                let machine = &mut self.slots[slot];
+                if machine.incarnation == incarnation {
+                    machine.record_disk_effects(&mut self.ledger, self.now);
+                    machine.remove_disk_fault(DiskFault::Full);
                 }
             }
         }
     }
 
     /// Returns the member in a slot, if this incarnation is still running.
-    fn life(&mut self, slot: usize, life: u32) -> Option<&mut Member> {
+    fn running(&mut self, slot: usize, incarnation: u32) -> Option<&mut Member> {
         let slot = &mut self.slots[slot];
-        if slot.life == life { slot.alive.as_deref_mut() } else { None }
+        if slot.incarnation == incarnation { slot.alive.as_deref_mut() } else { None }
     }
 }
 

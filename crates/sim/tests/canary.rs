@@ -8,7 +8,7 @@ fn every_mutant_is_caught() {
     std::panic::set_hook(Box::new(|_| {}));
     let escaped: Vec<Mutant> = ALL
         .into_iter()
-        .filter(|&(mutant, stage, within)| !(0..within).any(|seed| stage.catches(mutant, seed).is_some()))
+        .filter(|&(mutant, detector, within)| !(0..within).any(|seed| detector.catches(mutant, seed).is_some()))
         .map(|(mutant, ..)| mutant)
         .collect();
     drop(std::panic::take_hook());

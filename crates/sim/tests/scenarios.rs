@@ -1,216 +1,216 @@
 //! Runs each scenario with a few seeds.
 
-use sim::scenario::{self, Scenario, Story};
+use sim::scenario::{self, Scenario, Variant};
 use sim::{Settings, run};
 
-fn holds(scenario: Scenario) {
+fn run_seeds(scenario: Scenario) {
     for seed in 0..2 {
-        scenario(Story::of(seed));
+        scenario(Variant::of(seed));
     }
 }
 
 #[test]
 fn a_single_member_acknowledges_only_durable_writes() {
-    holds(scenario::answer_before_disk::run);
+    run_seeds(scenario::answer_before_disk::run);
 }
 
 #[test]
 fn applied_index_and_data_are_stored_atomically() {
-    holds(scenario::applied_apart_from_data::run);
+    run_seeds(scenario::applied_apart_from_data::run);
 }
 
 #[test]
 fn an_interrupted_compaction_loses_nothing() {
-    holds(scenario::compaction_cut_short::run);
+    run_seeds(scenario::compaction_cut_short::run);
 }
 
 #[test]
 fn deletions_near_a_compaction_are_delivered() {
-    holds(scenario::deletion_near_compaction::run);
+    run_seeds(scenario::deletion_near_compaction::run);
 }
 
 #[test]
 fn progress_never_overtakes_events() {
-    holds(scenario::progress_under_load::run);
+    run_seeds(scenario::progress_under_load::run);
 }
 
 #[test]
 fn a_leader_that_was_stopped_reads_nothing_stale() {
-    holds(scenario::read_after_pause::run);
+    run_seeds(scenario::read_after_pause::run);
 }
 
 #[test]
 fn late_answers_confirm_no_newer_reads() {
-    holds(scenario::late_answers::run);
+    run_seeds(scenario::late_answers::run);
 }
 
 #[test]
 fn two_snapshots_close_together_leave_one_whole_state() {
-    holds(scenario::two_snapshots::run);
+    run_seeds(scenario::two_snapshots::run);
 }
 
 #[test]
 fn a_watch_continues_across_a_snapshot() {
-    holds(scenario::watch_across_snapshot::run);
+    run_seeds(scenario::watch_across_snapshot::run);
 }
 
 #[test]
 fn an_interrupted_snapshot_installation_is_atomic() {
-    holds(scenario::snapshot_cut_short::run);
+    run_seeds(scenario::snapshot_cut_short::run);
 }
 
 #[test]
 fn deleted_keys_stay_deleted_after_an_interrupted_sweep() {
-    holds(scenario::sweep_cut_short::run);
+    run_seeds(scenario::sweep_cut_short::run);
 }
 
 #[test]
 fn a_transaction_fails_alike_on_every_member() {
-    holds(scenario::txns_that_fail::run);
+    run_seeds(scenario::txns_that_fail::run);
 }
 
 #[test]
 fn a_snapshot_and_a_sweep_do_not_disturb_each_other() {
-    holds(scenario::snapshot_beside_sweep::run);
+    run_seeds(scenario::snapshot_beside_sweep::run);
 }
 
 #[test]
 fn leases_with_extreme_ids_are_equal_on_all_members() {
-    holds(scenario::negative_lease_ids::run);
+    run_seeds(scenario::negative_lease_ids::run);
 }
 
 #[test]
 fn a_renewal_right_after_the_grant_finds_the_lease() {
-    holds(scenario::renewal_races_grant::run);
+    run_seeds(scenario::renewal_races_grant::run);
 }
 
 #[test]
 fn an_alarm_advances_the_applied_index() {
-    holds(scenario::alarm_then_power::run);
+    run_seeds(scenario::alarm_then_power::run);
 }
 
 #[test]
 fn an_alarm_raised_twice_is_one_alarm() {
-    holds(scenario::alarm_twice::run);
+    run_seeds(scenario::alarm_twice::run);
 }
 
 #[test]
 fn a_deposed_leader_ends_no_lease() {
-    holds(scenario::deposed_leader_and_leases::run);
+    run_seeds(scenario::deposed_leader_and_leases::run);
 }
 
 #[test]
 fn a_renewal_is_never_answered_after_the_end() {
-    holds(scenario::renewal_near_the_end::run);
+    run_seeds(scenario::renewal_near_the_end::run);
 }
 
 #[test]
 fn a_renewal_is_not_confirmed_by_a_read_round_from_before_a_pause() {
-    holds(scenario::renewal_after_pause::run);
+    run_seeds(scenario::renewal_after_pause::run);
 }
 
 /// Uses enough seeds for the disk to stall at any point of an election timeout.
 #[test]
 fn renewed_leases_survive_a_stalled_leader_disk() {
     for seed in 0..24 {
-        scenario::renewals_on_a_hung_disk::run(Story::of(seed));
+        scenario::renewals_on_a_hung_disk::run(Variant::of(seed));
     }
 }
 
 #[test]
 fn leases_survive_repeated_leader_changes() {
-    holds(scenario::leases_over_leaders::run);
+    run_seeds(scenario::leases_over_leaders::run);
 }
 
 #[test]
 fn a_lease_lives_to_the_end_of_its_last_millisecond() {
-    holds(scenario::leases_to_the_last::run);
+    run_seeds(scenario::leases_to_the_last::run);
 }
 
 #[test]
 fn a_replacement_member_stays_promoted() {
-    holds(scenario::member_replaced::run);
+    run_seeds(scenario::member_replaced::run);
 }
 
 #[test]
 fn concurrent_membership_changes_all_get_responses() {
     for seed in 0..4 {
-        scenario::changes_at_once::run(Story::of(seed));
+        scenario::changes_at_once::run(Variant::of(seed));
     }
 }
 
 #[test]
 fn force_new_cluster_keeps_the_survivors_data() {
     for seed in 0..4 {
-        scenario::survivor_alone::run(Story::of(seed));
+        scenario::survivor_alone::run(Variant::of(seed));
     }
 }
 
 #[test]
 fn a_removed_member_does_not_come_back() {
-    holds(scenario::zombie_members::run);
+    run_seeds(scenario::zombie_members::run);
 }
 
 #[test]
 fn a_segment_is_found_by_its_name_after_a_loss_of_power() {
-    holds(scenario::names_lost::run);
+    run_seeds(scenario::names_lost::run);
 }
 
 #[test]
 fn a_torn_record_at_the_end_is_cut_and_nothing_acknowledged_is_lost() {
-    holds(scenario::torn_tail::run);
+    run_seeds(scenario::torn_tail::run);
 }
 
 #[test]
 fn five_members_killed_at_once_lose_nothing() {
-    holds(scenario::all_killed::run);
+    run_seeds(scenario::all_killed::run);
 }
 
 #[test]
 fn a_lost_response_neither_loses_nor_repeats_a_write() {
-    holds(scenario::answers_lost::run);
+    run_seeds(scenario::answers_lost::run);
 }
 
 #[test]
 fn requests_to_a_follower_take_effect_once_while_leaders_come_and_go() {
     for seed in 0..4 {
-        scenario::leaders_come_and_go::run(Story::of(seed));
+        scenario::leaders_come_and_go::run(Variant::of(seed));
     }
 }
 
 #[test]
 fn a_new_leader_reads_nothing_before_its_first_commit() {
-    holds(scenario::read_at_first_commit::run);
+    run_seeds(scenario::read_at_first_commit::run);
 }
 
 #[test]
 fn a_slow_watch_receives_no_duplicates() {
-    holds(scenario::doubled_events::run);
+    run_seeds(scenario::doubled_events::run);
 }
 
 #[test]
 fn a_compacted_watch_is_cancelled_with_the_compacted_revision() {
-    holds(scenario::slow_watch_and_compaction::run);
+    run_seeds(scenario::slow_watch_and_compaction::run);
 }
 
 #[test]
 fn a_full_disk_blocks_a_member_and_loses_nothing() {
-    holds(scenario::full_disk::run);
+    run_seeds(scenario::full_disk::run);
 }
 
 #[test]
 fn flipped_bits_are_never_served() {
-    holds(scenario::rotten_disk::run);
+    run_seeds(scenario::rotten_disk::run);
 }
 
 #[test]
 fn a_leader_with_a_stalled_disk_is_replaced() {
-    holds(scenario::stalled_leader::run);
+    run_seeds(scenario::stalled_leader::run);
 }
 
 #[test]
 fn a_connection_reset_loses_only_messages_in_flight() {
-    holds(scenario::broken_connections::run);
+    run_seeds(scenario::broken_connections::run);
 }
 
 #[test]
@@ -225,61 +225,61 @@ fn a_member_that_differs_in_one_byte_is_identified_within_a_second() {
 
 #[test]
 fn acknowledged_writes_survive_a_restart_on_a_stalled_disk() {
-    holds(scenario::rest_after_stall::run);
+    run_seeds(scenario::rest_after_stall::run);
 }
 
 #[test]
 fn reads_that_wait_for_a_snapshot_are_not_answered_from_before_it() {
-    holds(scenario::restored_and_read::run);
+    run_seeds(scenario::restored_and_read::run);
 }
 
 #[test]
 fn a_restored_cluster_has_the_data_of_the_backup() {
     for seed in 0..4 {
-        scenario::restored_from_backup::run(Story::of(seed));
+        scenario::restored_from_backup::run(Variant::of(seed));
     }
 }
 
 #[test]
 fn the_queue_of_a_slow_store_is_bounded_in_bytes() {
-    holds(scenario::store_behind::run);
+    run_seeds(scenario::store_behind::run);
 }
 
 #[test]
 fn no_member_votes_twice_in_a_term() {
-    holds(scenario::votes_forgotten::run);
+    run_seeds(scenario::votes_forgotten::run);
 }
 
 #[test]
 fn a_cluster_without_a_majority_halts_without_wrong_responses() {
     for seed in 0..4 {
-        scenario::majority_lost::run(Story::of(seed));
+        scenario::majority_lost::run(Variant::of(seed));
     }
 }
 
 #[test]
 fn an_alarm_for_member_zero_survives_power_loss_and_can_be_cleared() {
-    holds(scenario::alarm_of_nobody::run);
+    run_seeds(scenario::alarm_of_nobody::run);
 }
 
 #[test]
 fn a_checkpoint_never_shortens_a_renewed_lease() {
-    holds(scenario::checkpoints_over_leaders::run);
+    run_seeds(scenario::checkpoints_over_leaders::run);
 }
 
 #[test]
 fn the_queue_of_a_slow_watch_is_bounded_in_bytes() {
-    holds(scenario::watch_bytes::run);
+    run_seeds(scenario::watch_bytes::run);
 }
 
 #[test]
 fn every_watch_receives_the_events_it_requested() {
-    holds(scenario::watches_of_every_kind::run);
+    run_seeds(scenario::watches_of_every_kind::run);
 }
 
 #[test]
 fn a_watch_from_minus_one_is_refused() {
-    holds(scenario::watch_from_minus_one::run);
+    run_seeds(scenario::watch_from_minus_one::run);
 }
 
 #[test]

@@ -9,7 +9,7 @@ fn the_same_seed_gives_the_same_run() {
         let first = run(Settings::of(seed));
         let second = run(Settings::of(seed));
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");
-        assert_eq!(first.happenings, second.happenings, "seed {seed}");
+        assert_eq!(first.traced_events, second.traced_events, "seed {seed}");
         assert_eq!(first.counts, second.counts, "seed {seed}");
         hashes.push(first.trace_hash);
     }

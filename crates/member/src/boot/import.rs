@@ -108,7 +108,7 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Identity, Fault> {
     {
         return Ok(identity);
     }
-    Ok(Said::read(disk, Index::MAX)?.identity)
+    Ok(WalContents::read(disk, Index::MAX)?.identity)
 }
 
 /// Returns the identity of an etcd member and its log entries after `applied`. Changes nothing.
@@ -117,15 +117,15 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Identity, Fault> {
 /// If the log cannot be read.
 // RENAME: entries_after
 pub fn entries_behind<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
-    let said = Said::read(disk, applied)?;
-    if said.snapshot.index > applied {
+    let contents = WalContents::read(disk, applied)?;
+    if contents.snapshot.index > applied {
         return Err(Fault::Mismatch(format!(
             "etcd's database is at index {applied}, and a snapshot of index {} from a leader is not installed yet: \
              start the member once, and stop it",
-            said.snapshot.index
+            contents.snapshot.index
         )));
     }
-    Ok((said.identity, said.entries))
+    Ok((contents.identity, contents.entries))
 }
 
 /// Imports an etcd member ([`Found::Member`]). Returns `None` if an earlier import only left files to archive.
@@ -134,23 +134,23 @@ pub fn entries_behind<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Ve
 /// If a disk operation fails, or etcd's files are corrupt or contain unsupported data. The files are then unchanged,
 /// and etcd can still use them.
 pub fn import<D: Disk>(disk: &D, settings: store::Settings) -> Result<Option<Imported>, Fault> {
-    if exists(disk, DONE)? && !has_moved(disk)? {
+    if exists(disk, DONE)? && !is_archiving(disk)? {
         // All of etcd's files are still in place, so etcd may have run on them since. The imported member has not run.
         rename(disk, DONE, BEGUN)?;
     }
     let imported = if exists(disk, DONE)? { None } else { Some(write(disk, settings)?) };
-    put_aside(disk)?;
+    archive(disk)?;
     remove(disk, DONE)?;
     Ok(imported)
 }
 
 /// Writes both logs and marks them as valid. Tries to remove them after a failure.
 fn write<D: Disk>(disk: &D, settings: store::Settings) -> Result<Imported, Fault> {
-    let (said, image) = consistent(disk)?;
+    let (contents, image) = read_checked(disk)?;
     let clear_all = || clear(disk, dirs::LOG).and_then(|()| clear(disk, dirs::STORE));
     mark(disk, BEGUN)?;
     clear_all()?;
-    let written = write_logs(disk, settings, said, image);
+    let written = write_logs(disk, settings, contents, image);
     if written.is_err() && clear_all().is_ok() {
         // If the marker remains, the next start cleans up again.
         let _ = remove(disk, BEGUN);
@@ -163,10 +163,10 @@ fn write<D: Disk>(disk: &D, settings: store::Settings) -> Result<Imported, Fault
 fn write_logs<D: Disk>(
     disk: &D,
     settings: store::Settings,
-    said: Said,
+    contents: WalContents,
     image: Image<D::File>,
 ) -> Result<Imported, Fault> {
-    let Said { identity, mut hard_state, entries, conf_state, published, torn, .. } = said;
+    let WalContents { identity, mut hard_state, entries, conf_state, published, torn, .. } = contents;
     let mut store = Store::create(disk.clone(), dirs::STORE, settings)?;
     let (applied, term) = store.import(image, conf_state, published)?;
     let last = applied + entries.len() as u64;
@@ -178,39 +178,39 @@ fn write_logs<D: Disk>(
 }
 
 /// Reads the log and opens the database. Checks that they are consistent before anything is written.
-fn consistent<D: Disk>(disk: &D) -> Result<(Said, Image<D::File>), Fault> {
+fn read_checked<D: Disk>(disk: &D) -> Result<(WalContents, Image<D::File>), Fault> {
     let mut path = DATABASE.to_owned();
     let (mut applied, mut term) = position(disk, &path)?;
-    let mut said = Said::read(disk, applied)?;
-    if said.snapshot.index > applied {
+    let mut contents = WalContents::read(disk, applied)?;
+    if contents.snapshot.index > applied {
         // etcd received a snapshot from the leader but did not replace its database with it.
-        path = format!("member/snap/{:016x}.snap.db", said.snapshot.index);
+        path = format!("member/snap/{:016x}.snap.db", contents.snapshot.index);
         if !exists(disk, &path)? {
             return Err(Fault::Mismatch(format!(
                 "etcd's {DATABASE} is at index {applied}, its log at a snapshot of index {}, and {path} is missing",
-                said.snapshot.index
+                contents.snapshot.index
             )));
         }
         (applied, term) = position(disk, &path)?;
-        said = Said::read(disk, applied)?;
+        contents = WalContents::read(disk, applied)?;
     }
-    let last = applied + said.entries.len() as u64;
-    if said.hard_state.commit > last {
-        let commit = said.hard_state.commit;
+    let last = applied + contents.entries.len() as u64;
+    if contents.hard_state.commit > last {
+        let commit = contents.hard_state.commit;
         return Err(Fault::Mismatch(format!(
             "etcd's log ends at index {last}, but index {commit} was committed: its end is missing"
         )));
     }
-    if said.entries.first().is_some_and(|first| first.term < term) {
+    if contents.entries.first().is_some_and(|first| first.term < term) {
         return Err(Fault::Mismatch(format!("{path} and etcd's log come from different members or different times")));
     }
-    for entry in &said.entries {
+    for entry in &contents.entries {
         crate::core::understood(entry).map_err(|why| {
             let index = entry.index;
             Fault::Mismatch(format!("entry {index} in etcd's log is not supported: {why}"))
         })?;
     }
-    Ok((said, open(disk, &path)?))
+    Ok((contents, open(disk, &path)?))
 }
 
 /// The last entry that a database has applied, and its term.
@@ -220,7 +220,7 @@ fn position<D: Disk>(disk: &D, path: &str) -> Result<(Index, Term), Fault> {
 }
 
 /// The contents of etcd's log, relative to an applied index.
-struct Said {
+struct WalContents {
     identity: Identity,
     hard_state: HardState,
     /// The entries after the applied index, without gaps.
@@ -233,10 +233,10 @@ struct Said {
     torn: Option<(String, u64)>,
 }
 
-impl Said {
+impl WalContents {
     /// Reads the log. It can have a gap between `applied` and a snapshot that is not installed yet. The result then has
     /// no entries, and its `snapshot` is ahead of `applied`.
-    fn read<D: Disk>(disk: &D, applied: Index) -> Result<Said, Fault> {
+    fn read<D: Disk>(disk: &D, applied: Index) -> Result<WalContents, Fault> {
         let (mut identity, mut hard_state): (Option<Identity>, HardState) = Default::default();
         let (mut entries, mut snapshots): (Vec<Entry>, Vec<walpb::Snapshot>) = Default::default();
         let (mut published, mut since) = (Published::default(), Vec::new());
@@ -256,13 +256,13 @@ impl Said {
                     }
                 }
                 wal::Record::Entry(mut entry) => {
-                    let behind = (entry.index - applied - 1) as usize;
-                    if behind > entries.len() {
+                    let offset = (entry.index - applied - 1) as usize;
+                    if offset > entries.len() {
                         gap.get_or_insert((applied + entries.len() as u64, entry.index));
                         return Ok(());
                     }
                     entry.data = Bytes::copy_from_slice(&entry.data);
-                    entries.truncate(behind);
+                    entries.truncate(offset);
                     entries.push(entry);
                 }
             }
@@ -287,7 +287,7 @@ impl Said {
         }
         since.iter().filter(|(index, _)| *index > known.index).for_each(|(_, data)| published.add_entry(data));
         let conf_state = known.conf_state;
-        Ok(Said { identity, hard_state, entries, snapshot, conf_state, published, torn })
+        Ok(WalContents { identity, hard_state, entries, snapshot, conf_state, published, torn })
     }
 }
 
@@ -313,28 +313,28 @@ fn snapshot_data<D: Disk>(disk: &D, of: &walpb::Snapshot) -> Result<Option<Bytes
 }
 
 /// Moves etcd's files to the archive directory. Can resume after a crash.
-fn put_aside<D: Disk>(disk: &D) -> Result<(), Fault> {
+fn archive<D: Disk>(disk: &D) -> Result<(), Fault> {
     // Move the older log first. Once the current one is gone, the caller cannot distinguish them.
     for dir in [OLD_WAL, WAL, dirs::SNAPSHOTS] {
         if !exists(disk, dir)? {
             continue;
         }
-        let said = |source| Fault::Log { path: dir.to_owned(), source };
-        let aside = format!("{ASIDE}/{}", dir.rsplit('/').next().unwrap_or(dir));
-        match move_files(disk, dir, &aside) {
+        let fault = |source| Fault::Log { path: dir.to_owned(), source };
+        let destination = format!("{ASIDE}/{}", dir.rsplit('/').next().unwrap_or(dir));
+        match move_files(disk, dir, &destination) {
             // The log may be a link to another disk.
             Err(error) if error.kind() == std::io::ErrorKind::CrossesDevices => {
                 move_files(disk, dir, &format!("{dir}/before-import"))
             }
             moved => moved,
         }
-        .map_err(said)?;
+        .map_err(fault)?;
     }
     Ok(())
 }
 
 /// Whether any file of etcd's log is archived. The log is archived before the database.
-fn has_moved<D: Disk>(disk: &D) -> Result<bool, Fault> {
+fn is_archiving<D: Disk>(disk: &D) -> Result<bool, Fault> {
     for dir in [format!("{ASIDE}/wal"), format!("{WAL}/before-import")] {
         match disk.list(&dir) {
             Ok(names) if names.is_empty() => {}
@@ -363,11 +363,11 @@ fn clear<D: Disk>(disk: &D, dir: &str) -> Result<(), Fault> {
     if !exists(disk, dir)? {
         return Ok(());
     }
-    let said = |source| Fault::Log { path: dir.to_owned(), source };
-    for name in disk.list(dir).map_err(said)?.iter().rev() {
-        disk.remove(&format!("{dir}/{name}")).map_err(said)?;
+    let fault = |source| Fault::Log { path: dir.to_owned(), source };
+    for name in disk.list(dir).map_err(fault)?.iter().rev() {
+        disk.remove(&format!("{dir}/{name}")).map_err(fault)?;
     }
-    disk.sync_dir(dir).map_err(said)
+    disk.sync_dir(dir).map_err(fault)
 }
 
 fn open<D: Disk>(disk: &D, path: &str) -> Result<Image<D::File>, Fault> {

@@ -17,7 +17,7 @@ pub fn snapshot_path(index: Index) -> String {
 
 /// The sidecar file of a received snapshot. It holds the data of the snapshot message. etcd 3.5 puts its v2 store
 /// there, which has the members' names and client URLs.
-pub fn beside_path(index: Index) -> String {
+pub fn sidecar_path(index: Index) -> String {
     format!("{}/{index:016x}.snap.v2", dirs::SNAPSHOTS)
 }
 
@@ -29,7 +29,7 @@ pub fn beside_path(index: Index) -> String {
 pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::Result<(String, D::File)> {
     disk.create_dir(dirs::SNAPSHOTS)?;
     let part = format!("{}.{number}.part", snapshot_path(index));
-    let file = create_anew(disk, &part)?;
+    let file = recreate(disk, &part)?;
     Ok((part, file))
 }
 
@@ -41,27 +41,27 @@ pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::
 ///
 /// # Errors
 /// If a disk operation fails. Each name may then refer to the old or the new file.
-pub fn name_snapshot<D: Disk>(disk: &D, part: &str, index: Index, beside: &[u8]) -> std::io::Result<()> {
-    let beside_part = format!("{part}.beside");
-    let file = create_anew(disk, &beside_part)?;
-    let written = file.write_at(0, &[&seal_beside(beside)]).and_then(|()| file.sync());
-    if let Err(error) = written.and_then(|()| disk.rename(&beside_part, &beside_path(index))) {
+pub fn commit_snapshot<D: Disk>(disk: &D, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
+    let sidecar_part = format!("{part}.beside");
+    let file = recreate(disk, &sidecar_part)?;
+    let written = file.write_at(0, &[&encode_sidecar(sidecar)]).and_then(|()| file.sync());
+    if let Err(error) = written.and_then(|()| disk.rename(&sidecar_part, &sidecar_path(index))) {
         // If this fails, the next start removes the file.
-        let _ = disk.remove(&beside_part);
+        let _ = disk.remove(&sidecar_part);
         return Err(error);
     }
     disk.rename(part, &snapshot_path(index))?;
     disk.sync_dir(dirs::SNAPSHOTS)
 }
 
-fn create_anew<D: Disk>(disk: &D, path: &str) -> std::io::Result<D::File> {
+fn recreate<D: Disk>(disk: &D, path: &str) -> std::io::Result<D::File> {
     disk.remove_if_there(path)?;
     disk.open(path, OpenMode::Create)
 }
 
 /// Encodes a sidecar file: the data, followed by its CRC-32C as four little-endian bytes.
-fn seal_beside(beside: &[u8]) -> Vec<u8> {
-    [beside, &crc32c::crc32c(beside).to_le_bytes()].concat()
+fn encode_sidecar(sidecar: &[u8]) -> Vec<u8> {
+    [sidecar, &crc32c::crc32c(sidecar).to_le_bytes()].concat()
 }
 
 /// Reference counts of stored snapshots that Core has not rejected. A snapshot of one index can arrive from two
@@ -71,13 +71,13 @@ fn seal_beside(beside: &[u8]) -> Vec<u8> {
 pub struct Receipts(BTreeMap<Index, usize>);
 
 impl Receipts {
-    /// Calls [`name_snapshot`] and adds a reference. A failure leaves no unreferenced files.
+    /// Calls [`commit_snapshot`] and adds a reference. A failure leaves no unreferenced files.
     ///
     /// # Errors
     /// If a disk operation fails.
     // RENAME: add
-    pub fn name<D: Disk>(&mut self, disk: &D, part: &str, index: Index, beside: &[u8]) -> std::io::Result<()> {
-        let named = name_snapshot(disk, part, index, beside);
+    pub fn name<D: Disk>(&mut self, disk: &D, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
+        let named = commit_snapshot(disk, part, index, sidecar);
         match &named {
             Ok(()) => *self.0.entry(index).or_default() += 1,
             Err(_) if !self.0.contains_key(&index) => {
@@ -106,8 +106,8 @@ impl Receipts {
 }
 
 /// Reads a sidecar. A missing file counts as empty, because data directories of older versions have no empty sidecars.
-pub(super) fn read_beside<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, Fault> {
-    let path = beside_path(index);
+pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, Fault> {
+    let path = sidecar_path(index);
     let fault = |source| Fault::Log { path: path.clone(), source };
     if !disk.exists(&path).map_err(fault)? {
         return Ok(Vec::new());
@@ -138,14 +138,14 @@ pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::
     Ok(Image(file))
 }
 
-/// Verifies a whole received snapshot before anything depends on it. `beside` describes the expected contents.
+/// Verifies a whole received snapshot before anything depends on it. `sidecar` describes the expected contents.
 ///
 /// # Errors
 /// If the snapshot is incomplete or differs from the one that was sent.
-pub fn check_image<D: Disk>(disk: &D, path: &str, beside: &[u8]) -> Result<(), Fault> {
+pub fn check_image<D: Disk>(disk: &D, path: &str, sidecar: &[u8]) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: path.to_owned(), source };
     let file = disk.open(path, OpenMode::Read).map_err(fault)?;
-    Ok(store::snapshot::check(Image(file), beside)?)
+    Ok(store::snapshot::check(Image(file), sidecar)?)
 }
 
 /// Removes the received snapshots up to `index`.
@@ -169,8 +169,8 @@ pub(super) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
 /// Removes the files of an unreferenced snapshot.
 fn discard_snapshot<D: Disk>(disk: &D, index: Index) -> std::io::Result<()> {
     let image = disk.remove_if_there(&snapshot_path(index));
-    let beside = disk.remove_if_there(&beside_path(index));
-    image.and(beside)
+    let sidecar = disk.remove_if_there(&sidecar_path(index));
+    image.and(sidecar)
 }
 
 /// An open snapshot file, as bolt reads it.

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(super) enum Change {
     /// From a client of this member.
-    Own {
+    Local {
         /// The id of the request that gets the response.
         request: RequestId,
         /// How it is encoded.
@@ -27,12 +27,12 @@ pub(super) enum Change {
         as_leader: bool,
     },
     /// From another member.
-    Passed(Box<Message>),
+    Forwarded(Box<Message>),
 }
 
 /// What a change does to the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Alters {
+pub(super) enum VoterChange {
     /// Adds a voter or promotes a learner.
     Adds(MemberId),
     /// Removes a member, which may be a learner.
@@ -47,7 +47,7 @@ struct Waiting {
     change: Change,
     since_ticks: u64,
     /// Another change was in progress when this one arrived.
-    is_late: bool,
+    was_blocked: bool,
 }
 
 /// The queued changes, oldest first.
@@ -55,20 +55,20 @@ struct Waiting {
 pub(super) struct Changes(VecDeque<Waiting>);
 
 impl Changes {
-    /// Queues a change. `is_late` is true if another change is in progress. If the queue is full, returns the rejection
+    /// Queues a change. `was_blocked` is true if another change is in progress. If the queue is full, returns the rejection
     /// for a local change, and drops a forwarded one as raft would have.
     pub fn put(
         &mut self,
         change: Change,
         since_ticks: u64,
-        is_late: bool,
+        was_blocked: bool,
         bounds: &Bounds,
     ) -> Option<(RequestId, TurnedBack)> {
         if self.0.len() >= bounds.changes {
-            return change.answer(TurnedBack::TooMany);
+            return change.rejection(TurnedBack::TooMany);
         }
-        let is_late = is_late || !self.0.is_empty();
-        self.0.push_back(Waiting { change, since_ticks, is_late });
+        let was_blocked = was_blocked || !self.0.is_empty();
+        self.0.push_back(Waiting { change, since_ticks, was_blocked });
         None
     }
 
@@ -76,9 +76,9 @@ impl Changes {
         self.0.is_empty()
     }
 
-    /// Removes the next change that can be proposed. A change that had to wait must also satisfy `may`.
-    pub fn next(&mut self, may: impl Fn(Alters) -> bool) -> Option<Change> {
-        let at = self.0.iter().position(|waiting| !waiting.is_late || may(waiting.change.alters()))?;
+    /// Removes the next change that can be proposed. A change that had to wait must also satisfy `is_safe`.
+    pub fn next(&mut self, is_safe: impl Fn(VoterChange) -> bool) -> Option<Change> {
+        let at = self.0.iter().position(|waiting| !waiting.was_blocked || is_safe(waiting.change.voter_change()))?;
         self.0.remove(at).map(|waiting| waiting.change)
     }
 
@@ -86,33 +86,33 @@ impl Changes {
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) -> Vec<(RequestId, TurnedBack)> {
         let is_over = |waiting: &mut Waiting| now_ticks - waiting.since_ticks > u64::from(hold_ticks);
         let over = std::iter::from_fn(|| self.0.pop_front_if(is_over));
-        over.filter_map(|waiting| waiting.change.answer(TurnedBack::NoLeader)).collect()
+        over.filter_map(|waiting| waiting.change.rejection(TurnedBack::NoLeader)).collect()
     }
 }
 
 impl Change {
     /// Returns the effect on the voters. An undecodable change has none, because Store rejects it.
-    fn alters(&self) -> Alters {
+    fn voter_change(&self) -> VoterChange {
         let data = match self {
-            Change::Own { data, .. } => data,
-            Change::Passed(message) => match message.entries.first() {
+            Change::Local { data, .. } => data,
+            Change::Forwarded(message) => match message.entries.first() {
                 Some(entry) => &entry.data,
-                None => return Alters::Nothing,
+                None => return VoterChange::Nothing,
             },
         };
-        let Ok(change) = raftpb::ConfChange::decode(data.as_ref()) else { return Alters::Nothing };
+        let Ok(change) = raftpb::ConfChange::decode(data.as_ref()) else { return VoterChange::Nothing };
         match change.r#type() {
-            ConfChangeType::ConfChangeAddNode => Alters::Adds(change.node_id),
-            ConfChangeType::ConfChangeRemoveNode => Alters::Removes(change.node_id),
-            _ => Alters::Nothing,
+            ConfChangeType::ConfChangeAddNode => VoterChange::Adds(change.node_id),
+            ConfChangeType::ConfChangeRemoveNode => VoterChange::Removes(change.node_id),
+            _ => VoterChange::Nothing,
         }
     }
 
     /// Returns the rejection for the client, if the change is local.
-    fn answer(&self, why: TurnedBack) -> Option<(RequestId, TurnedBack)> {
+    fn rejection(&self, why: TurnedBack) -> Option<(RequestId, TurnedBack)> {
         match self {
-            Change::Own { request, .. } => Some((*request, why)),
-            Change::Passed(_) => None,
+            Change::Local { request, .. } => Some((*request, why)),
+            Change::Forwarded(_) => None,
         }
     }
 }

@@ -25,6 +25,7 @@ pub struct Config {
     /// Limits on batches and queues.
     pub bounds: Bounds,
     /// A random number that differs at each start, so that read round numbers are not reused after a restart.
+    // RENAME: incarnation
     pub birth: u64,
 }
 
@@ -41,7 +42,7 @@ pub struct Timing {
 
 impl Config {
     /// Returns the production configuration. `seed` randomizes the election timeouts.
-    pub fn new(id: MemberId, seed: u64, birth: u64, timing: Timing, catch_up_entries: u64) -> Config {
+    pub fn new(id: MemberId, seed: u64, incarnation: u64, timing: Timing, catch_up_entries: u64) -> Config {
         let tick_ms = (timing.tick.as_millis() as u32).max(1);
         let raft = raft::Config {
             election_ticks: timing.election_ticks,
@@ -61,7 +62,7 @@ impl Config {
             backlog_bytes_max: limits::APPLY_BACKLOG_BYTES_MAX,
             checks_changes: true,
             bounds: Bounds::default(),
-            birth,
+            birth: incarnation,
         }
     }
 }

@@ -35,7 +35,7 @@ pub trait Executor {
     fn overtaken(&mut self, id: RequestId);
     /// Reports an invalid message.
     // RENAME: invalid_message
-    fn strange(&mut self, strange: Strange);
+    fn strange(&mut self, message: Strange);
 }
 
 impl Outputs {
@@ -49,14 +49,14 @@ impl Outputs {
             applies,
             reads,
             failed_reads,
-            turned_back,
-            overtaken,
+            rejected,
+            superseded,
             release,
-            strange,
+            invalid_messages,
             unwanted_snapshots,
         } = self;
-        let is_lone = appends.iter().map(|append| append.entries.len()).sum::<usize>() == 1;
-        let first = if is_lone { messages.len().min(1) } else { messages.len() };
+        let is_single = appends.iter().map(|append| append.entries.len()).sum::<usize>() == 1;
+        let first = if is_single { messages.len().min(1) } else { messages.len() };
         to.send(messages.drain(..first));
         if !appends.is_empty() {
             to.append(std::mem::take(appends));
@@ -69,8 +69,8 @@ impl Outputs {
         }
         reads.drain(..).for_each(|id| to.read(id, Ok(())));
         failed_reads.drain(..).for_each(|(id, why)| to.read(id, Err(why)));
-        turned_back.drain(..).for_each(|(id, why)| to.turned_back(id, why));
-        overtaken.drain(..).for_each(|id| to.overtaken(id));
-        strange.drain(..).for_each(|strange| to.strange(strange));
+        rejected.drain(..).for_each(|(id, why)| to.turned_back(id, why));
+        superseded.drain(..).for_each(|id| to.overtaken(id));
+        invalid_messages.drain(..).for_each(|message| to.strange(message));
     }
 }

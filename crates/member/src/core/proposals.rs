@@ -29,23 +29,23 @@ impl Proposal {
 
 /// The queue in front of raft.
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(super) struct ProposalQueue {
     queue: VecDeque<(Proposal, u64)>,
     /// What is in the queue, in bytes.
     bytes: usize,
     /// The ids passed to raft in the current attempt.
     attempt: Vec<RequestId>,
-    pub turned_back: Vec<(RequestId, TurnedBack)>,
+    pub rejected: Vec<(RequestId, TurnedBack)>,
 }
 
-impl Held {
+impl ProposalQueue {
     pub fn wait(&mut self, proposal: Proposal, now_ticks: u64) {
         self.bytes += proposal.data.len();
         self.queue.push_back((proposal, now_ticks));
     }
 
-    pub fn turn_back(&mut self, id: RequestId, why: TurnedBack) {
-        self.turned_back.push((id, why));
+    pub fn reject(&mut self, id: RequestId, why: TurnedBack) {
+        self.rejected.push((id, why));
     }
 
     pub fn is_empty(&self) -> bool {
@@ -60,27 +60,27 @@ impl Held {
         self.bytes
     }
 
-    pub fn refuse_all(&mut self, why: TurnedBack) {
+    pub fn reject_all(&mut self, why: TurnedBack) {
         self.bytes = 0;
-        self.turned_back.extend(self.queue.drain(..).map(|(proposal, _)| (proposal.id, why)));
+        self.rejected.extend(self.queue.drain(..).map(|(proposal, _)| (proposal.id, why)));
     }
 
     /// Trims the queue while there is no leader. Client proposals wait, as in etcd. Keeper's proposals and those beyond
     /// the limits are rejected.
     pub fn hold(&mut self, count_max: usize, bytes_max: usize) {
-        let (bytes, turned_back) = (&mut self.bytes, &mut self.turned_back);
+        let (bytes, rejected) = (&mut self.bytes, &mut self.rejected);
         self.queue.retain(|(proposal, _)| {
-            let stays = proposal.only_in.is_none();
-            if !stays {
+            let keep = proposal.only_in.is_none();
+            if !keep {
                 *bytes -= proposal.data.len();
-                turned_back.push((proposal.id, TurnedBack::NotLeader));
+                rejected.push((proposal.id, TurnedBack::NotLeader));
             }
-            stays
+            keep
         });
         while self.queue.len() > count_max || (self.bytes > bytes_max && self.queue.len() > 1) {
             let (newest, _) = self.queue.pop_back().expect("longer than the bound");
             self.bytes -= newest.data.len();
-            self.turned_back.push((newest.id, TurnedBack::TooMany));
+            self.rejected.push((newest.id, TurnedBack::TooMany));
         }
     }
 
@@ -88,13 +88,13 @@ impl Held {
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) {
         while let Some((late, _)) = self.queue.pop_front_if(|(_, since)| now_ticks - *since > u64::from(hold_ticks)) {
             self.bytes -= late.data.len();
-            self.turned_back.push((late.id, TurnedBack::NoLeader));
+            self.rejected.push((late.id, TurnedBack::NoLeader));
         }
     }
 
     /// Fills `batch` with proposals of at most `bytes_max` bytes in total, but at least one. `leads` is the term in
     /// which this member is the leader. Returns false if there is nothing to propose.
-    pub fn take_some(&mut self, leads: Option<Term>, bytes_max: usize, batch: &mut Vec<Bytes>) -> bool {
+    pub fn take_batch(&mut self, leads: Option<Term>, bytes_max: usize, batch: &mut Vec<Bytes>) -> bool {
         let mut bytes = 0;
         while let Some((next, _)) = self.queue.front() {
             let size = next.data.len();
@@ -104,7 +104,7 @@ impl Held {
             let (proposal, _) = self.queue.pop_front().expect("the queue is not empty");
             self.bytes -= size;
             if proposal.only_in.is_some() && proposal.only_in != leads {
-                self.turned_back.push((proposal.id, TurnedBack::NotLeader));
+                self.rejected.push((proposal.id, TurnedBack::NotLeader));
                 continue;
             }
             bytes += size;
@@ -114,7 +114,7 @@ impl Held {
         !batch.is_empty()
     }
 
-    /// Returns the ids of an attempt that raft accepted. Return the vector with [`Held::reuse`].
+    /// Returns the ids of an attempt that raft accepted. Return the vector with [`ProposalQueue::reuse`].
     pub fn proposed(&mut self) -> Vec<RequestId> {
         std::mem::take(&mut self.attempt)
     }

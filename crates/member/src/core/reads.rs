@@ -57,12 +57,12 @@ impl Reads {
         }
     }
 
-    pub fn ask(&mut self, id: ReadId, now_ticks: u64) {
+    pub fn push(&mut self, id: ReadId, now_ticks: u64) {
         self.waiting.push(Waiting { id, since: now_ticks, as_leader: false });
     }
 
     /// Queues a read that needs this member to be the leader.
-    pub fn ask_as_leader(&mut self, id: ReadId, now_ticks: u64) {
+    pub fn push_as_leader(&mut self, id: ReadId, now_ticks: u64) {
         self.waiting.push(Waiting { id, since: now_ticks, as_leader: true });
         self.any_as_leader = true;
     }
@@ -74,12 +74,12 @@ impl Reads {
             return;
         }
         let failed = &mut self.failed;
-        let mut turn_back = |reads: &mut Vec<Waiting>| {
+        let mut reject = |reads: &mut Vec<Waiting>| {
             failed.extend(reads.extract_if(.., |read| read.as_leader).map(|read| (read.id, TurnedBack::NotLeader)));
         };
-        turn_back(&mut self.waiting);
-        self.rounds.values_mut().for_each(|round| turn_back(&mut round.reads));
-        self.confirmed.values_mut().for_each(turn_back);
+        reject(&mut self.waiting);
+        self.rounds.values_mut().for_each(|round| reject(&mut round.reads));
+        self.confirmed.values_mut().for_each(reject);
         self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
@@ -99,20 +99,20 @@ impl Reads {
         }
         let failed = &mut self.failed;
         self.waiting.retain(|&Waiting { id, since, .. }| {
-            let stays = now_ticks - since <= u64::from(hold_ticks);
-            if !stays {
+            let keep = now_ticks - since <= u64::from(hold_ticks);
+            if !keep {
                 failed.push((id, TurnedBack::NoLeader));
             }
-            stays
+            keep
         });
         // Store may stall, for example on a full disk.
         self.confirmed.retain(|_, reads| {
             reads.retain(|&Waiting { id, since, .. }| {
-                let stays = now_ticks - since <= u64::from(hold_ticks);
-                if !stays {
+                let keep = now_ticks - since <= u64::from(hold_ticks);
+                if !keep {
                     failed.push((id, TurnedBack::NotApplied));
                 }
-                stays
+                keep
             });
             !reads.is_empty()
         });

@@ -27,7 +27,7 @@ pub(super) struct Sent {
     /// Oldest first, so terms never decrease.
     batches: VecDeque<Batch>,
     /// The term of the last entry that was given to Store.
-    handed_term: Term,
+    dispatched_term: Term,
     /// The first entries of terms which Store has not reported yet.
     first_of_term: VecDeque<(Index, Term)>,
     /// The term of the last entry that Store has reported.
@@ -36,7 +36,7 @@ pub(super) struct Sent {
 
 impl Sent {
     /// Records proposals that raft accepted. `last` is the index of the last one, if this member appended them.
-    pub fn note(&mut self, term: Term, tick: u64, last: Option<Index>, ids: impl Iterator<Item = RequestId>) {
+    pub fn record(&mut self, term: Term, tick: u64, last: Option<Index>, ids: impl Iterator<Item = RequestId>) {
         let last = last.unwrap_or(Index::MAX);
         match self.batches.back_mut() {
             Some(batch) if (batch.term, batch.tick) == (term, tick) => {
@@ -53,17 +53,17 @@ impl Sent {
     }
 
     /// Records that an entry was passed to Store.
-    pub fn handed(&mut self, index: Index, term: Term) {
-        if term > self.handed_term {
-            self.handed_term = term;
+    pub fn dispatched(&mut self, index: Index, term: Term) {
+        if term > self.dispatched_term {
+            self.dispatched_term = term;
             self.first_of_term.push_back((index, term));
         }
     }
 
     /// Records a snapshot that ends in `term`. It may contain proposals up to that term, so these are never retried.
     pub fn replaced(&mut self, term: Term) {
-        self.handed_term = self.handed_term.max(term);
-        self.applied_term = self.handed_term;
+        self.dispatched_term = self.dispatched_term.max(term);
+        self.applied_term = self.dispatched_term;
         self.first_of_term.clear();
         while self.batches.pop_front_if(|batch| batch.term <= term).is_some() {}
     }
@@ -76,11 +76,11 @@ impl Sent {
 
     /// Records Store's applied index. Collects the ids of proposals that can no longer be applied, which may include
     /// applied ones.
-    pub fn applied(&mut self, applied: Index, overtaken: &mut Vec<RequestId>) {
+    pub fn applied(&mut self, applied: Index, superseded: &mut Vec<RequestId>) {
         while let Some((_, term)) = self.first_of_term.pop_front_if(|(index, _)| *index <= applied) {
             self.applied_term = term;
             while let Some(batch) = self.batches.pop_front_if(|batch| batch.term < term) {
-                overtaken.extend(batch.ids);
+                superseded.extend(batch.ids);
             }
         }
         // The term must match: another leader may have kept entries of an earlier term at these indexes.
@@ -93,7 +93,7 @@ impl Sent {
 mod tests {
     use super::*;
 
-    fn overtaken(sent: &mut Sent, applied: Index) -> Vec<RequestId> {
+    fn superseded(sent: &mut Sent, applied: Index) -> Vec<RequestId> {
         let mut ids = Vec::new();
         sent.applied(applied, &mut ids);
         ids
@@ -102,54 +102,54 @@ mod tests {
     #[test]
     fn only_an_applied_entry_of_a_later_term_supersedes() {
         let mut sent = Sent::default();
-        sent.handed(10, 3);
-        sent.note(3, 1, None, [1, 2].into_iter());
-        sent.note(3, 1, None, [3].into_iter());
-        assert_eq!(overtaken(&mut sent, 10), [0; 0], "an entry of the same term proves nothing");
-        sent.note(4, 2, None, [4].into_iter());
+        sent.dispatched(10, 3);
+        sent.record(3, 1, None, [1, 2].into_iter());
+        sent.record(3, 1, None, [3].into_iter());
+        assert_eq!(superseded(&mut sent, 10), [0; 0], "an entry of the same term proves nothing");
+        sent.record(4, 2, None, [4].into_iter());
         assert!(!sent.wait_for_applied());
-        sent.handed(11, 4);
-        sent.handed(12, 4);
+        sent.dispatched(11, 4);
+        sent.dispatched(12, 4);
         assert!(sent.wait_for_applied());
-        assert_eq!(overtaken(&mut sent, 10), [0; 0], "the entry of the later term is not applied yet");
-        assert_eq!(overtaken(&mut sent, 11), [1, 2, 3]);
+        assert_eq!(superseded(&mut sent, 10), [0; 0], "the entry of the later term is not applied yet");
+        assert_eq!(superseded(&mut sent, 11), [1, 2, 3]);
         assert!(!sent.wait_for_applied());
-        sent.handed(13, 6);
-        assert_eq!(overtaken(&mut sent, 13), [4]);
+        sent.dispatched(13, 6);
+        assert_eq!(superseded(&mut sent, 13), [4]);
     }
 
     #[test]
     fn proposals_that_a_snapshot_may_contain_are_not_retried() {
         let mut sent = Sent::default();
-        sent.note(3, 1, None, [1].into_iter());
-        sent.note(5, 2, None, [2].into_iter());
+        sent.record(3, 1, None, [1].into_iter());
+        sent.record(5, 2, None, [2].into_iter());
         sent.replaced(4);
-        sent.handed(21, 6);
-        assert_eq!(overtaken(&mut sent, 21), [2]);
+        sent.dispatched(21, 6);
+        assert_eq!(superseded(&mut sent, 21), [2]);
     }
 
     #[test]
     fn entries_of_an_earlier_term_finish_nothing() {
         let mut sent = Sent::default();
-        sent.handed(10, 4);
+        sent.dispatched(10, 4);
         // Appended here, as the leader of term 5. The next leader has entries of term 4 there.
-        sent.note(5, 1, Some(12), [1].into_iter());
-        assert_eq!(overtaken(&mut sent, 13), [0; 0]);
-        sent.handed(14, 6);
-        assert_eq!(overtaken(&mut sent, 14), [1]);
+        sent.record(5, 1, Some(12), [1].into_iter());
+        assert_eq!(superseded(&mut sent, 13), [0; 0]);
+        sent.dispatched(14, 6);
+        assert_eq!(superseded(&mut sent, 14), [1]);
     }
 
     #[test]
     fn finished_proposals_are_dropped() {
         let mut sent = Sent::default();
         // Appended here, as the leader: their indexes are known.
-        sent.note(3, 1, Some(11), [1].into_iter());
-        sent.note(3, 2, Some(12), [2].into_iter());
-        sent.handed(10, 3);
-        assert_eq!(overtaken(&mut sent, 11), [0; 0]);
+        sent.record(3, 1, Some(11), [1].into_iter());
+        sent.record(3, 2, Some(12), [2].into_iter());
+        sent.dispatched(10, 3);
+        assert_eq!(superseded(&mut sent, 11), [0; 0]);
         assert_eq!(sent.batches.len(), 1);
         // A forwarded proposal times out.
-        sent.note(3, 3, None, [3].into_iter());
+        sent.record(3, 3, None, [3].into_iter());
         sent.expire(13, 10);
         assert_eq!(sent.batches.len(), 1);
         sent.expire(14, 10);

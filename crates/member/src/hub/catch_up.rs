@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 /// The event bytes of several revisions in one response. With the other fields it stays below 4 MiB, the default limit
 /// of gRPC clients. A larger revision gets its own response.
-const TOGETHER_BYTES_MAX: usize = (4 << 20) - 1024;
+const RESPONSE_BYTES_MAX: usize = (4 << 20) - 1024;
 
 impl<D: Disk> Hub<D> {
     /// Whether [`Hub::catch_up`] has something to do now.
     pub fn has_work(&self) -> bool {
-        self.lags() || self.behind.iter().any(|(stream, _)| self.streams[stream].has_room())
+        self.lags() || self.behind.iter().any(|(stream, _)| self.streams[stream].has_capacity())
     }
 
     /// Advances all synced watchers, and some that are behind, by one slice of history. The slice is limited in
@@ -32,62 +32,63 @@ impl<D: Disk> Hub<D> {
         if !self.lags() {
             return Ok(());
         }
-        let present = self.view.revision();
-        if self.told + 1 < self.view.compacted() {
+        let current = self.view.revision();
+        if self.sent_revision + 1 < self.view.compacted() {
             // Each watcher's cursor must be checked against the compacted revision.
             self.all_fall_behind();
         }
-        if self.nobody_is_synced() {
-            self.told = present;
+        if self.none_synced() {
+            self.sent_revision = current;
             return Ok(());
         }
-        let upto = present.min(self.told + self.settings.catch_up_revisions);
+        let upto = current.min(self.sent_revision + self.settings.catch_up_revisions);
         let mut bytes = 0;
-        for change in self.view.history(self.told + 1, upto) {
+        for change in self.view.history(self.sent_revision + 1, upto) {
             let change = change?;
-            self.tell_synced(&change)?;
+            self.notify_synced(&change)?;
             bytes += change.events.iter().map(|event| event.kv.len()).sum::<usize>();
             if bytes >= self.settings.catch_up_bytes {
-                self.cut_slices += 1;
+                self.partial_slices += 1;
                 return Ok(());
             }
         }
-        self.cut_slices += u64::from(upto < present);
-        self.told = upto;
+        self.partial_slices += u64::from(upto < current);
+        self.sent_revision = upto;
         Ok(())
     }
 
     fn catch_up_behind(&mut self) -> Result<(), Fault> {
         let batch = self.next_batch();
         let compacted = self.view.compacted();
-        let present = self.view.revision();
+        let current = self.view.revision();
         let mut reading = Vec::with_capacity(batch.len());
         for id in batch {
             let cursor = self.watchers[&id].cursor;
             if cursor < compacted {
                 self.end_compacted(id, compacted);
-            } else if cursor > present {
+            } else if cursor > current {
                 self.synced(id);
             } else {
                 reading.push(id);
             }
         }
         let Some(from) = reading.iter().map(|id| self.watchers[id].cursor).min() else { return Ok(()) };
-        let upto = present.min(from + self.settings.catch_up_revisions - 1);
+        let upto = current.min(from + self.settings.catch_up_revisions - 1);
         let (gathered, reached) = self.gather(&reading, from, upto)?;
-        self.cut_slices += u64::from(reached < present);
-        self.hand_out(&reading, gathered, reached, present);
+        self.partial_slices += u64::from(reached < current);
+        self.deliver_slice(&reading, gathered, reached, current);
         Ok(())
     }
 
     /// Selects watchers whose stream has capacity, starting after the previous batch.
     fn next_batch(&mut self) -> Vec<WatcherId> {
-        let ready = |id: &&WatcherId| self.streams[&id.0].has_room();
-        let after = self.behind.range((std::ops::Bound::Excluded(self.turn), std::ops::Bound::Unbounded)).filter(ready);
-        let before = self.behind.range(..=self.turn).filter(ready);
+        let ready = |id: &&WatcherId| self.streams[&id.0].has_capacity();
+        let after =
+            self.behind.range((std::ops::Bound::Excluded(self.round_robin), std::ops::Bound::Unbounded)).filter(ready);
+        let before = self.behind.range(..=self.round_robin).filter(ready);
         let batch: Vec<WatcherId> = after.chain(before).take(limits::WATCH_CATCH_UP_BATCH).copied().collect();
         if let Some(&last) = batch.last() {
-            self.turn = last;
+            self.round_robin = last;
         }
         batch
     }
@@ -102,13 +103,13 @@ impl<D: Disk> Hub<D> {
         upto: i64,
     ) -> Result<(BTreeMap<WatcherId, Vec<Delivered>>, i64), Fault> {
         let mut gathered: BTreeMap<WatcherId, Vec<Delivered>> = BTreeMap::new();
-        let bytes_max = self.settings.catch_up_bytes.min(TOGETHER_BYTES_MAX);
+        let bytes_max = self.settings.catch_up_bytes.min(RESPONSE_BYTES_MAX);
         let mut bytes = 0;
         // The matches in the current revision.
         let mut found: Vec<(WatcherId, Delivered)> = Vec::new();
-        let wide = reading.iter().any(|id| self.watchers[id].end != End::Single);
+        let has_ranges = reading.iter().any(|id| self.watchers[id].end != End::Single);
         let mut keys: BTreeMap<&[u8], Vec<WatcherId>> = BTreeMap::new();
-        if !wide {
+        if !has_ranges {
             for &id in reading {
                 keys.entry(&self.watchers[&id].key).or_default().push(id);
             }
@@ -116,7 +117,7 @@ impl<D: Disk> Hub<D> {
         for change in self.view.history(from, upto) {
             let change = change?;
             for event in change.events.iter() {
-                let candidates = if wide { reading } else { keys.get(&event.key[..]).map_or(&[][..], |ids| ids) };
+                let candidates = if has_ranges { reading } else { keys.get(&event.key[..]).map_or(&[][..], |ids| ids) };
                 for &id in candidates {
                     let watcher = &self.watchers[&id];
                     if change.revision >= watcher.cursor && watcher.wants(event) {
@@ -139,12 +140,12 @@ impl<D: Disk> Hub<D> {
         Ok((gathered, upto))
     }
 
-    fn hand_out(
+    fn deliver_slice(
         &mut self,
         reading: &[WatcherId],
         mut gathered: BTreeMap<WatcherId, Vec<Delivered>>,
         reached: i64,
-        present: i64,
+        current: i64,
     ) {
         for &id in reading {
             let cursor = self.watchers[&id].cursor;
@@ -152,10 +153,10 @@ impl<D: Disk> Hub<D> {
                 continue;
             }
             match gathered.remove(&id) {
-                Some(events) => self.deliver(id, cursor, reached, present, events),
+                Some(events) => self.deliver(id, cursor, reached, current, events),
                 None => self.watchers.get_mut(&id).expect("the watcher exists").cursor = reached + 1,
             }
-            if reached == present {
+            if reached == current {
                 self.synced(id);
             }
         }
@@ -171,7 +172,7 @@ impl<D: Disk> Hub<D> {
     /// Cancels a watcher whose next revision is compacted. As in etcd, the response has the compacted revision, no
     /// reason, and header revision 0.
     fn end_compacted(&mut self, id: WatcherId, compacted: i64) {
-        assert!(self.forget(id), "watcher {id:?} exists");
+        assert!(self.remove_watcher(id), "watcher {id:?} exists");
         let (stream, watch_id): (_, WatchId) = id;
         if let Some(state) = self.streams.get_mut(&stream) {
             state.ended.insert(watch_id);

@@ -2,9 +2,9 @@
 
 mod catching_up;
 mod creating;
+mod delivery;
 mod progress;
 mod replaced;
-mod telling;
 mod unpublished;
 
 use super::*;
@@ -19,33 +19,33 @@ const FRAGMENT_BYTES: usize = 400;
 const STREAM: StreamId = 1;
 
 /// A Store, its Hub, and the responses that the streams have received.
-struct Story {
+struct Fixture {
     disk: SimDisk,
     store: Store<SimDisk>,
     hub: Hub<SimDisk>,
-    told: Vec<(StreamId, Response)>,
+    responses: Vec<(StreamId, Response)>,
     /// Whether the streams read their responses and return credit.
     reads: bool,
 }
 
-impl Story {
+impl Fixture {
     /// An empty store and one open stream that reads.
-    fn begins() -> Story {
+    fn new() -> Fixture {
         let disk = SimDisk::new(3, SimFaults::default());
         let store = Store::create(disk.clone(), "store", settings()).expect("the store is created");
         let hub_settings = Settings::new(INTERVAL_MS, FRAGMENT_BYTES);
         let mut hub = Hub::new(hub_settings, store.view());
         hub.open(STREAM);
-        Story { disk, store, hub, told: Vec::new(), reads: true }
+        Fixture { disk, store, hub, responses: Vec::new(), reads: true }
     }
 
     /// A store in which `keys` have been put, one revision each from 2 on.
-    fn after_puts(keys: &[&str]) -> Story {
-        let mut story = Story::begins();
+    fn after_puts(keys: &[&str]) -> Fixture {
+        let mut fixture = Fixture::new();
         for key in keys {
-            story.put(key, "before");
+            fixture.put(key, "before");
         }
-        story
+        fixture
     }
 
     fn apply(&mut self, requests: Vec<pb::InternalRaftRequest>) -> Applied {
@@ -56,42 +56,42 @@ impl Story {
     }
 
     /// Applies a batch and publishes it to Hub.
-    fn happens(&mut self, requests: Vec<pb::InternalRaftRequest>) {
+    fn publish(&mut self, requests: Vec<pb::InternalRaftRequest>) {
         let applied = self.apply(requests);
         self.hub.publish(self.store.view(), &applied.events).expect("the disk is healthy");
-        self.listen();
+        self.receive();
     }
 
     fn put(&mut self, key: &str, value: &str) {
-        self.happens(vec![put(key, value)]);
+        self.publish(vec![put(key, value)]);
     }
 
     fn delete(&mut self, key: &str) {
-        self.happens(vec![delete(key, "")]);
+        self.publish(vec![delete(key, "")]);
     }
 
     fn compact(&mut self, revision: i64) {
-        self.happens(vec![compact(revision)]);
+        self.publish(vec![compact(revision)]);
     }
 
     fn watch(&mut self, request: pb::WatchCreateRequest) {
         self.hub.create(STREAM, &request);
-        self.listen();
+        self.receive();
     }
 
     fn cancel(&mut self, id: WatchId) {
         self.hub.cancel(STREAM, id);
-        self.listen();
+        self.receive();
     }
 
-    fn ask_progress(&mut self) {
+    fn request_progress(&mut self) {
         self.hub.progress(STREAM);
-        self.listen();
+        self.receive();
     }
 
     fn time(&mut self, now: Millis) {
         self.hub.tick(now);
-        self.listen();
+        self.receive();
     }
 
     /// Runs catch-up until Hub has no more work.
@@ -101,31 +101,31 @@ impl Story {
                 return;
             }
             self.hub.catch_up().expect("the disk is healthy");
-            self.listen();
+            self.receive();
         }
         panic!("catch-up does not finish");
     }
 
-    fn listen(&mut self) {
-        let from = self.told.len();
-        self.hub.take(&mut self.told);
+    fn receive(&mut self) {
+        let from = self.responses.len();
+        self.hub.take(&mut self.responses);
         if self.reads {
-            for (stream, response) in &self.told[from..] {
+            for (stream, response) in &self.responses[from..] {
                 self.hub.credit(*stream, 1, response.size_bytes());
             }
         }
     }
 
     /// Takes the received responses, formatted as text.
-    fn heard(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.told).into_iter().map(|(stream, response)| words(stream, &response)).collect()
+    fn received(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.responses).into_iter().map(|(stream, response)| describe(stream, &response)).collect()
     }
 
     /// Takes the received events of each watch, as `key@revision`, or `key!revision` for deletions.
     fn events(&mut self) -> BTreeMap<WatchId, Vec<String>> {
         let mut all: BTreeMap<WatchId, Vec<String>> = BTreeMap::new();
-        for (_, response) in std::mem::take(&mut self.told) {
-            all.entry(response.watch_id).or_default().extend(response.events.iter().map(event_words));
+        for (_, response) in std::mem::take(&mut self.responses) {
+            all.entry(response.watch_id).or_default().extend(response.events.iter().map(short_event));
         }
         all.retain(|_, events| !events.is_empty());
         all
@@ -143,27 +143,27 @@ fn settings() -> store::Settings {
 }
 
 /// `1: watch 0 created at 3`, `1: watch 0 at 4: PUT a=x@4 was y`.
-fn words(stream: StreamId, response: &Response) -> String {
-    let mut words = format!("{stream}: watch {}", response.watch_id);
+fn describe(stream: StreamId, response: &Response) -> String {
+    let mut line = format!("{stream}: watch {}", response.watch_id);
     for (set, word) in
         [(response.created, " created"), (response.canceled, " canceled"), (response.fragment, " fragment")]
     {
         if set {
-            words += word;
+            line += word;
         }
     }
-    words += &format!(" at {}", response.revision);
+    line += &format!(" at {}", response.revision);
     if response.compact_revision != 0 {
-        words += &format!(" compacted {}", response.compact_revision);
+        line += &format!(" compacted {}", response.compact_revision);
     }
     if !response.cancel_reason.is_empty() {
-        words += &format!(" because {}", response.cancel_reason);
+        line += &format!(" because {}", response.cancel_reason);
     }
     if !response.events.is_empty() {
-        let events: Vec<String> = response.events.iter().map(long_event_words).collect();
-        words += &format!(": {}", events.join(", "));
+        let events: Vec<String> = response.events.iter().map(long_event).collect();
+        line += &format!(": {}", events.join(", "));
     }
-    words
+    line
 }
 
 fn pair(bytes: &Bytes) -> KeyValue {
@@ -174,13 +174,13 @@ fn text(bytes: &Bytes) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn event_words(event: &Delivered) -> String {
+fn short_event(event: &Delivered) -> String {
     let kv = pair(&event.kv);
     let mark = if event.kind == EventKind::Put { '@' } else { '!' };
     format!("{}{mark}{}", text(&kv.key), kv.mod_revision)
 }
 
-fn long_event_words(event: &Delivered) -> String {
+fn long_event(event: &Delivered) -> String {
     let kv = pair(&event.kv);
     let previous = event.previous.as_ref().map_or(String::new(), |kv| format!(" was {}", text(&pair(kv).value)));
     match event.kind {

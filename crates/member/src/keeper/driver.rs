@@ -78,21 +78,21 @@ impl<A> LeaseDriver<A> {
             Some(term) => self.keeper.lead(term, now, self.extend),
             None => self.keeper.follow(),
         }
-        self.begin_anew();
+        self.abort_pending();
     }
 
     /// Replaces all leases, at the start and after a snapshot was installed.
     pub fn reset(&mut self, leases: impl Iterator<Item = Granted>, now: Millis) {
         self.keeper.reset(leases, now, self.extend);
-        self.begin_anew();
+        self.abort_pending();
     }
 
     /// Drops the proposals and fails the renewals of a previous term or store.
-    fn begin_anew(&mut self) {
+    fn abort_pending(&mut self) {
         self.proposed.clear();
         self.revocations.clear();
         let waiting = std::mem::take(&mut self.renewals).into_values().flatten();
-        self.effects.extend(waiting.map(|asker| Effect::Answer(asker, Err(NotLeading))));
+        self.effects.extend(waiting.map(|waiter| Effect::Answer(waiter, Err(NotLeading))));
     }
 
     /// Store has applied a change of a lease.
@@ -118,15 +118,15 @@ impl<A> LeaseDriver<A> {
     }
 
     /// A client renews a lease.
-    pub fn keep_alive(&mut self, id: LeaseId, asker: A, now: Millis) {
+    pub fn keep_alive(&mut self, id: LeaseId, waiter: A, now: Millis) {
         match self.keeper.keep_alive(id, now) {
             Ok(Renewal::Waits(term)) => {
-                self.renewals.entry(id).or_default().push(asker);
+                self.renewals.entry(id).or_default().push(waiter);
                 if let Some(term) = term {
                     self.effects.push_back(Effect::Propose(Proposed::Clearing(id), checkpoint(&[(id, 0)]), term));
                 }
             }
-            renewed => self.effects.push_back(Effect::Answer(asker, renewed.map(seconds))),
+            renewed => self.effects.push_back(Effect::Answer(waiter, renewed.map(seconds))),
         }
     }
 
@@ -148,7 +148,7 @@ impl<A> LeaseDriver<A> {
             let revoke = |id| Effect::Propose(Proposed::Revocation(id), revoke(id), term);
             self.effects.extend(ended.into_iter().map(revoke));
         }
-        for _ in 0..limits::CHECKPOINT_PROPOSALS_PER_LOOK {
+        for _ in 0..limits::CHECKPOINT_PROPOSALS_PER_POLL {
             let Some((term, due)) = self.keeper.due_checkpoints(now) else { break };
             let leases = due.iter().map(|&(id, _)| id).collect();
             self.effects.push_back(Effect::Propose(Proposed::Checkpoints(leases), checkpoint(&due), term));
@@ -195,8 +195,8 @@ impl<A> LeaseDriver<A> {
     }
 
     fn answer(&mut self, id: LeaseId, answer: Renewed) {
-        let askers = self.renewals.remove(&id).into_iter().flatten();
-        self.effects.extend(askers.map(|asker| Effect::Answer(asker, answer)));
+        let waiters = self.renewals.remove(&id).into_iter().flatten();
+        self.effects.extend(waiters.map(|waiter| Effect::Answer(waiter, answer)));
     }
 
     /// As [`Keeper::remaining`].
@@ -264,7 +264,7 @@ mod tests {
     fn effects(driver: &mut LeaseDriver<u32>) -> Vec<String> {
         let shown = |effect| match effect {
             Effect::Propose(what, _, term) => format!("propose {what:?} in {term}"),
-            Effect::Answer(asker, answer) => format!("answer {asker} {answer:?}"),
+            Effect::Answer(waiter, answer) => format!("answer {waiter} {answer:?}"),
         };
         std::iter::from_fn(|| driver.next_effect()).map(shown).collect()
     }

@@ -191,13 +191,13 @@ fn revocations_in_flight_are_bounded_and_the_rest_follow() {
     let many: Vec<(LeaseId, i64)> = (1..=limits::REVOKES_IN_FLIGHT_MAX as i64 + 40).map(|id| (id, 1)).collect();
     let mut keeper = keeper(&many);
     keeper.lead(1, 0, 0);
-    let mut named = Vec::new();
+    let mut proposed = Vec::new();
     while let Some((_, ended)) = keeper.expired(5_000) {
-        assert!(ended.len() <= limits::EXPIRED_LEASES_PER_LOOK);
-        named.extend(ended);
+        assert!(ended.len() <= limits::EXPIRED_LEASES_PER_POLL);
+        proposed.extend(ended);
     }
-    assert_eq!(named.len(), limits::REVOKES_IN_FLIGHT_MAX);
-    named.iter().for_each(|&id| keeper.revoked(id));
+    assert_eq!(proposed.len(), limits::REVOKES_IN_FLIGHT_MAX);
+    proposed.iter().for_each(|&id| keeper.revoked(id));
     let (_, rest) = keeper.expired(5_000).expect("the limit is no longer exceeded");
     assert_eq!(rest.len(), 40);
 }

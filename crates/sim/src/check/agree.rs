@@ -26,13 +26,13 @@ pub fn check(views: &[View<SimDisk>]) {
 /// Checks that each member's current state equals the model.
 pub fn with_model(views: &[View<SimDisk>], model: &Model) {
     for view in views {
-        assert!(so_far(view, model), "the current revision is readable");
+        assert!(compare_if_readable(view, model), "the current revision is readable");
     }
     assert!(model.orphans().is_empty(), "keys are deleted with their leases");
 }
 
 /// Compares a member's state with the model. Returns false if its keys cannot be read.
-pub fn so_far(view: &View<SimDisk>, model: &Model) -> bool {
+pub fn compare_if_readable(view: &View<SimDisk>, model: &Model) -> bool {
     let everything =
         RangeRequest { key: (&b"\0"[..]).into(), range_end: (&b"\0"[..]).into(), ..RangeRequest::default() };
     let expected = model.range(&everything).expect("the current revision is readable");

@@ -20,12 +20,12 @@ pub fn renewed(record: &mut Record, then: Micros, id: i64, ttl_seconds: i64, had
 ///
 /// # Panics
 /// If no member has applied its revocation, and its TTL has not passed since the last grant or renewal.
-pub fn said_to_have_ended(record: &Record, now: Micros, id: i64) {
+pub fn reported_expired(record: &Record, now: Micros, id: i64) {
     if let Some(&(since, ttl_seconds)) = record.leases.get(&id)
         && !record.ended.contains(&id)
     {
         let lived = now.saturating_sub(since);
-        let least = least_life(record, ttl_seconds);
+        let least = min_lifetime(record, ttl_seconds);
         assert!(
             lived >= least,
             "lease {id} of {ttl_seconds} s was reported as expired {lived} µs after its last renewal"
@@ -34,7 +34,7 @@ pub fn said_to_have_ended(record: &Record, now: Micros, id: i64) {
 }
 
 /// The minimum lifetime of a lease, measured with the fastest clock of the run.
-fn least_life(record: &Record, ttl_seconds: i64) -> Micros {
+fn min_lifetime(record: &Record, ttl_seconds: i64) -> Micros {
     ttl_seconds as u64 * 1_000_000 * record.fastest_tick / TICK
 }
 
@@ -55,7 +55,7 @@ pub fn changed(record: &mut Record, now: Micros, change: &LeaseChange) {
             }
             let Some((granted, ttl_seconds)) = record.leases.get(&id).copied() else { return };
             let lived = now.saturating_sub(granted);
-            let least = least_life(record, ttl_seconds);
+            let least = min_lifetime(record, ttl_seconds);
             assert!(lived >= least, "lease {id} of {ttl_seconds} s ended {lived} µs after it was granted or renewed");
         }
         LeaseChange::Checkpointed { .. } => {}

@@ -10,10 +10,10 @@ pub type Applied = BTreeMap<(usize, u64), (u64, u32)>;
 ///
 /// # Panics
 /// If the request has taken effect on this member before.
-pub fn applied(applied: &mut Applied, (member, life): (usize, u32), request: u64, index: u64) {
-    if let Some((before, last)) = applied.insert((member, request), (index, life)) {
+pub fn applied(applied: &mut Applied, (member, incarnation): (usize, u32), request: u64, index: u64) {
+    if let Some((before, last)) = applied.insert((member, request), (index, incarnation)) {
         assert!(
-            before == index && last != life,
+            before == index && last != incarnation,
             "m{member} has applied request {request:x} twice: at index {before} and at {index}"
         );
     }

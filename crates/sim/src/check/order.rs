@@ -15,7 +15,7 @@ pub fn responds(member: &Member, outcomes: &[(u64, Result<Reply, Refusal>)]) {
     if outcomes.is_empty() {
         return;
     }
-    let view = member.present();
+    let view = member.current_view();
     let index = view.applied();
     assert_eq!(member.view().applied(), index, "a response is sent before its View is published");
     assert!(member.core.status().applied < index, "index {index} is reported to Core before its responses are sent");

@@ -19,16 +19,16 @@ use store::Entry;
 #[derive(Debug, Default)]
 pub struct Logs {
     /// By member.
-    kept: BTreeMap<u64, Kept>,
+    durable: BTreeMap<u64, DurableLog>,
     /// The committed entries from index 1: the entry's term, and the term of the leader that committed it.
-    decided: Vec<(u64, u64)>,
+    committed: Vec<(u64, u64)>,
     /// Entries by index and term.
     entries: BTreeMap<(u64, u64), (EntryKind, bytes::Bytes)>,
 }
 
 /// The durable state of one member's log.
 #[derive(Debug, Default)]
-pub struct Kept {
+pub struct DurableLog {
     /// The index before the first entry of `terms`.
     before: u64,
     terms: Vec<u64>,
@@ -40,7 +40,7 @@ pub struct Kept {
     torn_from: Option<u64>,
 }
 
-impl Kept {
+impl DurableLog {
     fn last(&self) -> u64 {
         self.before + self.terms.len() as u64
     }
@@ -50,7 +50,7 @@ impl Kept {
         index <= self.before || self.terms.get((index - self.before - 1) as usize) == Some(&term)
     }
 
-    fn take_in(&mut self, batch: &[Append]) {
+    fn apply_batch(&mut self, batch: &[Append]) {
         self.reached = 0;
         for append in batch {
             if let Some(snapshot) = &append.snapshot {
@@ -76,7 +76,7 @@ impl Kept {
 
 /// Records the initial entries of a cluster, which are committed without an election.
 pub fn begins(logs: &mut Logs, entries: usize) {
-    logs.decided = vec![(1, 0); entries];
+    logs.committed = vec![(1, 0); entries];
 }
 
 /// A write of the log begins.
@@ -85,8 +85,8 @@ pub fn writes(logs: &mut Logs, member: u64, batch: &[Append]) {
         Some(_) => Some(0),
         None => append.entries.first().map(|entry| entry.index),
     };
-    let kept = logs.kept.entry(member).or_default();
-    kept.torn_from = batch.iter().filter_map(first).min().or(Some(u64::MAX));
+    let durable = logs.durable.entry(member).or_default();
+    durable.torn_from = batch.iter().filter_map(first).min().or(Some(u64::MAX));
 }
 
 /// Records the end of a write. `all` is true if the whole batch was written, and false if nothing was.
@@ -94,14 +94,14 @@ pub fn writes(logs: &mut Logs, member: u64, batch: &[Append]) {
 /// # Panics
 /// If an entry differs from another one with the same index and term.
 pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
-    let Logs { kept, entries, .. } = logs;
-    let kept = kept.entry(member).or_default();
-    kept.torn_from = None;
+    let Logs { durable, entries, .. } = logs;
+    let durable = durable.entry(member).or_default();
+    durable.torn_from = None;
     // A write without a sync only updates the commit index.
     if !all || !batch.iter().any(|append| append.must_sync) {
         return;
     }
-    kept.take_in(batch);
+    durable.apply_batch(batch);
     for entry in batch.iter().flat_map(|append| &append.entries) {
         let known = entries.entry((entry.index, entry.term)).or_insert_with(|| (entry.kind, entry.data.clone()));
         assert!(
@@ -126,9 +126,9 @@ pub fn is_durable(member: u64, disk: &SimDisk) {
 ///
 /// # Panics
 /// If durable data is missing.
-pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
+pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
     let status = core.raft_status();
-    let before = logs.kept.remove(&member).unwrap_or_default();
+    let before = logs.durable.remove(&member).unwrap_or_default();
     let sure = before.last().min(before.torn_from.map_or(u64::MAX, |from| from.saturating_sub(1)));
     for index in status.first.max(before.before + 1)..=sure {
         let (is, was) = (core.term_at(index), before.terms[(index - before.before - 1) as usize]);
@@ -144,7 +144,7 @@ pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
         status.vote
     );
     let terms = (status.first..=status.last).map(|index| core.term_at(index).expect("it is in memory")).collect();
-    let kept = Kept {
+    let durable = DurableLog {
         before: status.first - 1,
         terms,
         term: status.term,
@@ -152,22 +152,22 @@ pub fn reborn(logs: &mut Logs, member: u64, core: &Core) {
         reached: status.last,
         torn_from: None,
     };
-    logs.kept.insert(member, kept);
+    logs.durable.insert(member, durable);
 }
 
 /// Checks an outgoing message.
 ///
 /// # Panics
 /// If it has a vote or acknowledgement that is not durable.
-pub fn says(logs: &Logs, member: u64, message: &Message) {
-    let Some(kept) = logs.kept.get(&member) else { return };
+pub fn sends(logs: &Logs, member: u64, message: &Message) {
+    let Some(durable) = logs.durable.get(&member) else { return };
     let voted = match message.kind {
         MessageKind::VoteResp if !message.reject => message.to,
         MessageKind::Vote => member,
         MessageKind::AppResp if !message.reject => {
             // An acknowledgement to a leader of an earlier term may leave after one of a later term has replaced the entries. It
             // does no harm: this member held them before it entered the later term, and voted accordingly.
-            let last = if kept.term > message.term { kept.reached } else { kept.last() };
+            let last = if durable.term > message.term { durable.reached } else { durable.last() };
             assert!(
                 message.index <= last,
                 "{member:x} acknowledges {} in term {} and its log is durable up to {last}",
@@ -179,11 +179,11 @@ pub fn says(logs: &Logs, member: u64, message: &Message) {
         _ => return,
     };
     assert!(
-        kept.term > message.term || (kept.term, kept.vote) == (message.term, voted),
+        durable.term > message.term || (durable.term, durable.vote) == (message.term, voted),
         "{member:x} votes for {voted:x} in term {} before that is durable: term {}, vote {:x}",
         message.term,
-        kept.term,
-        kept.vote
+        durable.term,
+        durable.vote
     );
 }
 
@@ -191,8 +191,8 @@ pub fn says(logs: &Logs, member: u64, message: &Message) {
 ///
 /// # Panics
 /// If the entry is of another term or not durable on a majority.
-pub fn counts(logs: &mut Logs, core: &Core) {
-    let (status, known) = (core.status(), logs.decided.len() as u64);
+pub fn commits(logs: &mut Logs, core: &Core) {
+    let (status, known) = (core.status(), logs.committed.len() as u64);
     let commit = status.commit;
     if commit <= known || status.role != Role::Leader {
         return;
@@ -205,7 +205,7 @@ pub fn counts(logs: &mut Logs, core: &Core) {
         "{:x} leads term {term} and counts the entry at {commit} as committed, which is of another term",
         status.id
     );
-    let holds = |id: &&u64| logs.kept.get(id).is_some_and(|kept| kept.holds(commit, term));
+    let holds = |id: &&u64| logs.durable.get(id).is_some_and(|durable| durable.holds(commit, term));
     let copies = status.voters.iter().filter(holds).count();
     assert!(
         2 * copies > status.voters.len(),
@@ -214,13 +214,13 @@ pub fn counts(logs: &mut Logs, core: &Core) {
         status.voters.len()
     );
     let terms = (known + 1..=commit).map(|index| (core.term_at(index).expect("the leader has the entry"), term));
-    logs.decided.extend(terms);
+    logs.committed.extend(terms);
 }
 
 /// Records an entry that `--force-new-cluster` has committed.
-pub fn decides_alone(logs: &mut Logs, index: u64, term: u64) {
-    if index > logs.decided.len() as u64 {
-        logs.decided.push((term, term));
+pub fn force_commits(logs: &mut Logs, index: u64, term: u64) {
+    if index > logs.committed.len() as u64 {
+        logs.committed.push((term, term));
     }
 }
 
@@ -230,8 +230,8 @@ pub fn decides_alone(logs: &mut Logs, index: u64, term: u64) {
 /// If it lacks an entry that a leader of a lower term has committed.
 pub fn leads(logs: &Logs, core: &Core) {
     let status = core.raft_status();
-    let Some(place) = logs.decided.iter().rposition(|(_, by)| *by < status.term) else { return };
-    let (index, (term, _)) = (place as u64 + 1, logs.decided[place]);
+    let Some(place) = logs.committed.iter().rposition(|(_, by)| *by < status.term) else { return };
+    let (index, (term, _)) = (place as u64 + 1, logs.committed[place]);
     assert!(
         index < status.first || core.term_at(index) == Some(term),
         "{:x} leads term {} without the entry at {index} of term {term}, which was committed",
@@ -244,8 +244,8 @@ pub fn leads(logs: &Logs, core: &Core) {
 ///
 /// # Panics
 /// If no leader has committed it.
-pub fn hands_on(logs: &Logs, member: usize, entry: &Entry) {
-    let counted = logs.decided.get(entry.index as usize - 1).map(|(term, _)| *term);
+pub fn applies(logs: &Logs, member: usize, entry: &Entry) {
+    let counted = logs.committed.get(entry.index as usize - 1).map(|(term, _)| *term);
     assert_eq!(
         counted,
         Some(entry.term),

@@ -1,7 +1,7 @@
 //! Checks that a read returns the state at some index. For a linearizable read, that index is at least the highest one
 //! that clients knew when the read was sent.
 
-use super::answers::same_bytes;
+use super::writes::same_bytes;
 use crate::model::Model;
 use crate::record::{Read, Record};
 use std::collections::BTreeMap;

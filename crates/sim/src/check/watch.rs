@@ -15,9 +15,9 @@ pub fn check(record: &Record, model: &Model) {
         );
     }
     assert!(
-        record.spoken_of <= model.revision,
+        record.max_watch_revision <= model.revision,
         "a watch received revision {}, but the last one is {}",
-        record.spoken_of,
+        record.max_watch_revision,
         model.revision
     );
     for watched in &record.watches {
@@ -42,14 +42,14 @@ pub fn check_run(watched: &Watched, run: &Run, model: &Model) {
     let revisions: Vec<i64> = run.events.iter().map(|(revision, _)| *revision).collect();
     let promised: Vec<i64> = expected.iter().map(|change| change.revision).collect();
     assert_eq!(revisions, promised, "a watch from {} to {} of {:?}", run.from, run.upto, watched.key);
-    for ((_, told), change) in run.events.iter().zip(expected) {
-        check_event(watched, told, change, model);
+    for ((_, event), change) in run.events.iter().zip(expected) {
+        check_event(watched, event, change, model);
     }
 }
 
-fn check_event(watched: &Watched, told: &Told, change: &Change, model: &Model) {
-    let got = KeyValue::decode(told.kv.clone()).expect("events carry key-values");
-    assert_eq!(told.delete, change.after.is_none(), "the kind of event {change:?}");
+fn check_event(watched: &Watched, event: &Told, change: &Change, model: &Model) {
+    let got = KeyValue::decode(event.kv.clone()).expect("events carry key-values");
+    assert_eq!(event.delete, change.after.is_none(), "the kind of event {change:?}");
     let expected = change.after.clone().unwrap_or_else(|| KeyValue {
         key: change.key.clone().into(),
         mod_revision: change.revision,
@@ -59,10 +59,10 @@ fn check_event(watched: &Watched, told: &Told, change: &Change, model: &Model) {
     // The previous value is the one before the whole revision, unless it is compacted.
     let before = model.kv_at(&change.key, change.revision - 1);
     let created = change.after.as_ref().is_some_and(|kv| kv.create_revision == change.revision);
-    match &told.previous {
+    match &event.previous {
         None => {
-            let owed = watched.previous && !created && change.revision > model.compacted;
-            assert!(!owed || before.is_none(), "the previous value of {change:?} is missing");
+            let required = watched.previous && !created && change.revision > model.compacted;
+            assert!(!required || before.is_none(), "the previous value of {change:?} is missing");
         }
         Some(previous) => {
             assert!(watched.previous, "previous values come only if asked for");

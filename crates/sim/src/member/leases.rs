@@ -10,18 +10,18 @@ use proto::etcdserverpb::InternalRaftRequest;
 use store::{LeaseChange, LeaseId, View};
 
 /// A proposal, its purpose and the term that it is bound to.
-pub type Wanted = (Term, Proposed, InternalRaftRequest);
+pub type LeaseProposal = (Term, Proposed, InternalRaftRequest);
 
 /// A client's request to renew a lease.
-type Asker = (u64, LeaseId);
+type Waiter = (u64, LeaseId);
 
 /// A lease driver and its completed renewals.
 pub struct Leases {
-    driver: LeaseDriver<Asker>,
+    driver: LeaseDriver<Waiter>,
     /// Completed renewals: the request, the lease, and its TTL unless it has expired.
     pub renewed: Vec<(u64, LeaseId, Option<i64>)>,
     /// Renewals that must be retried at the leader.
-    pub turned_back: Vec<u64>,
+    pub rejected: Vec<u64>,
     mutant: Option<Mutant>,
 }
 
@@ -30,7 +30,7 @@ impl Leases {
     pub fn new(view: &View<SimDisk>, now: Micros, checkpoint_ms: Option<Millis>, mutant: Option<Mutant>) -> Leases {
         let mut driver = LeaseDriver::new(checkpoint_ms, ELECTION_TIMEOUT / 1_000, REQUEST_TIMEOUT / 1_000);
         driver.reset(leases_of(view), now / 1_000);
-        Leases { driver, renewed: Vec::new(), turned_back: Vec::new(), mutant }
+        Leases { driver, renewed: Vec::new(), rejected: Vec::new(), mutant }
     }
 
     /// Store was replaced.
@@ -72,7 +72,7 @@ impl Leases {
     }
 
     /// Polls the driver for expired leases and due checkpoints.
-    pub fn look(&mut self, now: Micros) {
+    pub fn poll(&mut self, now: Micros) {
         let early = match self.mutant {
             Some(Mutant::ExpiresEarly) => 3_000,
             Some(Mutant::EndsWithinItsLast) => 1,
@@ -87,21 +87,21 @@ impl Leases {
     }
 
     /// Whether the driver needs another poll immediately.
-    pub fn wants_look(&self) -> bool {
+    pub fn needs_poll(&self) -> bool {
         self.driver.wants_look()
     }
 
     /// Returns the next proposal. Responses to renewals that precede it are added to [`Leases::renewed`] and
-    /// `turned_back`.
-    pub fn next_wanted(&mut self) -> Option<Wanted> {
+    /// [`Leases::rejected`].
+    pub fn next_proposal(&mut self) -> Option<LeaseProposal> {
         while let Some(effect) = self.driver.next_effect() {
             match effect {
                 Effect::Answer((request, lease), Ok(None)) if self.mutant == Some(Mutant::RenewsTheDead) => {
                     self.renewed.push((request, lease, Some(5)));
                 }
                 Effect::Answer((request, lease), Ok(seconds)) => self.renewed.push((request, lease, seconds)),
-                Effect::Answer((request, _), Err(_)) => self.turned_back.push(request),
-                Effect::Propose(what, request, term) => match self.broken(&what, *request) {
+                Effect::Answer((request, _), Err(_)) => self.rejected.push(request),
+                Effect::Propose(what, request, term) => match self.mutate(&what, *request) {
                     Some(request) => return Some((term, what, request)),
                     None => continue,
                 },
@@ -111,7 +111,7 @@ impl Leases {
     }
 
     /// Mutates or drops a proposal.
-    fn broken(&self, what: &Proposed, mut request: InternalRaftRequest) -> Option<InternalRaftRequest> {
+    fn mutate(&self, what: &Proposed, mut request: InternalRaftRequest) -> Option<InternalRaftRequest> {
         match (self.mutant, what) {
             (Some(Mutant::ForgetsEnds), Proposed::Revocation(lease)) if lease % 5 == 0 => return None,
             (Some(Mutant::RenewsOverCheckpoints), Proposed::Clearing(_)) => return None,

@@ -2,23 +2,23 @@
 //!
 //! Quorate treats member 0 like any other id in an alarm.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::{Outcome, World};
 
 /// The alarm is raised, survives a power loss on all members, and is cleared.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
-    world.restarts_are_quick();
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
+    world.enable_quick_restarts();
     for round in 0..3 {
         set(&mut world, round, true);
-        world.befall(Fault::AllPowerLoss);
-        world.go_on(4 * SECOND);
+        world.inject(Fault::AllPowerLoss);
+        world.run_for(4 * SECOND);
         assert!((0..3).all(|slot| world.named_corrupt(slot) == [None]), "an alarm survives a power loss");
         set(&mut world, round, false);
-        world.go_on(2 * SECOND);
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 9, "{outcome:?}");
@@ -29,8 +29,8 @@ pub fn run(story: Story) -> Outcome {
 fn set(world: &mut World, slot: usize, on: bool) {
     let expected = if on { vec![None] } else { Vec::new() };
     for _ in 0..10 {
-        world.alarm_of_nobody(slot, on);
-        world.go_on(SECOND);
+        world.set_unknown_member_alarm(slot, on);
+        world.run_for(SECOND);
         if (0..3).all(|slot| world.named_corrupt(slot) == expected) {
             return;
         }

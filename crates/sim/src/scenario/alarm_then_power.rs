@@ -3,20 +3,20 @@
 //!
 //! In Quorate every entry advances the applied index, in the frame that holds its change.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Alarms are raised and cleared, and all members lose power after each change.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     for round in 0..8 {
-        world.befall(Fault::Alarm(round % 3, round % 2 == 0));
-        world.go_on(SECOND / 5);
-        world.befall(Fault::AllPowerLoss);
-        world.go_on(6 * SECOND);
+        world.inject(Fault::Alarm(round % 3, round % 2 == 0));
+        world.run_for(SECOND / 5);
+        world.inject(Fault::AllPowerLoss);
+        world.run_for(6 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 20, "{outcome:?}");

@@ -2,25 +2,25 @@
 //!
 //! In Quorate alarms are a set.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Every alarm is raised three times and cleared once. Puts then succeed again.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     for slot in 0..3 {
         for _ in 0..3 {
-            world.befall(Fault::Alarm(slot, true));
-            world.go_on(SECOND / 5);
+            world.inject(Fault::Alarm(slot, true));
+            world.run_for(SECOND / 5);
         }
-        world.befall(Fault::Alarm(slot, false));
-        world.befall(Fault::Kill(slot));
-        world.go_on(3 * SECOND);
+        world.inject(Fault::Alarm(slot, false));
+        world.inject(Fault::Kill(slot));
+        world.run_for(3 * SECOND);
     }
-    world.go_on(4 * SECOND);
+    world.run_for(4 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.events > 0, "{outcome:?}");
     outcome

@@ -3,19 +3,19 @@
 //!
 //! Quorate responds only after a majority has synced the entry.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// All members lose power repeatedly.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 5);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 5);
     for round in 0..10 {
-        world.go_on(2 * SECOND + round * SECOND / 13);
-        world.befall(Fault::AllPowerLoss);
-        world.go_on(5 * SECOND);
+        world.run_for(2 * SECOND + round * SECOND / 13);
+        world.inject(Fault::AllPowerLoss);
+        world.run_for(5 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 40, "{outcome:?}");

@@ -2,20 +2,20 @@
 //!
 //! In Quorate, Store receives only durable entries.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A cluster of one with a slow disk that loses power repeatedly.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 1);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 1);
     for round in 0..12 {
-        world.befall(Fault::SlowDisk(0, 2 * SECOND));
-        world.go_on(SECOND + round * SECOND / 17);
-        world.befall(Fault::PowerLoss(0));
-        world.go_on(6 * SECOND);
+        world.inject(Fault::SlowDisk(0, 2 * SECOND));
+        world.run_for(SECOND + round * SECOND / 17);
+        world.inject(Fault::PowerLoss(0));
+        world.run_for(6 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 8 && outcome.counts.answered > 50, "{outcome:?}");

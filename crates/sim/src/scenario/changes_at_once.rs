@@ -3,7 +3,7 @@
 //! Raft accepts one change at a time. etcd replaces the second with an empty entry, and its client times out. Quorate's
 //! leader queues it until the first is applied.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::time::SECOND;
 use crate::world::Outcome;
@@ -11,26 +11,26 @@ use crate::world::Outcome;
 /// The number of rounds of requests.
 const ROUNDS: u64 = 12;
 /// The longest time that a change may take under a stable leader.
-const PATIENCE: u64 = SECOND;
+const TIMEOUT: u64 = SECOND;
 /// A learner that never starts.
 const LEARNER: u64 = 4_711;
 
 /// One operator updates peer URLs through a follower. The other adds and removes a learner through another follower or
 /// the leader.
-pub fn run(story: Story) -> Outcome {
-    let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
-    let (mut world, leader) = busy(story, members);
-    let (one, other) = ((leader + 1) % members, (leader + if story.seed % 4 < 2 { 2 } else { 0 }) % members);
+pub fn run(variant: Variant) -> Outcome {
+    let members = if variant.seed.is_multiple_of(2) { 3 } else { 5 };
+    let (mut world, leader) = busy(variant, members);
+    let (one, other) = ((leader + 1) % members, (leader + if variant.seed % 4 < 2 { 2 } else { 0 }) % members);
     let mut asked = 0;
     for round in 0..ROUNDS {
         world.ask_for_update(one, other);
         world.ask_for_learner(other, LEARNER, round % 2 == 1);
         world.ask_for_update(one, leader);
         asked += 3;
-        world.go_on(PATIENCE);
+        world.run_for(TIMEOUT);
         let (open, accepted, refused) = world.changes_asked();
         assert_eq!(world.leader(), Some(leader), "the leader does not change");
-        assert_eq!(open, 0, "{open} of {asked} changes have no response after {} s", PATIENCE / SECOND);
+        assert_eq!(open, 0, "{open} of {asked} changes have no response after {} s", TIMEOUT / SECOND);
         assert_eq!(accepted + refused, asked, "each has one response");
     }
     let (_, accepted, _) = world.changes_asked();

@@ -3,33 +3,33 @@
 //!
 //! Quorate confirms a renewal only after the checkpoint is cleared.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
-use crate::member::Habits;
+use crate::member::Tuning;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leadership rotates while leases are granted, renewed and checkpointed.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
-    world.keep_house(Habits {
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
+    world.set_tuning(Tuning {
         sync_every: 8,
         catch_up_entries: 16,
         log_segment_bytes: 4 << 10,
         fragment_bytes: 1_000,
         checkpoint_ms: Some(3_000),
-        ..world.habits().roomy()
+        ..world.tuning().with_production_limits()
     });
-    world.restarts_are_quick();
-    world.befall(Fault::AllPowerLoss);
+    world.enable_quick_restarts();
+    world.inject(Fault::AllPowerLoss);
     let mix = Mix { grants: 30, keep_alives: 120, revocations: 0, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 50, None);
+    world.set_load(mix, SECOND / 50, None);
     for round in 0..20 {
         // Long enough for a checkpoint, and short enough that the next one does not come before the change.
-        world.go_on(4 * SECOND + SECOND / 2);
-        world.befall(Fault::Transfer(round % 3));
+        world.run_for(4 * SECOND + SECOND / 2);
+        world.inject(Fault::Transfer(round % 3));
     }
     let outcome = world.finish();
     assert!(outcome.counts.elections >= 4 && outcome.counts.renewals > 20, "{outcome:?}");

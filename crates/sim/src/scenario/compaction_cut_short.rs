@@ -4,7 +4,7 @@
 //! Quorate reclaims space by writing a new file and swapping it in, and recovers the revision from frames alone.
 //! Members lose power at successive disk operations while they compact and sweep.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -12,17 +12,17 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Many compactions, and a power loss at each of many operations.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let mix = Mix { puts: 40, deletes: 20, compactions: 20, reads: 20, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 100, None);
+    world.set_load(mix, SECOND / 100, None);
     for round in 0..20 {
-        world.befall(Fault::PowerLossSoon(round % 3, 3 + 2 * round as u64));
-        world.go_on(3 * SECOND);
+        world.inject(Fault::PowerLossSoon(round % 3, 3 + 2 * round as u64));
+        world.run_for(3 * SECOND);
     }
     // Finally all members lose power at once.
-    world.befall(Fault::AllPowerLoss);
-    world.go_on(5 * SECOND);
+    world.inject(Fault::AllPowerLoss);
+    world.run_for(5 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 20, "{outcome:?}");
     outcome

@@ -2,7 +2,7 @@
 //!
 //! In Quorate a lagging watch reads an immutable View.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -10,14 +10,14 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Many deletions and compactions, with watches that reconnect after their members are killed.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let mix =
         Mix { puts: 30, deletes: 40, txns: 10, compactions: 15, reads: 5, grants: 0, keep_alives: 0, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 100, None);
+    world.set_load(mix, SECOND / 100, None);
     for round in 0..12 {
-        world.go_on(2 * SECOND);
-        world.befall(Fault::Kill(round % 3));
+        world.run_for(2 * SECOND);
+        world.inject(Fault::Kill(round % 3));
     }
     let outcome = world.finish();
     assert!(outcome.counts.events > 0, "{outcome:?}");

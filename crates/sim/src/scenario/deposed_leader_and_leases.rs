@@ -3,7 +3,7 @@
 //!
 //! In Quorate a revocation is bound to its term.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -11,13 +11,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The leader is suspended while its successor renews leases that it considers expired.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, mut leader) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, mut leader) = busy(variant, 3);
     let mix = Mix { grants: 40, keep_alives: 120, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 50, None);
+    world.set_load(mix, SECOND / 50, None);
     for _ in 0..5 {
-        world.befall(Fault::Pause(leader, 6 * SECOND));
-        world.go_on(8 * SECOND);
+        world.inject(Fault::Pause(leader, 6 * SECOND));
+        world.run_for(8 * SECOND);
         leader = await_leader(&mut world);
     }
     let outcome = world.finish();

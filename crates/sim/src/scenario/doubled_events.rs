@@ -3,19 +3,19 @@
 //!
 //! In Quorate each watch has one cursor that only moves forward.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Watches that read slowly and lose their connections in the middle of a response.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
-    world.watches_are_slow(SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
+    world.set_watch_delay(SECOND);
     for round in 0..10 {
-        world.go_on(2 * SECOND);
-        world.befall(Fault::ClientsCut(round % 3, SECOND / 10));
+        world.run_for(2 * SECOND);
+        world.inject(Fault::ClientsCut(round % 3, SECOND / 10));
     }
     let outcome = world.finish();
     assert!(outcome.counts.events > 50, "{outcome:?}");

@@ -3,7 +3,7 @@
 //!
 //! A response confirms only the reads that arrived before its heartbeat was sent.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -12,22 +12,22 @@ use crate::world::Outcome;
 
 /// Messages to the leader are delayed, then its outgoing links are cut. The delayed messages arrive after a new
 /// election that it has not noticed.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let before = world.counts().elections;
-    world.clients_ask(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);
+    world.set_load(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);
     for round in 0..10 {
         let leader = await_leader(&mut world);
-        world.go_on(SECOND);
+        world.run_for(SECOND);
         let held_up = 13 * SECOND / 10 + round * SECOND / 20;
         for other in (0..3).filter(|other| *other != leader) {
-            world.befall(Fault::Clog(other, leader, held_up));
+            world.inject(Fault::Clog(other, leader, held_up));
         }
-        world.go_on(SECOND / 10);
-        world.befall(Fault::LeaderMuted);
-        world.go_on(4 * SECOND);
-        world.befall(Fault::Heal);
-        world.go_on(2 * SECOND);
+        world.run_for(SECOND / 10);
+        world.inject(Fault::LeaderMuted);
+        world.run_for(4 * SECOND);
+        world.inject(Fault::Heal);
+        world.run_for(2 * SECOND);
     }
     assert!(world.counts().elections >= before + 5, "the leader changed: {:?}", world.counts());
     world.finish()

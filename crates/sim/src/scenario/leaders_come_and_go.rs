@@ -2,8 +2,8 @@
 //!
 //! In etcd such a request is lost with the leader, and its client times out. In Quorate none fails.
 
-use super::Story;
-use super::setup::busy_keeping;
+use super::Variant;
+use super::setup::busy_with_catch_up;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::time::SECOND;
@@ -19,36 +19,36 @@ const AWAY: u64 = 3 * SECOND;
 /// The interval between failures. By then all members are back and all requests have responses.
 const EVERY: u64 = 6 * SECOND;
 /// The clients' timeout, slightly shorter than the time for which a member holds a request without a leader.
-const PATIENCE: u64 = 6 * SECOND;
+const TIMEOUT: u64 = 6 * SECOND;
 
 /// The follower always reaches a majority, and keeps running.
-pub fn run(story: Story) -> Outcome {
-    let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
-    let (mut world, leader) = busy_keeping(KEPT, story, members, |_| {});
+pub fn run(variant: Variant) -> Outcome {
+    let members = if variant.seed.is_multiple_of(2) { 3 } else { 5 };
+    let (mut world, leader) = busy_with_catch_up(KEPT, variant, members, |_| {});
     let asked = (leader + 1) % members;
     // No renewals, because only the leader serves them.
-    world.clients_ask(Mix { keep_alives: 0, ..Mix::default() }, SECOND / 100, Some(asked));
-    world.clients_wait(PATIENCE);
+    world.set_load(Mix { keep_alives: 0, ..Mix::default() }, SECOND / 100, Some(asked));
+    world.set_client_timeout(TIMEOUT);
     // Let the requests to other members complete.
-    world.go_on(SECOND);
+    world.run_for(SECOND);
     for round in 0..ROUNDS {
         let leader = another_leads(&mut world, asked, members);
-        match (story.seed + round) % 4 {
-            0 => world.befall(Fault::Kill(leader)),
-            1 => world.befall(Fault::Pause(leader, AWAY)),
-            2 => world.befall(Fault::Isolate(leader)),
+        match (variant.seed + round) % 4 {
+            0 => world.inject(Fault::Kill(leader)),
+            1 => world.inject(Fault::Pause(leader, AWAY)),
+            2 => world.inject(Fault::Isolate(leader)),
             // The forwarded proposals arrive after the leader is deposed.
             _ => {
-                world.befall(Fault::Clog(asked, leader, AWAY + SECOND / 2));
-                world.befall(Fault::Pause(leader, AWAY));
+                world.inject(Fault::Clog(asked, leader, AWAY + SECOND / 2));
+                world.inject(Fault::Pause(leader, AWAY));
             }
         }
-        world.go_on(AWAY);
+        world.run_for(AWAY);
         // Heal only the partition. Delayed links stay delayed.
-        if (story.seed + round) % 4 == 2 {
-            world.befall(Fault::Heal);
+        if (variant.seed + round) % 4 == 2 {
+            world.inject(Fault::Heal);
         }
-        world.go_on(EVERY - AWAY);
+        world.run_for(EVERY - AWAY);
     }
     let outcome = world.finish();
     let counts = outcome.counts;
@@ -63,10 +63,10 @@ fn another_leads(world: &mut World, asked: usize, members: usize) -> usize {
     for _ in 0..100 {
         match world.leader() {
             Some(leader) if leader != asked => return leader,
-            Some(_) => world.befall(Fault::Transfer((asked + 1) % members)),
+            Some(_) => world.inject(Fault::Transfer((asked + 1) % members)),
             None => {}
         }
-        world.go_on(SECOND / 10);
+        world.run_for(SECOND / 10);
     }
     panic!("no other leader after ten seconds without faults");
 }

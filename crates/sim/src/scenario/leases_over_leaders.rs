@@ -3,7 +3,7 @@
 //!
 //! In Quorate a new leader gives every lease its full TTL.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -11,13 +11,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leadership rotates while leases are granted and renewed.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let mix = Mix { grants: 40, keep_alives: 80, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 50, None);
+    world.set_load(mix, SECOND / 50, None);
     for round in 0..9 {
-        world.befall(Fault::Transfer(round % 3));
-        world.go_on(2 * SECOND);
+        world.inject(Fault::Transfer(round % 3));
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.elections >= 4, "{outcome:?}");

@@ -3,15 +3,15 @@
 //!
 //! A lease expires only after the millisecond of its deadline is over.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Thousands of leases on a single member, which has only one clock and applies its proposals quickly.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 1);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 1);
     let mix = Mix {
         puts: 0,
         deletes: 0,
@@ -23,8 +23,8 @@ pub fn run(story: Story) -> Outcome {
         revocations: 0,
         ..Mix::default()
     };
-    world.clients_ask(mix, SECOND / 200, Some(leader));
-    world.go_on(20 * SECOND);
+    world.set_load(mix, SECOND / 200, Some(leader));
+    world.run_for(20 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.answered > 2_000, "{outcome:?}");
     outcome

@@ -3,24 +3,24 @@
 //! The acknowledged writes can no longer be determined. The remaining members must commit nothing, serve only
 //! serializable reads, and give no wrong response.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Two of three, or three of five, lose everything at once.
-pub fn run(story: Story) -> Outcome {
-    let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
-    let (mut world, leader) = busy(story, members);
-    world.go_on(2 * SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let members = if variant.seed.is_multiple_of(2) { 3 } else { 5 };
+    let (mut world, leader) = busy(variant, members);
+    world.run_for(2 * SECOND);
     // With the leader or without it.
-    let first = leader + usize::from(story.seed % 4 >= 2);
-    for place in 0..members / 2 + 1 {
-        world.lose_disk((first + place) % members);
+    let first = leader + usize::from(variant.seed % 4 >= 2);
+    for slot in 0..members / 2 + 1 {
+        world.lose_disk((first + slot) % members);
     }
-    world.go_on(SECOND);
+    world.run_for(SECOND);
     let committed = world.committed();
-    world.go_on(20 * SECOND);
+    world.run_for(20 * SECOND);
     assert_eq!(world.committed(), committed, "a cluster without a majority commits nothing");
     assert_eq!(world.leader(), None, "a cluster without a majority has no leader");
     world.end()

@@ -3,19 +3,19 @@
 //!
 //! Quorate has one roster, stored in the same frames as the keys.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A disk is lost, its member replaced, and then all power is lost.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
-    world.befall(Fault::DiskLost((leader + 1) % 3));
-    world.go_on(8 * SECOND);
-    world.befall(Fault::AllPowerLoss);
-    world.go_on(6 * SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
+    world.inject(Fault::DiskLost((leader + 1) % 3));
+    world.run_for(8 * SECOND);
+    world.inject(Fault::AllPowerLoss);
+    world.run_for(6 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.replaced == 1 && outcome.counts.snapshots > 0, "{outcome:?}");
     outcome

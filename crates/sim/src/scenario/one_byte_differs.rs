@@ -2,8 +2,8 @@
 //!
 //! Quorate identifies the member within a second.
 
-use super::Story;
-use super::setup::busy_keeping;
+use super::Variant;
+use super::setup::busy_with_catch_up;
 use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::World;
@@ -11,15 +11,15 @@ use crate::world::World;
 /// Returns the microseconds from the corruption of one byte until all members have the alarm.
 pub fn noticed_after(seed: u64, members: usize) -> u64 {
     // Avoid snapshots, because one from a corrupt leader would spread the corruption.
-    let (mut world, leader) = busy_keeping(1_000_000, Story::of(seed), members, |_| {});
+    let (mut world, leader) = busy_with_catch_up(1_000_000, Variant::of(seed), members, |_| {});
     let mix = Mix { deletes: 0, txns: 0, compactions: 0, grants: 0, keep_alives: 0, revocations: 0, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 100, None);
-    world.go_on(SECOND);
+    world.set_load(mix, SECOND / 100, None);
+    world.run_for(SECOND);
     let wrong = (leader + seed as usize) % members;
     world.corrupt_next(wrong);
     let expected = if members > 2 { vec![Some(wrong)] } else { vec![None] };
     for step in 1..=300 {
-        world.go_on(SECOND / 100);
+        world.run_for(SECOND / 100);
         if (0..members).all(|slot| world.named_corrupt(slot) == expected) {
             serves_nothing_more(&mut world, wrong, members);
             return step * SECOND / 100;
@@ -46,15 +46,15 @@ fn serves_nothing_more(world: &mut World, wrong: usize, members: usize) {
         ..Mix::default()
     };
     // Let the requests in flight finish.
-    world.clients_ask(reads, SECOND / 100, Some(wrong));
-    world.go_on(6 * SECOND);
+    world.set_load(reads, SECOND / 100, Some(wrong));
+    world.run_for(6 * SECOND);
     let before = world.counts();
-    world.go_on(SECOND);
+    world.run_for(SECOND);
     let after = world.counts();
     assert_eq!(after.answered, before.answered, "the corrupt member has served a request");
     assert!(after.refused_as_corrupt > before.refused_as_corrupt + 20, "{after:?}");
-    world.clients_ask(reads, SECOND / 100, Some((wrong + 1) % members));
-    world.go_on(SECOND);
+    world.set_load(reads, SECOND / 100, Some((wrong + 1) % members));
+    world.run_for(SECOND);
     assert_eq!(
         world.counts().answered > after.answered + 20,
         members > 2,

@@ -4,7 +4,7 @@
 //! In Quorate a read belongs to a round with a unique number and does not depend on a clock. The checker requires each
 //! read to reflect all writes acknowledged before it.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -12,16 +12,16 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The leader is suspended while a new one accepts writes. Then clients read from the old leader.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, mut leader) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, mut leader) = busy(variant, 3);
     let before = world.counts().elections;
     for _ in 0..4 {
-        world.befall(Fault::Pause(leader, 5 * SECOND));
-        world.go_on(4 * SECOND);
+        world.inject(Fault::Pause(leader, 5 * SECOND));
+        world.run_for(4 * SECOND);
         let reads = Mix { reads: 80, ..Mix::default() };
-        world.clients_ask(reads, SECOND / 100, Some(leader));
-        world.go_on(2 * SECOND);
-        world.clients_ask(Mix::default(), SECOND / 100, None);
+        world.set_load(reads, SECOND / 100, Some(leader));
+        world.run_for(2 * SECOND);
+        world.set_load(Mix::default(), SECOND / 100, None);
         leader = await_leader(&mut world);
     }
     assert!(world.counts().elections >= before + 4, "each pause made another leader: {:?}", world.counts());

@@ -3,7 +3,7 @@
 //!
 //! In Quorate read rounds wait for that entry.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -11,12 +11,12 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leaders are killed while clients do little but read.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, mut leader) = busy(story, 3);
-    world.clients_ask(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, mut leader) = busy(variant, 3);
+    world.set_load(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);
     for _ in 0..6 {
-        world.befall(Fault::Kill(leader));
-        world.go_on(4 * SECOND);
+        world.inject(Fault::Kill(leader));
+        world.run_for(4 * SECOND);
         leader = await_leader(&mut world);
     }
     let outcome = world.finish();

@@ -3,19 +3,19 @@
 //!
 //! Quorate responds only if the read round is at most an election timeout old.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
-use crate::net::Weather;
+use crate::net::NetProfile;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Leaders are suspended for 8 to 60 seconds and replaced while renewals are in flight on slow links.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
-    world.weather_is(Weather { delay_least: 10_000, delay_most: 40_000, loss: 0.0, double: 0.0 });
-    world.clients_wait(90 * SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
+    world.set_net_profile(NetProfile { delay_min: 10_000, delay_max: 40_000, loss: 0.0, double: 0.0 });
+    world.set_client_timeout(90 * SECOND);
     let quiet = Mix { grants: 0, keep_alives: 0, revocations: 0, ..Mix::default() };
     let renewals = Mix { puts: 2, deletes: 0, txns: 0, reads: 2, compactions: 0, keep_alives: 100, ..quiet };
     for (round, pause) in [8, 60, 8, 20, 8, 20].into_iter().enumerate() {
@@ -23,13 +23,13 @@ pub fn run(story: Story) -> Outcome {
         let first = 1_000_000 + 10 * round as i64;
         (first..first + 4).for_each(|lease| world.grant(leader, lease, 12));
         // With the shorter think time, all clients have a renewal in flight when the leader is suspended.
-        let rest = if pause == 8 { SECOND / 100 } else { SECOND / 10 };
-        world.clients_ask(renewals, rest, Some(leader));
-        world.go_on(2 * SECOND);
-        world.befall(Fault::Pause(leader, pause * SECOND));
+        let think_time = if pause == 8 { SECOND / 100 } else { SECOND / 10 };
+        world.set_load(renewals, think_time, Some(leader));
+        world.run_for(2 * SECOND);
+        world.inject(Fault::Pause(leader, pause * SECOND));
         // Either the resumed leader's response is the only renewal, or the new leader renews the leases continuously.
-        world.clients_ask(if pause == 8 { quiet } else { renewals }, SECOND / 10, None);
-        world.go_on((pause + 20) * SECOND);
+        world.set_load(if pause == 8 { quiet } else { renewals }, SECOND / 10, None);
+        world.run_for((pause + 20) * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.elections >= 4 && outcome.counts.renewals > 60, "{outcome:?}");

@@ -2,7 +2,7 @@
 //!
 //! Quorate does not renew a lease that has expired or is about to be revoked.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -10,13 +10,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Short leases and many renewals, with slow disks in between.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
     let mix = Mix { grants: 30, keep_alives: 200, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 100, Some(leader));
+    world.set_load(mix, SECOND / 100, Some(leader));
     for _ in 0..10 {
-        world.befall(Fault::SlowDisk(leader, SECOND));
-        world.go_on(2 * SECOND);
+        world.inject(Fault::SlowDisk(leader, SECOND));
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.renewals > 50, "{outcome:?}");

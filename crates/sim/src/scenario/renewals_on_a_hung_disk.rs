@@ -3,7 +3,7 @@
 //! A leader with a stalled disk applies nothing, and so confirms no renewal. It transfers leadership, and waiting
 //! clients retry at the new leader immediately.
 
-use super::Story;
+use super::Variant;
 use super::setup::await_leader;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -11,8 +11,8 @@ use crate::time::{REQUEST_TIMEOUT, SECOND};
 use crate::world::{Outcome, World};
 
 /// Clients only renew leases. The leader's disk stalls, and one write blocks on it.
-pub fn run(story: Story) -> Outcome {
-    let mut world = World::directed(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let mut world = World::scripted(variant, 3);
     let nothing = Mix {
         puts: 0,
         deletes: 0,
@@ -24,24 +24,24 @@ pub fn run(story: Story) -> Outcome {
         revocations: 0,
         ..Mix::default()
     };
-    world.clients_ask(Mix { reads: 1, ..nothing }, SECOND / 10, None);
-    world.clients_wait(REQUEST_TIMEOUT);
+    world.set_load(Mix { reads: 1, ..nothing }, SECOND / 10, None);
+    world.set_client_timeout(REQUEST_TIMEOUT);
     for round in 0..3 {
         let leader = await_leader(&mut world);
         let first = 1_000_000 + 10 * round;
         let leases = first..first + 6;
         leases.clone().for_each(|lease| world.grant(leader, lease, 4));
-        world.go_on(SECOND / 2);
-        world.clients_know(leases.clone());
-        world.clients_ask(Mix { keep_alives: 1, ..nothing }, SECOND / 50, None);
+        world.run_for(SECOND / 2);
+        world.set_client_leases(leases.clone());
+        world.set_load(Mix { keep_alives: 1, ..nothing }, SECOND / 50, None);
         // At another moment of the leader's election timeout each time.
-        world.go_on(SECOND + (story.seed + round as u64) % 10 * SECOND / 10);
-        world.befall(Fault::Stall(leader, 12 * SECOND));
+        world.run_for(SECOND + (variant.seed + round as u64) % 10 * SECOND / 10);
+        world.inject(Fault::Stall(leader, 12 * SECOND));
         world.grant(leader, first + 9, 60);
-        world.go_on(10 * SECOND);
+        world.run_for(10 * SECOND);
         let ended: Vec<i64> = leases.filter(|&lease| world.has_ended(lease)).collect();
         assert!(ended.is_empty(), "leases {ended:?} were renewed and have ended");
-        world.go_on(4 * SECOND);
+        world.run_for(4 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.elections >= 4 && outcome.counts.renewals > 1_000, "{outcome:?}");

@@ -2,7 +2,7 @@
 //!
 //! They are served from the snapshot or a later state, never from an earlier one.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -10,13 +10,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member that needs a snapshot is asked for nothing but reads.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
-    let apart = (leader + 1) % 3;
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
+    let isolated = (leader + 1) % 3;
     for _ in 0..8 {
-        world.clients_ask(Mix::default(), SECOND / 100, Some(leader));
-        world.befall(Fault::Isolate(apart));
-        world.go_on(2 * SECOND);
+        world.set_load(Mix::default(), SECOND / 100, Some(leader));
+        world.inject(Fault::Isolate(isolated));
+        world.run_for(2 * SECOND);
         let reads = Mix {
             puts: 1,
             deletes: 0,
@@ -27,10 +27,10 @@ pub fn run(story: Story) -> Outcome {
             keep_alives: 0,
             ..Mix::default()
         };
-        world.clients_ask(reads, SECOND / 100, Some(apart));
-        world.go_on(SECOND / 4);
-        world.befall(Fault::Heal);
-        world.go_on(2 * SECOND);
+        world.set_load(reads, SECOND / 100, Some(isolated));
+        world.run_for(SECOND / 4);
+        world.inject(Fault::Heal);
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.snapshots >= 4, "{outcome:?}");

@@ -3,7 +3,7 @@
 //! The new members have the state of the old cluster at the time of the backup, with leases and history. All guarantees
 //! hold from then on.
 
-use super::Story;
+use super::Variant;
 use super::setup::{busy, busy_after};
 use crate::faults::Fault;
 use crate::time::SECOND;
@@ -13,19 +13,19 @@ use crate::world::Outcome;
 const BUMP: i64 = 1_000;
 
 /// The backup is that of the leader or of a follower.
-pub fn run(story: Story) -> Outcome {
-    let (world, leader) = busy(story, 3);
-    let backup = world.back_up((leader + (story.seed / 2 % 2) as usize) % 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (world, leader) = busy(variant, 3);
+    let backup = world.back_up((leader + (variant.seed / 2 % 2) as usize) % 3);
     world.end();
-    let bump = if story.seed.is_multiple_of(2) { 0 } else { BUMP };
+    let bump = if variant.seed.is_multiple_of(2) { 0 } else { BUMP };
     // Another seed gives other member ids.
-    let story = Story { seed: !story.seed, ..story };
-    let (mut world, leader) = busy_after(story, 3, |world| world.begin_with(&backup, bump));
+    let variant = Variant { seed: !variant.seed, ..variant };
+    let (mut world, leader) = busy_after(variant, 3, |world| world.restore_from(&backup, bump));
     // A member that joins later has the data of the backup from a snapshot.
     world.lose_disk((leader + 1) % 3);
-    world.go_on(5 * SECOND);
-    world.befall(Fault::AllPowerLoss);
-    world.go_on(5 * SECOND);
+    world.run_for(5 * SECOND);
+    world.inject(Fault::AllPowerLoss);
+    world.run_for(5 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.snapshots > 0 && outcome.counts.replaced > 0, "{outcome:?}");
     outcome

@@ -2,22 +2,22 @@
 //!
 //! Quorate verifies every read. The member exits and is replaced.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Bits flip on one member, then the writes of another are misdirected.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, mut leader) = busy(story, 3);
-    world.befall(Fault::BitFlips((leader + 1) % 3));
-    world.go_on(8 * SECOND);
-    world.befall(Fault::Kill((leader + 1) % 3));
-    world.go_on(10 * SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, mut leader) = busy(variant, 3);
+    world.inject(Fault::BitFlips((leader + 1) % 3));
+    world.run_for(8 * SECOND);
+    world.inject(Fault::Kill((leader + 1) % 3));
+    world.run_for(10 * SECOND);
     leader = await_leader(&mut world);
-    world.befall(Fault::Misdirected((leader + 2) % 3));
-    world.go_on(8 * SECOND);
+    world.inject(Fault::Misdirected((leader + 2) % 3));
+    world.run_for(8 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.replaced >= 1, "{outcome:?}");
     outcome

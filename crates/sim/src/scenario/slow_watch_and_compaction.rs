@@ -2,7 +2,7 @@
 //!
 //! Quorate cancels the watch and reports the compacted revision.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -10,13 +10,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Very slow watches and many compactions.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
-    world.watches_are_slow(8 * SECOND);
-    world.clients_ask(Mix { compactions: 30, ..Mix::default() }, SECOND / 200, None);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
+    world.set_watch_delay(8 * SECOND);
+    world.set_load(Mix { compactions: 30, ..Mix::default() }, SECOND / 200, None);
     for round in 0..6 {
-        world.befall(Fault::SlowStore(round % 3, SECOND));
-        world.go_on(4 * SECOND);
+        world.inject(Fault::SlowStore(round % 3, SECOND));
+        world.run_for(4 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.events > 0, "{outcome:?}");

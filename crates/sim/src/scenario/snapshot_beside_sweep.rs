@@ -2,7 +2,7 @@
 //!
 //! In Quorate both are jobs of Store and run sequentially.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -10,18 +10,18 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member falls behind repeatedly while all members compact.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
     let mix = Mix { puts: 60, deletes: 30, compactions: 25, ..Mix::default() };
     // Use only the leader. A request to the isolated member blocks for five seconds, and soon all clients would be
     // blocked.
-    world.clients_ask(mix, SECOND / 100, Some(leader));
-    let apart = (leader + 1) % 3;
+    world.set_load(mix, SECOND / 100, Some(leader));
+    let isolated = (leader + 1) % 3;
     for _ in 0..5 {
-        world.befall(Fault::Isolate(apart));
-        world.go_on(3 * SECOND);
-        world.befall(Fault::Heal);
-        world.go_on(2 * SECOND);
+        world.inject(Fault::Isolate(isolated));
+        world.run_for(3 * SECOND);
+        world.inject(Fault::Heal);
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.snapshots >= 5, "{outcome:?}");

@@ -3,22 +3,22 @@
 //!
 //! In Quorate a snapshot atomically replaces the whole state, including the applied index.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member that needs a snapshot loses power at successive disk operations.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
-    let apart = (leader + 1) % 3;
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
+    let isolated = (leader + 1) % 3;
     for round in 0..8 {
-        world.befall(Fault::Isolate(apart));
-        world.go_on(3 * SECOND);
-        world.befall(Fault::PowerLossSoon(apart, 1 + 3 * round));
-        world.befall(Fault::Heal);
-        world.go_on(4 * SECOND);
+        world.inject(Fault::Isolate(isolated));
+        world.run_for(3 * SECOND);
+        world.inject(Fault::PowerLossSoon(isolated, 1 + 3 * round));
+        world.inject(Fault::Heal);
+        world.run_for(4 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.snapshots >= 6 && outcome.counts.crashes >= 6, "{outcome:?}");

@@ -3,33 +3,33 @@
 //!
 //! etcd #3710 and others: members that were removed this way were there again after a restart.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The survivor is the leader or a follower with all acknowledged writes. None of them may be lost.
-pub fn run(story: Story) -> Outcome {
-    let members = if story.seed.is_multiple_of(2) { 3 } else { 5 };
-    let (mut world, leader) = busy(story, members);
-    let survivor = (leader + usize::from(story.seed % 4 >= 2)) % members;
+pub fn run(variant: Variant) -> Outcome {
+    let members = if variant.seed.is_multiple_of(2) { 3 } else { 5 };
+    let (mut world, leader) = busy(variant, members);
+    let survivor = (leader + usize::from(variant.seed % 4 >= 2)) % members;
     for _ in 0..1_000 {
         if world.holds_all(survivor) {
             break;
         }
-        world.go_on(SECOND / 1_000);
+        world.run_for(SECOND / 1_000);
     }
     assert!(world.holds_all(survivor), "a follower without faults catches up within a second");
-    (0..members).filter(|place| *place != survivor).for_each(|place| world.lose_disk(place));
-    world.go_on(5 * SECOND);
+    (0..members).filter(|slot| *slot != survivor).for_each(|slot| world.lose_disk(slot));
+    world.run_for(5 * SECOND);
     assert_eq!(world.leader(), None, "a cluster without a majority has no leader");
     let before = world.committed();
-    world.goes_on_alone(survivor);
-    world.go_on(15 * SECOND);
+    world.force_new_cluster(survivor);
+    world.run_for(15 * SECOND);
     assert!(world.leader().is_some() && world.committed() > before, "the new cluster has a leader and commits entries");
     // Removed members stay removed after a restart.
-    world.befall(Fault::AllPowerLoss);
-    world.go_on(5 * SECOND);
+    world.inject(Fault::AllPowerLoss);
+    world.run_for(5 * SECOND);
     world.finish()
 }

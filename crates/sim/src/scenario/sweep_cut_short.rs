@@ -2,7 +2,7 @@
 //!
 //! In Quorate a sweep writes a file with a new name and swaps it in atomically.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -10,13 +10,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Deletions, compactions and leases, and a power loss at many operations.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let mix = Mix { puts: 30, deletes: 30, compactions: 25, grants: 10, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 100, None);
+    world.set_load(mix, SECOND / 100, None);
     for round in 0..18 {
-        world.befall(Fault::PowerLossSoon(round % 3, 2 + round as u64));
-        world.go_on(2 * SECOND);
+        world.inject(Fault::PowerLossSoon(round % 3, 2 + round as u64));
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 15, "{outcome:?}");

@@ -3,18 +3,18 @@
 //!
 //! In Quorate chained checksums distinguish a torn tail from corruption, and the tail is truncated.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A single member loses power in the middle of its writes.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 1);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 1);
     for operation in 1..20 {
-        world.befall(Fault::PowerLossSoon(0, operation));
-        world.go_on(3 * SECOND);
+        world.inject(Fault::PowerLossSoon(0, operation));
+        world.run_for(3 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.crashes >= 15, "{outcome:?}");

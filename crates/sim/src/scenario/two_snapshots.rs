@@ -3,7 +3,7 @@
 //!
 //! In Quorate an installation is one job in Store's queue and replaces the whole state.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -11,22 +11,22 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// A member whose store is slow is cut off again right after it was healed.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
-    let apart = (leader + 1) % 3;
-    world.clients_ask(Mix::default(), SECOND / 100, Some(leader));
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
+    let isolated = (leader + 1) % 3;
+    world.set_load(Mix::default(), SECOND / 100, Some(leader));
     for _ in 0..4 {
-        world.befall(Fault::Isolate(apart));
-        world.go_on(3 * SECOND);
-        world.befall(Fault::SlowStore(apart, 3 * SECOND));
+        world.inject(Fault::Isolate(isolated));
+        world.run_for(3 * SECOND);
+        world.inject(Fault::SlowStore(isolated, 3 * SECOND));
         for _ in 0..3 {
-            world.befall(Fault::Heal);
-            world.go_on(SECOND / 4);
-            world.befall(Fault::Isolate(apart));
-            world.go_on(SECOND);
+            world.inject(Fault::Heal);
+            world.run_for(SECOND / 4);
+            world.inject(Fault::Isolate(isolated));
+            world.run_for(SECOND);
         }
-        world.befall(Fault::Heal);
-        world.go_on(2 * SECOND);
+        world.inject(Fault::Heal);
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.snapshots >= 8, "{outcome:?}");

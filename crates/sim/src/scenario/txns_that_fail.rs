@@ -3,7 +3,7 @@
 //!
 //! In Quorate every member validates all operations before the first change.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -11,13 +11,13 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Nearly nothing but transactions, with ranges of past and future revisions.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 5);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 5);
     let mix = Mix { txns: 120, compactions: 10, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 100, None);
+    world.set_load(mix, SECOND / 100, None);
     for round in 0..6 {
-        world.befall(Fault::Kill(round % 5));
-        world.go_on(3 * SECOND);
+        world.inject(Fault::Kill(round % 5));
+        world.run_for(3 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.answered > 300, "{outcome:?}");

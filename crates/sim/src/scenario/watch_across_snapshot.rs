@@ -3,23 +3,23 @@
 //!
 //! In Quorate each watch has a cursor that only moves forward.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// The member with all the watches is cut off until it needs a snapshot.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 3);
-    let apart = (leader + 1) % 3;
-    world.watches_connect(Some(apart));
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 3);
+    let isolated = (leader + 1) % 3;
+    world.set_watch_slot(Some(isolated));
     for _ in 0..4 {
-        world.go_on(2 * SECOND);
-        world.befall(Fault::Isolate(apart));
-        world.go_on(4 * SECOND);
-        world.befall(Fault::Heal);
-        world.go_on(3 * SECOND);
+        world.run_for(2 * SECOND);
+        world.inject(Fault::Isolate(isolated));
+        world.run_for(4 * SECOND);
+        world.inject(Fault::Heal);
+        world.run_for(3 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.snapshots >= 4 && outcome.counts.events > 0, "{outcome:?}");

@@ -2,16 +2,16 @@
 //!
 //! In Quorate each stream has a byte limit, and a slow reader catches up from history.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy_after;
 use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Large values for watches of everything that take up to ten seconds to read a response.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy_after(story, 3, |world| world.watches_see_all());
-    world.watches_are_slow(10 * SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy_after(variant, 3, |world| world.watch_all_keys());
+    world.set_watch_delay(10 * SECOND);
     let mix = Mix {
         puts: 100,
         deletes: 0,
@@ -23,11 +23,11 @@ pub fn run(story: Story) -> Outcome {
         revocations: 0,
         filler: 100_000,
     };
-    world.clients_ask(mix, SECOND / 40, None);
-    world.go_on(5 * SECOND);
-    world.clients_ask(Mix::default(), SECOND / 100, None);
-    world.go_on(SECOND);
+    world.set_load(mix, SECOND / 40, None);
+    world.run_for(5 * SECOND);
+    world.set_load(Mix::default(), SECOND / 100, None);
+    world.run_for(SECOND);
     let outcome = world.finish();
-    assert!(outcome.most_waiting.watch_bytes > 3 << 20, "{outcome:?}");
+    assert!(outcome.peak_queues.watch_bytes > 3 << 20, "{outcome:?}");
     outcome
 }

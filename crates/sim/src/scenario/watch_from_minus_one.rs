@@ -2,21 +2,21 @@
 //!
 //! Quorate rejects the watch with etcd's message and sends no events.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Creates such a watch on every member while clients write.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
-    let streams: Vec<u64> = (0..3).map(|slot| world.watch_apart(slot, -1)).collect();
-    world.go_on(3 * SECOND);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
+    let streams: Vec<u64> = (0..3).map(|slot| world.standalone_watch(slot, -1)).collect();
+    world.run_for(3 * SECOND);
     for stream in streams {
-        let told = world.told_apart(stream);
-        assert_eq!(told.len(), 1, "a watch from −1 receives only a rejection: {told:?}");
-        assert!(told[0].created && told[0].canceled && told[0].events.is_empty(), "{told:?}");
-        assert_eq!(told[0].cancel_reason, "etcdserver: mvcc: required revision has been compacted");
+        let responses = world.standalone_responses(stream);
+        assert_eq!(responses.len(), 1, "a watch from −1 receives only a rejection: {responses:?}");
+        assert!(responses[0].created && responses[0].canceled && responses[0].events.is_empty(), "{responses:?}");
+        assert_eq!(responses[0].cancel_reason, "etcdserver: mvcc: required revision has been compacted");
     }
     world.finish()
 }

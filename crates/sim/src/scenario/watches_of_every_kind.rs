@@ -4,7 +4,7 @@
 //!
 //! In Quorate each watch has a cursor, and one function applies its range and filters.
 
-use super::Story;
+use super::Variant;
 use super::setup::busy;
 use crate::faults::Fault;
 use crate::load::Mix;
@@ -12,19 +12,19 @@ use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// Forty clients watch during restarts, connection failures and compactions.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let mix =
         Mix { puts: 50, deletes: 25, txns: 20, reads: 2, compactions: 4, grants: 0, keep_alives: 0, ..Mix::default() };
-    world.clients_ask(mix, SECOND / 50, None);
+    world.set_load(mix, SECOND / 50, None);
     for round in 0..4 {
-        world.more_watch(10);
-        world.go_on(2 * SECOND);
+        world.add_watchers(10);
+        world.run_for(2 * SECOND);
         match round % 2 {
-            0 => world.befall(Fault::AllClientsCut(SECOND / 5)),
-            _ => world.befall(Fault::Kill(round % 3)),
+            0 => world.inject(Fault::AllClientsCut(SECOND / 5)),
+            _ => world.inject(Fault::Kill(round % 3)),
         }
-        world.go_on(2 * SECOND);
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.events > 2_000 && outcome.counts.progress > 500, "{outcome:?}");

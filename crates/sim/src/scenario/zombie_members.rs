@@ -3,22 +3,22 @@
 //!
 //! In Quorate a removed id can never rejoin, and snapshots list the removed ids.
 
-use super::Story;
+use super::Variant;
 use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
 /// One member after the other is replaced, with snapshots in between.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, mut leader) = busy(story, 5);
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, mut leader) = busy(variant, 5);
     for round in 0..4 {
-        world.befall(Fault::DiskLost((leader + 1 + round) % 5));
-        world.go_on(8 * SECOND);
+        world.inject(Fault::DiskLost((leader + 1 + round) % 5));
+        world.run_for(8 * SECOND);
         leader = await_leader(&mut world);
     }
-    world.befall(Fault::AllPowerLoss);
-    world.go_on(5 * SECOND);
+    world.inject(Fault::AllPowerLoss);
+    world.run_for(5 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.replaced >= 2, "{outcome:?}");
     outcome

@@ -27,13 +27,13 @@ impl World {
     pub fn back_up(&self, slot: usize) -> Backup {
         let member = self.slots[slot].alive.as_ref().expect("the member is running");
         let (position, content) = member.snapshot().expect("a healthy disk can be read");
-        let model = check::upto(&self.record, position.index);
+        let model = check::model_at(&self.record, position.index);
         Backup { image: content.bytes, model, asked: self.record.counts.asked }
     }
 
     /// Restores all members from the backup, like `etcdutl snapshot restore`. Call it before they start. A positive
     /// `bump` raises the revision and compacts all earlier ones.
-    pub fn begin_with(&mut self, backup: &Backup, bump: i64) {
+    pub fn restore_from(&mut self, backup: &Backup, bump: i64) {
         let mut members: Vec<Member> =
             self.slots.iter().map(|slot| Member { id: slot.id, ..Member::default() }).collect();
         members.sort_unstable_by_key(|member| member.id);
@@ -53,7 +53,7 @@ impl World {
         }
         // Leases restart with their full TTL.
         self.record.leases = model.leases.iter().map(|(&lease, &ttl)| (lease, (self.now, ttl))).collect();
-        self.record.begins_with = (index, model);
+        self.record.initial = (index, model);
         // Ids of leases come from this number, and none is used twice.
         self.record.counts.asked = backup.asked;
     }

@@ -7,11 +7,11 @@
 
 use super::{Outcome, World};
 use crate::check;
-use crate::net::{Net, Weather};
+use crate::net::{Net, NetProfile};
 use crate::time::{Micros, SECOND};
 
 /// The time that messages in flight may take to arrive after the faults end.
-const SETTLES: Micros = 12 * SECOND;
+const SETTLE_TIME: Micros = 12 * SECOND;
 
 impl World {
     /// Ends all faults except disk corruption, then checks all responses.
@@ -19,20 +19,20 @@ impl World {
     /// # Panics
     /// If a response was wrong, serving members differ, or an entry is committed without a majority.
     pub(super) fn end_beyond(mut self) -> Outcome {
-        self.calm = true;
-        self.net = Net::new(Weather::fair());
+        self.quiescing = true;
+        self.net = Net::new(NetProfile::reliable());
         for slot in &mut self.slots {
-            slot.look_at_disk(&mut self.ledger, self.now);
+            slot.record_disk_effects(&mut self.ledger, self.now);
             (slot.slow, slot.store_slow) = Default::default();
             (slot.clients_cut, slot.answers_lost) = Default::default();
             slot.outputs_left = None;
-            if slot.rotten.is_none() {
-                slot.mend_disk_wholly();
+            if slot.corrupted_by.is_none() {
+                slot.clear_disk_faults();
             }
         }
-        self.go_on(self.pauses_end() - self.now + SETTLES);
+        self.run_for(self.pauses_end() - self.now + SETTLE_TIME);
         let (halted, committed) = (self.has_halted(), self.committed());
-        self.go_on(SETTLES);
+        self.run_for(SETTLE_TIME);
         if halted {
             assert_eq!(self.committed(), committed, "a cluster without a majority commits nothing");
             assert_eq!(self.leader(), None, "a cluster without a majority has no leader");
@@ -57,18 +57,18 @@ impl World {
 mod tests {
     use super::*;
     use crate::faults::Fault;
-    use crate::scenario::Story;
+    use crate::scenario::Variant;
 
     /// If a pause ended without its postponed ticks, the leader would never notice the loss.
     #[test]
     fn a_leader_that_was_paused_notices_that_the_majority_is_gone() {
         for shorter in [None, Some(SECOND)] {
-            let mut world = World::directed(Story::of(1), 3);
-            world.go_on(5 * SECOND);
+            let mut world = World::scripted(Variant::of(1), 3);
+            world.run_for(5 * SECOND);
             let leader = world.leader().expect("a leader is elected without faults");
-            world.befall(Fault::Pause(leader, 60 * SECOND));
-            world.go_on(SECOND);
-            shorter.into_iter().for_each(|time| world.befall(Fault::Pause(leader, time)));
+            world.inject(Fault::Pause(leader, 60 * SECOND));
+            world.run_for(SECOND);
+            shorter.into_iter().for_each(|time| world.inject(Fault::Pause(leader, time)));
             world.beyond = true;
             (0..3).filter(|slot| *slot != leader).for_each(|slot| world.lose_disk(slot));
             assert!(world.end_beyond().halted, "two of three disks are lost");

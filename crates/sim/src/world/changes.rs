@@ -2,7 +2,7 @@
 
 use super::{CLUSTER, World};
 use crate::check;
-use crate::member::{Born, Member};
+use crate::member::{Member, Startup};
 use member::boot::{self, Start};
 use member::core::Input;
 use member::log::{Identity, Log};
@@ -10,9 +10,9 @@ use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType};
 
 impl World {
-    /// Requests a new peer URL for the member in slot `place`, through the member in slot `asked`.
-    pub fn ask_for_update(&mut self, asked: usize, place: usize) {
-        let id = self.slots[place].id;
+    /// Requests a new peer URL for the member in slot `target`, through the member in slot `asked`.
+    pub fn ask_for_update(&mut self, asked: usize, target: usize) {
+        let id = self.slots[target].id;
         let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:{}"]}}"#, self.now);
         self.ask_for(asked, ConfChangeType::ConfChangeUpdateNode, id, context);
     }
@@ -36,7 +36,7 @@ impl World {
         member.core.step(Input::ProposeChange(request, raft::EntryKind::ConfChange, data));
         self.changes.open.insert((asked, request));
         self.trace.note(self.now, [13, asked as u64, id], || format!("an operator asks m{asked}: {change:?}"));
-        self.settle(asked);
+        self.dispatch(asked);
     }
 
     /// Returns the numbers of pending, accepted and rejected changes.
@@ -54,18 +54,18 @@ impl World {
     ///
     /// # Panics
     /// If the start fails or the member has lost a committed entry.
-    pub fn goes_on_alone(&mut self, slot: usize) {
+    pub fn force_new_cluster(&mut self, slot: usize) {
         self.crash(slot, false);
-        let place = &mut self.slots[slot];
-        let identity = Identity { member_id: place.id, cluster_id: CLUSTER };
-        let born = Born { now: place.steady(self.now), birth: self.chances.births.u64(..) };
-        let seed = self.chances.births.u64(..);
-        let opened = Member::open(place.disk.clone(), identity, Start::Alone, seed, born, self.habits);
+        let target = &mut self.slots[slot];
+        let identity = Identity { member_id: target.id, cluster_id: CLUSTER };
+        let startup = Startup { now: target.monotonic(self.now), id_seed: self.rngs.members.u64(..) };
+        let seed = self.rngs.members.u64(..);
+        let opened = Member::open(target.disk.clone(), identity, Start::Alone, seed, startup, self.tuning);
         opened.expect("the disk is healthy");
-        place.disk = place.disk.restart_process();
-        let (_, recovered) =
-            Log::open(place.disk.clone(), boot::dirs::LOG, self.habits.log_segment_bytes).expect("it was just written");
-        place.disk = place.disk.restart_process();
+        target.disk = target.disk.restart_process();
+        let (_, recovered) = Log::open(target.disk.clone(), boot::dirs::LOG, self.tuning.log_segment_bytes)
+            .expect("it was just written");
+        target.disk = target.disk.restart_process();
         self.trace.note(self.now, [14, slot as u64, recovered.hard_state.commit], || {
             format!("m{slot} forces a new cluster from index {}", recovered.hard_state.commit)
         });
@@ -76,7 +76,7 @@ impl World {
                 raft::EntryKind::ConfChange => store::EntryKind::ConfChange,
                 raft::EntryKind::ConfChangeV2 => store::EntryKind::ConfChangeV2,
             };
-            check::raft::decides_alone(&mut self.record.raft, entry.index, entry.term);
+            check::raft::force_commits(&mut self.record.raft, entry.index, entry.term);
             self.record.commits(slot, &store::Entry { index: entry.index, term: entry.term, kind, data: entry.data });
         }
     }

@@ -7,12 +7,12 @@ use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 #[derive(Debug, Default)]
 pub(super) struct Client {
     /// The pending request.
-    pub open: Option<Open>,
+    pub open: Option<InFlight>,
 }
 
 /// A request in flight.
 #[derive(Debug)]
-pub(super) struct Open {
+pub(super) struct InFlight {
     pub number: u64,
     /// The request's id.
     pub id: u64,
@@ -35,4 +35,4 @@ pub(super) struct Renewing {
 }
 
 /// The default request timeout of clients. The outcome of a timed-out request is unknown.
-pub(super) const PATIENCE: Micros = 5 * SECOND;
+pub(super) const TIMEOUT: Micros = 5 * SECOND;

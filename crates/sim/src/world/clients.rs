@@ -1,9 +1,9 @@
 //! Clients: one request at a time each, through any member.
 
-use super::client_state::{Open, Renewing};
+use super::client_state::{InFlight, Renewing};
 use super::{CLUSTER, Event, World};
 use crate::check;
-use crate::load::{self, Ask};
+use crate::load::{self, Request};
 use crate::mutant::Mutant;
 use crate::record::{Answer, Read};
 use member::core::Input;
@@ -12,42 +12,42 @@ use store::{Header, ReadError, Refusal, Reply};
 
 impl World {
     pub(super) fn ask(&mut self, client: usize) {
-        if self.calm || self.clients[client].open.is_some() {
+        if self.quiescing || self.clients[client].open.is_some() {
             return;
         }
-        let anyone = self.chances.load.usize(..self.slots.len());
+        let anyone = self.rngs.load.usize(..self.slots.len());
         let slot = self.clients_at.unwrap_or(anyone);
-        let again = self.now + 1 + self.chances.load.u64(..self.client_rest);
-        let place = &self.slots[slot];
-        if place.clients_cut.strikes(&mut self.ledger, self.now) || place.paused.lasts(self.now) {
-            return self.at(again, Event::Ask(client));
+        let again = self.now + 1 + self.rngs.load.u64(..self.think_time);
+        let machine = &self.slots[slot];
+        if machine.clients_cut.record_effect(&mut self.ledger, self.now) || machine.paused.is_active(self.now) {
+            return self.at(again, Event::Request(client));
         }
         self.record.counts.asked += 1;
         let number = self.record.counts.asked;
         // Use the newest leases, or older ones that may have expired.
-        let older = if self.chances.load.bool() { 0 } else { self.chances.load.usize(..60) };
+        let older = if self.rngs.load.bool() { 0 } else { self.rngs.load.usize(..60) };
         let mut leases: Vec<i64> = self.record.leases.keys().rev().skip(older).take(4).copied().collect();
         if !self.leases.is_empty() {
             leases.clone_from(&self.leases);
         }
         let revision = self.record.counts.answered as i64 / 2;
-        let (steady, id_here) = (self.slots[slot].steady(self.now), self.slots[slot].id);
-        let Some(member) = self.slots[slot].alive.as_mut() else { return self.at(again, Event::Ask(client)) };
+        let (monotonic, member_id) = (self.slots[slot].monotonic(self.now), self.slots[slot].id);
+        let Some(member) = self.slots[slot].alive.as_mut() else { return self.at(again, Event::Request(client)) };
         let view = member.view();
-        if corruption::concerns(view.alarms(), id_here) {
+        if corruption::concerns(view.alarms(), member_id) {
             // The edge rejects requests on a corrupt member.
             self.record.counts.refused_as_corrupt += 1;
-            return self.at(again, Event::Ask(client));
+            return self.at(again, Event::Request(client));
         }
         let revision = view.revision().max(revision.min(1));
-        let asked = load::ask(&mut self.chances.load, &self.mix, number, revision, &leases);
+        let asked = load::ask(&mut self.rngs.load, &self.mix, number, revision, &leases);
         let id = member.ids.next_id();
-        let hasty = self.habits.mutant == Some(Mutant::ReadsWithoutRound);
+        let skips_round = self.tuning.mutant == Some(Mutant::ReadsWithoutRound);
         let known_before = self.record.known;
         let (mut renewal, mut write) = (None, None);
         self.trace.note(self.now, [6, slot as u64, id], || format!("client {client} asks m{slot} {id:x}: {asked:?}"));
         let read = match asked {
-            Ask::Write(request) => {
+            Request::Write(request) => {
                 write = Some(request.clone());
                 if request.lease_revoke.is_some() {
                     self.record.revocations.insert(id);
@@ -55,52 +55,52 @@ impl World {
                 member.propose(id, *request, None);
                 None
             }
-            Ask::Read(request) => {
-                if !request.serializable && !hasty {
+            Request::Read(request) => {
+                if !request.serializable && !skips_round {
                     member.core.step(Input::Read(id));
                 }
                 Some(request)
             }
-            Ask::KeepAlive(lease) => {
+            Request::KeepAlive(lease) => {
                 if !member.leads() {
                     self.record.counts.answered += 1;
-                    return self.at(again, Event::Ask(client));
+                    return self.at(again, Event::Request(client));
                 }
                 // A read round confirms that this member is still the leader.
-                member.prove_that_it_leads(id);
+                member.confirm_leadership(id);
                 let had_ended = self.record.ended.contains(&lease);
-                renewal = Some(Renewing { lease, had_ended, asked: (self.now, steady) });
+                renewal = Some(Renewing { lease, had_ended, asked: (self.now, monotonic) });
                 None
             }
         };
-        let at_once = read.as_ref().is_some_and(|request| request.serializable || hasty);
-        self.clients[client].open = Some(Open { number, id, write, known_before, read, renewal });
+        let at_once = read.as_ref().is_some_and(|request| request.serializable || skips_round);
+        self.clients[client].open = Some(InFlight { number, id, write, known_before, read, renewal });
         self.pending.insert((slot, id), client);
-        self.at(self.now + self.patience, Event::GiveUp(client, number));
+        self.at(self.now + self.client_timeout, Event::Timeout(client, number));
         if at_once {
             self.answered_read(slot, id);
         }
-        self.settle(slot);
+        self.dispatch(slot);
     }
 
-    pub(super) fn give_up(&mut self, client: usize, number: u64) {
+    pub(super) fn time_out(&mut self, client: usize, number: u64) {
         if self.clients[client].open.as_ref().is_none_or(|open| open.number != number) {
             return;
         }
         let open = self.clients[client].open.take();
         self.pending.retain(|_, waiting| *waiting != client);
-        let retries = self.habits.mutant == Some(Mutant::RetriesBlindly) && !self.calm;
+        let retries = self.tuning.mutant == Some(Mutant::RetriesBlindly) && !self.quiescing;
         if let Some(open) = open.filter(|open| open.write.is_some() && retries) {
-            return self.ask_again(client, open);
+            return self.retry(client, open);
         }
-        self.at(self.now + 1, Event::Ask(client));
+        self.at(self.now + 1, Event::Request(client));
     }
 
     /// For a mutant: retries a write under a new id, and attributes the response to the first attempt.
-    fn ask_again(&mut self, client: usize, open: Open) {
-        let slot = self.chances.load.usize(..self.slots.len());
+    fn retry(&mut self, client: usize, open: InFlight) {
+        let slot = self.rngs.load.usize(..self.slots.len());
         let Some(member) = self.slots[slot].alive.as_mut() else {
-            return self.at(self.now + 1, Event::Ask(client));
+            return self.at(self.now + 1, Event::Request(client));
         };
         let id = member.ids.next_id();
         let write = open.write.clone().expect("only writes are retried");
@@ -108,18 +108,18 @@ impl World {
             self.record.revocations.insert(id);
         }
         member.propose(id, *write, None);
-        self.asked_before.insert(id, open.id);
+        self.original_ids.insert(id, open.id);
         self.pending.insert((slot, id), client);
-        self.at(self.now + self.patience, Event::GiveUp(client, open.number));
+        self.at(self.now + self.client_timeout, Event::Timeout(client, open.number));
         self.clients[client].open = Some(open);
-        self.settle(slot);
+        self.dispatch(slot);
     }
 
     pub(super) fn answered_write(&mut self, slot: usize, id: u64, outcome: Result<Reply, Refusal>) {
-        check::ends::decided(&mut self.record.ends, id, outcome.is_ok());
+        check::revocations::decided(&mut self.record.ends, id, outcome.is_ok());
         self.changes.answered(slot, id, outcome.is_ok());
         let Some(open) = self.close(slot, id) else { return };
-        let id = self.asked_before.remove(&id).unwrap_or(id);
+        let id = self.original_ids.remove(&id).unwrap_or(id);
         let index = self.record.index_of.get(&id).copied().unwrap_or_default();
         self.trace.note(self.now, [7, id, index], || format!("m{slot} answers {id:x} at index {index}: {outcome:?}"));
         self.record.known = self.record.known.max(index);
@@ -131,7 +131,7 @@ impl World {
 
     pub(super) fn answered_read(&mut self, slot: usize, id: u64) {
         if let Some(client) = self.pending.get(&(slot, id))
-            && let Some(Open { renewal: Some(renewing), .. }) = self.clients[*client].open
+            && let Some(InFlight { renewal: Some(renewing), .. }) = self.clients[*client].open
         {
             return self.renew(slot, id, renewing.lease);
         }
@@ -165,14 +165,14 @@ impl World {
         if let Some(member) = self.slots[slot].alive.as_mut()
             && member.leases.reject(id)
         {
-            check::ends::not_proposed(&mut self.record.ends, id);
+            check::revocations::not_proposed(&mut self.record.ends, id);
             return;
         }
         // The request fails, and the client continues with its next one.
         if let Some(client) = self.pending.remove(&(slot, id)) {
             self.clients[client].open = None;
-            let again = self.now + 1 + self.chances.load.u64(..self.client_rest);
-            self.at(again, Event::Ask(client));
+            let again = self.now + 1 + self.rngs.load.u64(..self.think_time);
+            self.at(again, Event::Request(client));
         }
     }
 
@@ -184,7 +184,7 @@ impl World {
         if let (Some(write), Some(member)) = (write, self.slots[slot].alive.as_mut()) {
             self.trace.note(self.now, [16, slot as u64, id], || format!("m{slot} proposes {id:x} again"));
             member.propose(id, *write, None);
-            self.settle(slot);
+            self.dispatch(slot);
         }
     }
 
@@ -195,11 +195,11 @@ impl World {
     }
 
     /// Completes a request and schedules the client's next one.
-    pub(super) fn close(&mut self, slot: usize, id: u64) -> Option<Open> {
+    pub(super) fn close(&mut self, slot: usize, id: u64) -> Option<InFlight> {
         let client = self.pending.get(&(slot, id)).copied()?;
-        let place = &self.slots[slot];
-        if place.clients_cut.strikes(&mut self.ledger, self.now)
-            | place.answers_lost.strikes(&mut self.ledger, self.now)
+        let machine = &self.slots[slot];
+        if machine.clients_cut.record_effect(&mut self.ledger, self.now)
+            | machine.answers_lost.record_effect(&mut self.ledger, self.now)
         {
             // The response is lost, and the client will time out. The member must not retry the write.
             if let Some(open) = &mut self.clients[client].open {
@@ -210,8 +210,8 @@ impl World {
         self.pending.remove(&(slot, id));
         let open = self.clients[client].open.take()?;
         self.record.counts.answered += 1;
-        let again = self.now + 1 + self.chances.load.u64(..self.client_rest);
-        self.at(again, Event::Ask(client));
+        let again = self.now + 1 + self.rngs.load.u64(..self.think_time);
+        self.at(again, Event::Request(client));
         Some(open)
     }
 }

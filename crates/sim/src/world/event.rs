@@ -1,6 +1,6 @@
 //! The events that drive a simulation.
 
-use crate::ledger::TroubleId;
+use crate::ledger::FaultId;
 use crate::member::Image;
 use raft::Message;
 use std::rc::Rc;
@@ -16,11 +16,11 @@ pub(super) enum Event {
     /// The sender learns the number of the snapshot that a peer has stored, or `None` if the transfer failed.
     SnapshotSent(usize, u32, u64, Option<u64>),
     Restart(usize),
-    Ask(usize),
-    GiveUp(usize, u64),
+    Request(usize),
+    Timeout(usize, u64),
     Connect(usize),
     /// A client requests progress or recreates a watch.
-    Look(usize),
+    PollWatches(usize),
     /// A stream has read a response of this many bytes.
     Credit(usize, u32, u64, usize),
     Fault,
@@ -31,14 +31,14 @@ pub(super) enum Event {
     /// A member compares its hash chain with those of its peers.
     Compare(usize, u32),
     /// A link goes down or up, with this many changes left.
-    Flap(usize, usize, u32, TroubleId),
+    Flap(usize, usize, u32, FaultId),
     /// A full disk has free space again.
-    Room(usize, u32),
+    SpaceFreed(usize, u32),
 }
 
 impl Event {
     /// Returns the slot whose process handles this event.
-    pub fn concerns(&self) -> Option<usize> {
+    pub fn slot(&self) -> Option<usize> {
         match self {
             Event::Tick(slot, _)
             | Event::Log(slot, _)
@@ -49,15 +49,15 @@ impl Event {
             | Event::Compare(slot, _)
             | Event::Credit(slot, ..) => Some(*slot),
             Event::Restart(_)
-            | Event::Ask(_)
-            | Event::GiveUp(..)
+            | Event::Request(_)
+            | Event::Timeout(..)
             | Event::Connect(_)
-            | Event::Look(_)
+            | Event::PollWatches(_)
             | Event::Fault
             | Event::FaultOf(_)
             | Event::Operate
             | Event::Flap(..)
-            | Event::Room(..) => None,
+            | Event::SpaceFreed(..) => None,
         }
     }
 }

@@ -3,7 +3,7 @@
 //! proposed to the leader, as a person with `etcdctl` would.
 
 use super::{Event, World};
-use crate::ledger::TroubleId;
+use crate::ledger::FaultId;
 use crate::mutant::Mutant;
 use crate::time::{Micros, SECOND};
 use disk::{SimDisk, SimFaults};
@@ -14,14 +14,14 @@ use proto::raftpb::{ConfChange, ConfChangeType};
 use store::AlarmKind;
 
 /// The interval at which the operator checks the membership.
-const LOOK: Micros = SECOND / 2;
+const POLL_INTERVAL: Micros = SECOND / 2;
 
 /// Entries that a learner may be behind when it is promoted.
 const CAUGHT_UP: u64 = 20;
 
 impl World {
     pub(super) fn operate(&mut self) {
-        self.at(self.now + LOOK, Event::Operate);
+        self.at(self.now + POLL_INTERVAL, Event::Operate);
         let Some(leader) = self.leader() else { return };
         let Some((kind, id, promote)) = self.next_change(leader) else { return };
         let member = self.slots[leader].alive.as_mut().expect("the leader is running");
@@ -37,7 +37,7 @@ impl World {
         let data = change.encode_to_vec().into();
         member.core.step(Input::ProposeChange(request, raft::EntryKind::ConfChange, data));
         self.trace.note(self.now, [11, leader as u64, id], || format!("the operator asks m{leader}: {change:?}"));
-        self.settle(leader);
+        self.dispatch(leader);
     }
 
     /// Returns the next change that the leader's roster needs.
@@ -51,15 +51,15 @@ impl World {
         }
         let status = member.core.raft_status();
         let ready = |id: u64| status.peers.get(&id).is_some_and(|peer| peer.matched + CAUGHT_UP >= status.commit);
-        let learns = |slot: &&super::Slot| roster.get(slot.id).is_some_and(|known| known.is_learner);
-        if let Some(promoted) = self.slots.iter().filter(learns).find(|slot| !slot.learner) {
-            let due = ready(promoted.id) || self.calm;
+        let is_learner = |slot: &&super::Slot| roster.get(slot.id).is_some_and(|known| known.is_learner);
+        if let Some(promoted) = self.slots.iter().filter(is_learner).find(|slot| !slot.learner) {
+            let due = ready(promoted.id) || self.quiescing;
             return due.then_some((ConfChangeType::ConfChangeAddNode, promoted.id, true));
         }
         let new = self.slots.iter().find(|slot| roster.get(slot.id).is_none())?;
         // A cluster has at most one learner. If it has a permanent one, other members join as voters.
-        let room = self.slots.iter().filter(learns).count() == 0;
-        let kind = match room {
+        let has_no_learner = self.slots.iter().filter(is_learner).count() == 0;
+        let kind = match has_no_learner {
             true => ConfChangeType::ConfChangeAddLearnerNode,
             false => ConfChangeType::ConfChangeAddNode,
         };
@@ -72,36 +72,36 @@ impl World {
         if self.beyond {
             return self.slots[slot].alive.is_some();
         }
-        let whole = self.slots.iter().all(|place| place.rotten.is_none());
+        let intact = self.slots.iter().all(|machine| machine.corrupted_by.is_none());
         let settled = self.leader().is_some_and(|leader| leader != slot || self.slots.len() > 3)
-            && self.slots.iter().filter_map(|place| place.alive.as_ref()).all(|member| {
+            && self.slots.iter().filter_map(|machine| machine.alive.as_ref()).all(|member| {
                 let view = member.view();
                 let roster = view.roster();
                 roster.members().len() == self.slots.len()
                     && self
                         .slots
                         .iter()
-                        .all(|place| roster.get(place.id).is_some_and(|known| known.is_learner == place.learner))
+                        .all(|machine| roster.get(machine.id).is_some_and(|known| known.is_learner == machine.learner))
             });
-        let voters = self.slots.iter().filter(|place| !place.learner).count();
-        whole && settled && voters >= 3 && self.slots[slot].alive.is_some()
+        let voters = self.slots.iter().filter(|machine| !machine.learner).count();
+        intact && settled && voters >= 3 && self.slots[slot].alive.is_some()
     }
 
     /// Puts a new member with an empty disk into a slot.
     pub(super) fn replace(&mut self, slot: usize) {
-        let id = self.chances.births.u64(1..=u64::MAX);
-        let disk = SimDisk::new(self.chances.births.u64(..), SimFaults::default());
-        let place = &mut self.slots[slot];
-        if self.habits.mutant == Some(Mutant::ComesBackEmpty) {
-            (place.disk, place.joins) = (disk, false);
+        let id = self.rngs.members.u64(1..=u64::MAX);
+        let disk = SimDisk::new(self.rngs.members.u64(..), SimFaults::default());
+        let machine = &mut self.slots[slot];
+        if self.tuning.mutant == Some(Mutant::ComesBackEmpty) {
+            (machine.disk, machine.joins) = (disk, false);
             return;
         }
-        (place.id, place.disk, place.joins) = (id, disk, true);
+        (machine.id, machine.disk, machine.joins) = (id, disk, true);
         self.record.counts.replaced += 1;
     }
 
     /// Raises or clears the NOSPACE alarm of a member.
-    pub(super) fn alarm(&mut self, slot: usize, on: bool, by: TroubleId) {
+    pub(super) fn alarm(&mut self, slot: usize, on: bool, by: FaultId) {
         let member_id = self.slots[slot].id;
         let changes = self.slots[slot].alive.as_ref().is_some_and(|member| {
             member.view().alarms().list(AlarmKind::NO_SPACE).iter().any(|active| active.member == member_id) != on
@@ -114,8 +114,8 @@ impl World {
     }
 
     /// Takes a link down or up, and schedules the next change.
-    pub(super) fn flap(&mut self, from: usize, to: usize, left: u32, by: TroubleId) {
-        if self.calm || left == 0 {
+    pub(super) fn flap(&mut self, from: usize, to: usize, left: u32, by: FaultId) {
+        if self.quiescing || left == 0 {
             self.net.join(from, to);
             return self.net.join(to, from);
         }
@@ -126,18 +126,18 @@ impl World {
             self.net.join(from, to);
             self.net.join(to, from);
         }
-        let wait = self.chances.faults.u64(20_000..600_000);
+        let wait = self.rngs.faults.u64(20_000..600_000);
         self.at(self.now + wait, Event::Flap(from, to, left - 1, by));
     }
 
     /// Resets the connections between two members. Messages in flight are lost.
-    pub(super) fn reset(&mut self, from: usize, to: usize, by: TroubleId) {
+    pub(super) fn reset(&mut self, from: usize, to: usize, by: FaultId) {
         let ids = (self.slots[from].id, self.slots[to].id);
-        let torn = self.habits.mutant == Some(Mutant::TornMessages);
+        let torn = self.tuning.mutant == Some(Mutant::TornMessages);
         let mut lost = 0;
         self.queue.retain(|event| match event {
-            Event::Deliver(place, message, _) => {
-                let breaks = *place == to && message.from == ids.0 || *place == from && message.from == ids.1;
+            Event::Deliver(machine, message, _) => {
+                let breaks = *machine == to && message.from == ids.0 || *machine == from && message.from == ids.1;
                 lost += usize::from(breaks);
                 if torn && breaks && message.entries.len() > 1 {
                     message.entries.remove(0);
@@ -148,12 +148,12 @@ impl World {
             _ => true,
         });
         if lost > 0 {
-            self.ledger.strikes(by, self.now);
+            self.ledger.record_effect(by, self.now);
         }
-        for (place, other) in [(from, ids.1), (to, ids.0)] {
-            if let Some(member) = self.slots[place].alive.as_mut() {
+        for (machine, other) in [(from, ids.1), (to, ids.0)] {
+            if let Some(member) = self.slots[machine].alive.as_mut() {
                 member.core.step(Input::Unreachable(other));
-                self.settle(place);
+                self.dispatch(machine);
             }
         }
     }

@@ -33,10 +33,10 @@ impl Queue {
         self.waiting.pop().map(|next| (next.at, next.event))
     }
 
-    /// Cancels the events for which `stays` returns false.
-    pub fn retain(&mut self, mut stays: impl FnMut(&mut Event) -> bool) {
+    /// Cancels the events for which `keep` returns false.
+    pub fn retain(&mut self, mut keep: impl FnMut(&mut Event) -> bool) {
         let mut waiting = std::mem::take(&mut self.waiting).into_vec();
-        waiting.retain_mut(|next| stays(&mut next.event));
+        waiting.retain_mut(|next| keep(&mut next.event));
         self.waiting = waiting.into();
     }
 }

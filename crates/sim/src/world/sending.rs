@@ -2,7 +2,7 @@
 
 use super::{Event, World};
 use crate::check;
-use crate::check::room::Waiting;
+use crate::check::queues::QueueSizes;
 use crate::member::Image;
 use crate::mutant::Mutant;
 use member::core::Input;
@@ -11,22 +11,22 @@ use std::rc::{Rc, Weak};
 
 impl World {
     pub(super) fn send(&mut self, from: usize, mut message: Message) {
-        check::raft::says(&self.record.raft, self.slots[from].id, &message);
+        check::raft::sends(&self.record.raft, self.slots[from].id, &message);
         self.slots[from].alive.iter_mut().for_each(|member| member.forwards(&message));
         let Some(to) = self.slots.iter().position(|slot| slot.id == message.to) else { return };
-        if message.kind == MessageKind::TimeoutNow && self.habits.mutant == Some(Mutant::KeepsOffice) {
+        if message.kind == MessageKind::TimeoutNow && self.tuning.mutant == Some(Mutant::KeepsOffice) {
             return;
         }
-        if message.kind == MessageKind::Prop && self.habits.mutant == Some(Mutant::OutlivesItsTerm) {
+        if message.kind == MessageKind::Prop && self.tuning.mutant == Some(Mutant::OutlivesItsTerm) {
             message.log_term = 0;
         }
         if message.kind == MessageKind::Heartbeat && !message.context.is_empty() {
             self.newest_heartbeats.insert(from, message.context.clone());
         }
         if message.kind == MessageKind::TimeoutNow {
-            self.transfer.strikes(&mut self.ledger, self.now);
+            self.transfer.record_effect(&mut self.ledger, self.now);
         }
-        let mut arrivals = self.net.arrivals(&mut self.chances.net, &mut self.ledger, self.now, from, to);
+        let mut arrivals = self.net.arrivals(&mut self.rngs.net, &mut self.ledger, self.now, from, to);
         if message.kind == MessageKind::Prop {
             // Streams deliver at most once, and proposals are never resent. A duplicate would be applied twice.
             arrivals.truncate(1);
@@ -49,10 +49,10 @@ impl World {
     /// Creates the snapshot for an outgoing message. At most one is in flight to each peer; a second one is reported to
     /// raft as failed.
     fn make_snapshot(&mut self, from: usize, message: &mut Message) -> Option<Rc<Image>> {
-        let life = self.slots[from].life;
+        let incarnation = self.slots[from].incarnation;
         let member = self.slots[from].alive.as_mut().expect("the sender is running");
-        if member.under_way.get(&message.to).is_some_and(|image| image.strong_count() > 0) {
-            self.at(self.now + 1, Event::SnapshotSent(from, life, message.to, None));
+        if member.snapshots_in_flight.get(&message.to).is_some_and(|image| image.strong_count() > 0) {
+            self.at(self.now + 1, Event::SnapshotSent(from, incarnation, message.to, None));
             return None;
         }
         let (meta, content) = match member.snapshot() {
@@ -64,32 +64,32 @@ impl World {
         };
         self.record.counts.snapshots += 1;
         message.snapshot = Some(raft::Snapshot { meta, data: bytes::Bytes::new() });
-        let mut image = Image { number: self.record.counts.snapshots, sender: (from, life), content };
-        if self.habits.mutant == Some(Mutant::SnapshotOfBefore) {
-            let present = image.content.clone();
-            image.content = self.content_before.replace(present.clone()).unwrap_or(present);
+        let mut image = Image { number: self.record.counts.snapshots, sender: (from, incarnation), content };
+        if self.tuning.mutant == Some(Mutant::SnapshotOfBefore) {
+            let current = image.content.clone();
+            image.content = self.previous_snapshot.replace(current.clone()).unwrap_or(current);
         }
         let image = Rc::new(image);
         self.images.retain(|image| image.strong_count() > 0);
         self.images.push(Rc::downgrade(&image));
-        let size = |image: Rc<Image>| image.content.bytes.len() + image.content.beside.len();
+        let size = |image: Rc<Image>| image.content.bytes.len() + image.content.sidecar.len();
         let snapshot_bytes = self.images.iter().filter_map(Weak::upgrade).map(size).sum();
         let member = self.slots[from].alive.as_mut().expect("the sender is running");
-        member.under_way.insert(message.to, Rc::downgrade(&image));
-        let snapshots = member.under_way.values().filter(|image| image.strong_count() > 0).count();
+        member.snapshots_in_flight.insert(message.to, Rc::downgrade(&image));
+        let snapshots = member.snapshots_in_flight.values().filter(|image| image.strong_count() > 0).count();
         let bounds = member.bounds();
-        let waiting = Waiting { snapshots, snapshot_bytes, ..Waiting::default() };
-        check::room::settled(&mut self.record.most_waiting, &bounds, &waiting);
+        let waiting = QueueSizes { snapshots, snapshot_bytes, ..QueueSizes::default() };
+        check::queues::check(&mut self.record.peak_queues, &bounds, &waiting);
         Some(image)
     }
 
     /// Notifies the sender that a snapshot was stored, or that the transfer failed (`None`).
-    pub(super) fn snapshot_sent(&mut self, slot: usize, life: u32, to: u64, arrived: Option<u64>) {
-        let Some(member) = self.life(slot, life) else { return };
+    pub(super) fn snapshot_sent(&mut self, slot: usize, incarnation: u32, to: u64, arrived: Option<u64>) {
+        let Some(member) = self.running(slot, incarnation) else { return };
         if arrived.is_some_and(|number| !member.has_arrived(to, number)) {
             return; // The snapshot was a duplicate.
         }
         member.core.step(Input::SnapshotSent(to, arrived.is_some()));
-        self.settle(slot);
+        self.dispatch(slot);
     }
 }

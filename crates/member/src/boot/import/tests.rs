@@ -7,7 +7,7 @@ use crate::core::{Bounds, Config};
 use disk::{SimDisk, SimFaults};
 use proto::etcdserverpb as pb;
 
-const WHO: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 /// The applied index of the database.
 const APPLIED: Index = 5;
 /// The commit index of the log.
@@ -39,7 +39,7 @@ fn log(entries: impl IntoIterator<Item = raftpb::Entry>, commit: Index) -> (Vec<
 fn log_around(
     entries: impl IntoIterator<Item = raftpb::Entry>,
     snapshot: Index,
-    behind: impl IntoIterator<Item = raftpb::Entry>,
+    after: impl IntoIterator<Item = raftpb::Entry>,
     commit: Index,
 ) -> (Vec<u8>, usize) {
     let mut crc = 0;
@@ -54,7 +54,7 @@ fn log_around(
         let snapshot = walpb::Snapshot { index: snapshot, term: 1 + snapshot / 4, conf_state: Some(conf_state) };
         bytes.extend(encode(5, snapshot.encode_to_vec(), &mut crc));
     }
-    for entry in behind {
+    for entry in after {
         bytes.extend(encode(2, entry.encode_to_vec(), &mut crc));
     }
     let state = raftpb::HardState { term: 4, vote: 3, commit };
@@ -105,7 +105,7 @@ fn etcd() -> SimDisk {
 
 fn open(disk: &SimDisk) -> Opened<SimDisk> {
     let config = Config {
-        raft: raft::Config::new(WHO.member_id, 3),
+        raft: raft::Config::new(IDENTITY.member_id, 3),
         catch_up_entries: 10,
         read_retry_ticks: 5,
         hold_ticks: 70,
@@ -114,7 +114,7 @@ fn open(disk: &SimDisk) -> Opened<SimDisk> {
         backlog_bytes_max: 1 << 20,
         birth: 1,
     };
-    let opened = boot::open(disk.clone(), WHO, Start::Join, config, settings());
+    let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config, settings());
     opened.unwrap_or_else(|fault| panic!("the imported member opens: {fault}"))
 }
 
@@ -122,7 +122,7 @@ fn open(disk: &SimDisk) -> Opened<SimDisk> {
 fn expect_all(disk: &SimDisk) {
     assert_eq!(find(disk).unwrap(), Found::Nothing);
     let opened = open(disk);
-    assert_eq!((opened.identity, opened.store.applied().0), (WHO, APPLIED));
+    assert_eq!((opened.identity, opened.store.applied().0), (IDENTITY, APPLIED));
     assert_eq!(opened.store.view().revision(), APPLIED as i64);
     assert_eq!(opened.store.view().conf_state().voters, [7]);
     drop(opened);
@@ -136,9 +136,9 @@ fn expect_all(disk: &SimDisk) {
 #[test]
 fn a_member_keeps_its_vote_and_its_entries() {
     let disk = etcd();
-    assert_eq!((find(&disk).unwrap(), identity(&disk).unwrap()), (Found::Member, WHO));
+    assert_eq!((find(&disk).unwrap(), identity(&disk).unwrap()), (Found::Member, IDENTITY));
     let imported = import(&disk, settings()).unwrap();
-    assert_eq!(imported, Some(Imported { identity: WHO, applied: APPLIED, last: LAST, torn: None }));
+    assert_eq!(imported, Some(Imported { identity: IDENTITY, applied: APPLIED, last: LAST, torn: None }));
     expect_all(&disk);
     assert_eq!(disk.list(&format!("{ASIDE}/snap")).unwrap(), ["db"]);
     assert_eq!(disk.list(&format!("{ASIDE}/wal")).unwrap().len(), 1);
@@ -159,7 +159,7 @@ fn a_crash_at_any_moment_loses_nothing() {
         let disk = disk.restart();
         disk.set_faults(SimFaults::default());
         if find(&disk).unwrap() == Found::Member {
-            assert_eq!(identity(&disk).unwrap(), WHO);
+            assert_eq!(identity(&disk).unwrap(), IDENTITY);
             import(&disk, settings()).unwrap_or_else(|fault| panic!("after operation {dies_at}: {fault}"));
         }
         expect_all(&disk);
@@ -253,8 +253,8 @@ fn users_that_only_the_log_has_are_refused_before_anything_is_written() {
 fn an_uninstalled_snapshot_is_imported() {
     let disk = etcd();
     let snapshot = LAST + 3;
-    let behind = (snapshot + 1..=snapshot + 2).map(entry);
-    write(&disk, FILE, &log_around((1..=APPLIED + 1).map(entry), snapshot, behind, snapshot + 1).0);
+    let after = (snapshot + 1..=snapshot + 2).map(entry);
+    write(&disk, FILE, &log_around((1..=APPLIED + 1).map(entry), snapshot, after, snapshot + 1).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
     assert!(fault.contains("member/snap/000000000000000c.snap.db is missing"), "{fault}");
     let fault = entries_behind(&disk, APPLIED).unwrap_err().to_string();

@@ -69,7 +69,7 @@ pub fn read<D: Disk>(
     let mut crc = 0;
     for (number, name) in files.iter().enumerate() {
         let path = format!("{dir}/{name}");
-        let mut file = File { bytes: whole(disk, &path)?, path, offset: 0, is_last: number + 1 == files.len() };
+        let mut file = File { bytes: read_file(disk, &path)?, path, offset: 0, is_last: number + 1 == files.len() };
         while let Some(record) = file.next(&mut crc)? {
             match record {
                 Step::Record(record) => each(record)?,
@@ -82,7 +82,7 @@ pub fn read<D: Disk>(
 }
 
 /// Reads a file into memory. Log files are not much longer than 64 MB.
-fn whole<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
+fn read_file<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
     let fault = |source| Fault::Log { path: path.to_owned(), source };
     let file = disk.open(path, OpenMode::Read).map_err(fault)?;
     let mut bytes = vec![0; file.len().map_err(fault)? as usize];
@@ -139,10 +139,10 @@ impl File {
             let what = "a record does not match its checksum";
             return if self.has_hole(&body) { self.torn(what) } else { Err(self.corrupt(what)) };
         }
-        let said = decode(record).map_err(|what| self.corrupt(what))?;
+        let decoded = decode(record).map_err(|what| self.corrupt(what))?;
         *crc = running;
         self.offset += end;
-        Ok(Some(Step::Record(said)))
+        Ok(Some(Step::Record(decoded)))
     }
 
     /// Treats an invalid record as a torn write in the last file, and as corruption in any other.
@@ -167,23 +167,23 @@ impl File {
 const CHECKSUM: i64 = 4;
 
 fn decode(record: walpb::Record) -> Result<Record, String> {
-    let said = |error: prost::DecodeError| error.to_string();
+    let describe = |error: prost::DecodeError| error.to_string();
     let data = record.data;
     Ok(match record.r#type {
         1 => {
-            let metadata = etcdserverpb::Metadata::decode(data).map_err(said)?;
+            let metadata = etcdserverpb::Metadata::decode(data).map_err(describe)?;
             Record::Identity(Identity { member_id: metadata.node_id, cluster_id: metadata.cluster_id })
         }
         2 => {
-            let raftpb::Entry { r#type, term, index, data } = raftpb::Entry::decode(data).map_err(said)?;
+            let raftpb::Entry { r#type, term, index, data } = raftpb::Entry::decode(data).map_err(describe)?;
             let kind = EntryKind::try_from(r#type).map_err(|error| error.to_string())?;
             Record::Entry(Entry { kind, term, index, data })
         }
         3 => {
-            let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data).map_err(said)?;
+            let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data).map_err(describe)?;
             Record::HardState(HardState { term, vote, commit })
         }
-        5 => Record::Snapshot(walpb::Snapshot::decode(data).map_err(said)?),
+        5 => Record::Snapshot(walpb::Snapshot::decode(data).map_err(describe)?),
         other => return Err(format!("a record of unknown type {other}")),
     })
 }

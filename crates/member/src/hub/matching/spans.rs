@@ -31,7 +31,7 @@ struct Node {
     end: End,
     ids: BTreeSet<WatcherId>,
     /// The furthest end in this subtree.
-    reach: End,
+    max_end: End,
     height: u8,
     left: Tree,
     right: Tree,
@@ -61,15 +61,15 @@ impl Node {
     }
 
     /// The height of the left subtree minus that of the right.
-    fn slant(&self) -> i16 {
+    fn balance(&self) -> i16 {
         i16::from(height(&self.left)) - i16::from(height(&self.right))
     }
 
-    /// Recomputes `height` and `reach` from the children.
-    fn measure(&mut self) {
+    /// Recomputes `height` and `max_end` from the children.
+    fn update(&mut self) {
         self.height = 1 + height(&self.left).max(height(&self.right));
-        let below = self.left.iter().chain(&self.right).map(|node| &node.reach);
-        self.reach = below.fold(&self.end, std::cmp::max).clone();
+        let below = self.left.iter().chain(&self.right).map(|node| &node.max_end);
+        self.max_end = below.fold(&self.end, std::cmp::max).clone();
     }
 }
 
@@ -78,7 +78,7 @@ fn height(tree: &Tree) -> u8 {
 }
 
 fn find(tree: &Tree, key: &[u8], found: &mut impl FnMut(WatcherId)) {
-    let Some(node) = tree.as_ref().filter(|node| node.reach.is_beyond(key)) else { return };
+    let Some(node) = tree.as_ref().filter(|node| node.max_end.is_beyond(key)) else { return };
     find(&node.left, key, found);
     if node.from[..] <= *key {
         if node.end.is_beyond(key) {
@@ -91,8 +91,8 @@ fn find(tree: &Tree, key: &[u8], found: &mut impl FnMut(WatcherId)) {
 fn insert(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
     let Some(node) = tree else {
         let (from, end) = (from.clone(), end.clone());
-        let (reach, ids) = (end.clone(), BTreeSet::from([id]));
-        *tree = Some(Box::new(Node { from, end, ids, reach, height: 1, left: None, right: None }));
+        let (max_end, ids) = (end.clone(), BTreeSet::from([id]));
+        *tree = Some(Box::new(Node { from, end, ids, max_end, height: 1, left: None, right: None }));
         return true;
     };
     let new = match node.order(from, end) {
@@ -100,7 +100,7 @@ fn insert(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
         Ordering::Greater => insert(&mut node.right, id, from, end),
         Ordering::Equal => return node.ids.insert(id),
     };
-    settle(tree);
+    rebalance(tree);
     new
 }
 
@@ -118,7 +118,7 @@ fn remove(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
             gone
         }
     };
-    settle(tree);
+    rebalance(tree);
     gone
 }
 
@@ -138,7 +138,7 @@ fn take_first(tree: &mut Tree) -> Tree {
     let node = tree.as_mut()?;
     if node.left.is_some() {
         let first = take_first(&mut node.left);
-        settle(tree);
+        rebalance(tree);
         return first;
     }
     let right = node.right.take();
@@ -146,50 +146,50 @@ fn take_first(tree: &mut Tree) -> Tree {
 }
 
 /// Rebalances and updates the root after the height of one subtree changed by one.
-fn settle(tree: &mut Tree) {
+fn rebalance(tree: &mut Tree) {
     let Some(node) = tree else { return };
-    match node.slant() {
+    match node.balance() {
         2.. => {
-            if node.left.as_ref().is_some_and(|left| left.slant() < 0) {
-                turn_left(&mut node.left);
+            if node.left.as_ref().is_some_and(|left| left.balance() < 0) {
+                rotate_left(&mut node.left);
             }
-            turn_right(tree);
+            rotate_right(tree);
         }
         ..=-2 => {
-            if node.right.as_ref().is_some_and(|right| right.slant() > 0) {
-                turn_right(&mut node.right);
+            if node.right.as_ref().is_some_and(|right| right.balance() > 0) {
+                rotate_right(&mut node.right);
             }
-            turn_left(tree);
+            rotate_left(tree);
         }
-        _ => node.measure(),
+        _ => node.update(),
     }
 }
 
 /// Makes the left child the root.
-fn turn_right(tree: &mut Tree) {
+fn rotate_right(tree: &mut Tree) {
     let Some(mut node) = tree.take() else { return };
     let Some(mut top) = node.left.take() else {
         *tree = Some(node);
         return;
     };
     node.left = top.right.take();
-    node.measure();
+    node.update();
     top.right = Some(node);
-    top.measure();
+    top.update();
     *tree = Some(top);
 }
 
 /// Makes the right child the root.
-fn turn_left(tree: &mut Tree) {
+fn rotate_left(tree: &mut Tree) {
     let Some(mut node) = tree.take() else { return };
     let Some(mut top) = node.right.take() else {
         *tree = Some(node);
         return;
     };
     node.right = top.left.take();
-    node.measure();
+    node.update();
     top.left = Some(node);
-    top.measure();
+    top.update();
     *tree = Some(top);
 }
 
@@ -199,8 +199,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     /// Short keys of few letters, so that ranges touch, nest and repeat.
-    fn key(chance: &mut fastrand::Rng) -> Bytes {
-        (0..chance.usize(1..4)).map(|_| chance.u8(b'a'..=b'd')).collect()
+    fn key(rng: &mut fastrand::Rng) -> Bytes {
+        (0..rng.usize(1..4)).map(|_| rng.u8(b'a'..=b'd')).collect()
     }
 
     /// Asserts the invariants of the tree and returns its height.
@@ -210,7 +210,7 @@ mod tests {
         assert!(left.abs_diff(right) <= 1, "not balanced");
         assert_eq!(node.height, 1 + left.max(right));
         let below = node.left.iter().chain(&node.right);
-        assert_eq!(&node.reach, below.map(|node| &node.reach).fold(&node.end, std::cmp::max));
+        assert_eq!(&node.max_end, below.map(|node| &node.max_end).fold(&node.end, std::cmp::max));
         assert!(node.left.iter().all(|below| node.order(&below.from, &below.end) == Ordering::Less));
         assert!(node.right.iter().all(|below| node.order(&below.from, &below.end) == Ordering::Greater));
         assert!(!node.ids.is_empty());
@@ -219,22 +219,22 @@ mod tests {
 
     #[test]
     fn finds_the_same_ranges_as_a_linear_search() {
-        let chance = &mut fastrand::Rng::with_seed(7);
+        let rng = &mut fastrand::Rng::with_seed(7);
         for round in 0..60 {
             let mut spans = Spans::default();
             let mut all: BTreeMap<WatcherId, (Bytes, End)> = BTreeMap::new();
             let most = [3, 20, 200][round % 3];
             let mut found_any = 0;
             for step in 0..600 {
-                let known = all.keys().nth(chance.usize(..all.len().max(1))).copied();
-                if let Some(id) = known.filter(|_| chance.usize(..most) < all.len()) {
+                let known = all.keys().nth(rng.usize(..all.len().max(1))).copied();
+                if let Some(id) = known.filter(|_| rng.usize(..most) < all.len()) {
                     let (from, end) = all.remove(&id).unwrap();
                     assert!(spans.remove(id, &from, &end));
                     assert!(!spans.remove(id, &from, &end), "already removed");
                 } else {
-                    let id = (chance.u64(..4), step);
-                    let (from, end) = (key(chance), key(chance));
-                    let end = if chance.u8(..8) == 0 {
+                    let id = (rng.u64(..4), step);
+                    let (from, end) = (key(rng), key(rng));
+                    let end = if rng.u8(..8) == 0 {
                         End::Open
                     } else {
                         End::Before(end.max([&from[..], b"\0"].concat().into()))
@@ -244,7 +244,7 @@ mod tests {
                     all.insert(id, (from, end));
                 }
                 checked(&spans.root);
-                let key = key(chance);
+                let key = key(rng);
                 let mut found = Vec::new();
                 spans.find(&key, |id| found.push(id));
                 found.sort_unstable();

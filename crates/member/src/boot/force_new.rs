@@ -13,10 +13,14 @@ use raft::{Append, AppendMark, Entry, EntryKind};
 use store::{Store, roster};
 
 /// The number of entries that Store applies in one batch.
-const APPLIED_AT_ONCE: usize = 1_000;
+const APPLY_BATCH: usize = 1_000;
 
 /// Makes this member the only one. Does nothing if it is.
-pub(super) fn make<D: Disk>(log: &mut Log<D>, store: &mut Store<D>, recovered: &mut Recovered) -> Result<(), Fault> {
+pub(super) fn make_sole_member<D: Disk>(
+    log: &mut Log<D>,
+    store: &mut Store<D>,
+    recovered: &mut Recovered,
+) -> Result<(), Fault> {
     let me = recovered.identity.member_id;
     apply(store, &recovered.entries)?;
     let (mut last, _) = store.applied();
@@ -45,8 +49,8 @@ fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> 
     let (applied, _) = store.applied();
     let new: Vec<store::Entry> =
         entries.iter().filter(|entry| entry.index > applied).cloned().map(core::entry::store_entry).collect();
-    for some in new.chunks(APPLIED_AT_ONCE) {
-        store.apply(some, &|_| false)?;
+    for batch in new.chunks(APPLY_BATCH) {
+        store.apply(batch, &|_| false)?;
     }
     Ok(())
 }

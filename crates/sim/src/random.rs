@@ -4,7 +4,7 @@ use fastrand::Rng;
 
 /// One stream for each subsystem, all from one seed.
 #[derive(Debug)]
-pub struct Chances {
+pub struct Rngs {
     /// Delays and losses.
     pub net: Rng,
     /// Disk latencies.
@@ -14,14 +14,14 @@ pub struct Chances {
     /// Faults and their times.
     pub faults: Rng,
     /// Seeds of members and their disks.
-    pub births: Rng,
+    pub members: Rng,
 }
 
-impl Chances {
+impl Rngs {
     /// The streams of a seed.
-    pub fn new(seed: u64) -> Chances {
+    pub fn new(seed: u64) -> Rngs {
         let stream = |number: u64| Rng::with_seed(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ (number << 56));
-        Chances { net: stream(1), disk: stream(2), load: stream(3), faults: stream(4), births: stream(5) }
+        Rngs { net: stream(1), disk: stream(2), load: stream(3), faults: stream(4), members: stream(5) }
     }
 }
 

@@ -36,8 +36,8 @@ pub(super) struct Watch {
     no_put: bool,
     no_delete: bool,
     fragment: bool,
-    notices: bool,
-    begins: Begins,
+    progress_notify: bool,
+    begins: StartAt,
     /// The id that the client chooses, or 0.
     chosen: i64,
     state: State,
@@ -53,7 +53,7 @@ pub(super) struct Watch {
 
 /// The start revision of a new watch.
 #[derive(Clone, Copy, Debug)]
-enum Begins {
+enum StartAt {
     /// This many revisions in the past.
     Before(i64),
     /// The next revision.
@@ -62,9 +62,9 @@ enum Begins {
     After(i64),
 }
 
-impl Default for Begins {
-    fn default() -> Begins {
-        Begins::Before(0)
+impl Default for StartAt {
+    fn default() -> StartAt {
+        StartAt::Before(0)
     }
 }
 
@@ -76,14 +76,14 @@ enum State {
     /// The create request is sent.
     Asked,
     /// The watch is active under this id.
-    Lives(i64),
+    Active(i64),
     /// The client has sent a cancel request, on its own or after a compaction.
     Ending(i64),
 }
 
 /// What a client does because of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Then {
+pub(super) enum Reaction {
     Nothing,
     /// Cancel a compacted watch to free its id.
     Cancel(i64),
@@ -106,8 +106,8 @@ pub(super) fn draw_more(rng: &mut Rng, count: usize, mut record: usize) -> Vec<W
             let mut watches: Vec<Watch> = (record..record + count).map(|record| Watch::draw(rng, record)).collect();
             record += count;
             // A stream with a watch from a future revision gets no progress responses, so use periodic notifications.
-            if watches.iter().any(|watch| matches!(watch.begins, Begins::After(_))) {
-                watches.iter_mut().for_each(|watch| watch.notices = true);
+            if watches.iter().any(|watch| matches!(watch.begins, StartAt::After(_))) {
+                watches.iter_mut().for_each(|watch| watch.progress_notify = true);
             }
             Watcher { slow, watches, ..Watcher::default() }
         })
@@ -120,9 +120,9 @@ impl Watch {
         // An empty range is refused at once; watch one key instead.
         let range_end = if range_end != "\0" && range_end <= key { Bytes::new() } else { range_end };
         let begins = match rng.u8(..6) {
-            0 => Begins::Now,
-            1 => Begins::After(rng.i64(1..80)),
-            _ => Begins::Before(rng.i64(0..40)),
+            0 => StartAt::Now,
+            1 => StartAt::After(rng.i64(1..80)),
+            _ => StartAt::Before(rng.i64(0..40)),
         };
         // Avoid the small ids that the server assigns.
         let chosen = if rng.u8(..3) == 0 { 1_000 + record as i64 } else { 0 };
@@ -134,7 +134,7 @@ impl Watch {
             no_put: filter == 0,
             no_delete: filter == 1,
             fragment: rng.u8(..4) > 0,
-            notices: rng.bool(),
+            progress_notify: rng.bool(),
             begins,
             chosen,
             record,
@@ -162,7 +162,7 @@ impl Watcher {
     }
 
     /// Makes all watches cover all keys, without filters.
-    pub fn sees_all(&mut self) {
+    pub fn cover_all_keys(&mut self) {
         for watch in &mut self.watches {
             (watch.key, watch.range_end) = (Bytes::from_static(b"\0"), Bytes::from_static(b"\0"));
             (watch.no_put, watch.no_delete) = (false, false);
@@ -181,25 +181,25 @@ impl Watcher {
         (self.at, self.unread) = (Some((slot, stream)), 0);
     }
 
-    /// Returns the create request for a watch. `present` is the member's published revision.
-    pub fn create(&mut self, number: usize, present: i64) -> WatchCreateRequest {
+    /// Returns the create request for a watch. `current_view` is the member's published revision.
+    pub fn create(&mut self, number: usize, current: i64) -> WatchCreateRequest {
         let watch = &mut self.watches[number];
         watch.parts.clear();
         if watch.next == 0 {
             watch.next = match watch.begins {
-                Begins::Before(revisions) => (present - revisions).max(1),
-                Begins::Now => 0,
-                Begins::After(revisions) => present + revisions,
+                StartAt::Before(revisions) => (current - revisions).max(1),
+                StartAt::Now => 0,
+                StartAt::After(revisions) => current + revisions,
             };
         }
         watch.state = State::Asked;
-        self.creating.push_back((number, present));
+        self.creating.push_back((number, current));
         let filters = [(watch.no_put, FilterType::Noput), (watch.no_delete, FilterType::Nodelete)];
         WatchCreateRequest {
             key: watch.key.clone(),
             range_end: watch.range_end.clone(),
             start_revision: watch.next,
-            progress_notify: watch.notices,
+            progress_notify: watch.progress_notify,
             filters: filters.into_iter().filter(|(leaves_out, _)| *leaves_out).map(|(_, kind)| kind.into()).collect(),
             prev_kv: watch.previous,
             watch_id: watch.chosen,
@@ -209,7 +209,7 @@ impl Watcher {
 
     /// Starts cancelling a watch, which is recreated after the response. Returns its id if it is active.
     pub fn cancel(&mut self, number: usize) -> Option<i64> {
-        let State::Lives(id) = self.watches[number].state else { return None };
+        let State::Active(id) = self.watches[number].state else { return None };
         self.watches[number].state = State::Ending(id);
         Some(id)
     }
@@ -218,21 +218,21 @@ impl Watcher {
     ///
     /// # Panics
     /// If the response is invalid on its own. Its contents are compared with the log later.
-    pub fn told(&mut self, record: &mut Record, response: Response) -> Then {
-        record.spoken_of = record.spoken_of.max(response.revision);
+    pub fn receive(&mut self, record: &mut Record, response: Response) -> Reaction {
+        record.max_watch_revision = record.max_watch_revision.max(response.revision);
         if response.compact_revision > 0 {
             record.cancelled_for.insert(response.compact_revision);
         }
         if response.created {
             self.created(record, &response);
-            return Then::Nothing;
+            return Reaction::Nothing;
         }
         if response.watch_id == -1 {
-            self.told_progress(record, &response);
-            return Then::Nothing;
+            self.on_progress(record, &response);
+            return Reaction::Nothing;
         }
         let known = |watch: &Watch| match watch.state {
-            State::Lives(id) | State::Ending(id) => id == response.watch_id,
+            State::Active(id) | State::Ending(id) => id == response.watch_id,
             State::Gone | State::Asked => false,
         };
         let Some(number) = self.watches.iter().position(known) else { panic!("unknown watch: {response:?}") };
@@ -243,9 +243,9 @@ impl Watcher {
         assert!(watch.fragment || !response.fragment, "fragments come only if asked for");
         let run = record.watches[watch.record].runs.last_mut().expect("an active watch has a run");
         if response.events.is_empty() {
-            assert!(watch.notices, "progress notifications are sent only on request: {response:?}");
-            watch.has_come_to(run, response.revision);
-            return Then::Nothing;
+            assert!(watch.progress_notify, "progress notifications are sent only on request: {response:?}");
+            watch.advance_to(run, response.revision);
+            return Reaction::Nothing;
         }
         for event in response.events {
             let revision = KeyValue::decode(event.kv.clone()).expect("events carry key-values").mod_revision;
@@ -254,37 +254,37 @@ impl Watcher {
                 "revision {revision} is duplicated or out of order: expected {} or later",
                 watch.next
             );
-            let told = Told { delete: event.kind == EventKind::Delete, kv: event.kv, previous: event.previous };
-            watch.parts.push((revision, told));
+            let event = Told { delete: event.kind == EventKind::Delete, kv: event.kv, previous: event.previous };
+            watch.parts.push((revision, event));
         }
         let last = watch.parts.last().expect("a response with events").0;
         assert!(response.revision >= last, "events of revision {last} in a response of {}", response.revision);
         if response.fragment {
-            return Then::Nothing;
+            return Reaction::Nothing;
         }
         record.counts.events += watch.parts.len() as u64;
         run.events.append(&mut watch.parts);
         run.upto = run.upto.max(last);
         watch.next = last + 1;
-        Then::Nothing
+        Reaction::Nothing
     }
 
     /// Handles the response to a create request.
     fn created(&mut self, record: &mut Record, response: &Response) {
-        let (number, shown) = self.creating.pop_front().expect("a create request is pending");
+        let (number, published) = self.creating.pop_front().expect("a create request is pending");
         assert!(!response.canceled, "a valid watch is not refused: {response:?}");
         assert!(response.events.is_empty(), "no events in the response to a create request");
         assert!(
-            response.revision >= shown,
-            "a watch was created at {}, and {shown} was published before",
+            response.revision >= published,
+            "a watch was created at {}, and {published} was published before",
             response.revision
         );
         let taken =
-            |watch: &Watch| matches!(watch.state, State::Lives(id) | State::Ending(id) if id == response.watch_id);
+            |watch: &Watch| matches!(watch.state, State::Active(id) | State::Ending(id) if id == response.watch_id);
         assert!(!self.watches.iter().any(taken), "watch {} is there already", response.watch_id);
         let watch = &mut self.watches[number];
         assert!(watch.chosen == 0 || watch.chosen == response.watch_id, "the id is the one that was chosen");
-        (watch.state, watch.has_begun) = (State::Lives(response.watch_id), true);
+        (watch.state, watch.has_begun) = (State::Active(response.watch_id), true);
         if watch.next == 0 {
             // A watch from "now" starts after the revision of the response.
             watch.next = response.revision + 1;
@@ -299,12 +299,12 @@ impl Watcher {
     }
 
     /// Handles a progress response, which covers all watches of the stream.
-    fn told_progress(&mut self, record: &mut Record, response: &Response) {
+    fn on_progress(&mut self, record: &mut Record, response: &Response) {
         assert!(!response.canceled && response.events.is_empty(), "{response:?}");
         for watch in &mut self.watches {
-            if let State::Lives(_) = watch.state {
+            if let State::Active(_) = watch.state {
                 let run = record.watches[watch.record].runs.last_mut().expect("an active watch has a run");
-                watch.has_come_to(run, response.revision);
+                watch.advance_to(run, response.revision);
                 record.counts.progress += 1;
             }
         }
@@ -313,17 +313,17 @@ impl Watcher {
 
 impl Watch {
     /// Records that all matching events up to `revision` were received.
-    fn has_come_to(&mut self, run: &mut Run, revision: i64) {
+    fn advance_to(&mut self, run: &mut Run, revision: i64) {
         assert!(self.parts.is_empty(), "progress came between two parts of one response");
         assert!(revision >= run.upto, "progress goes back from {} to {revision}", run.upto);
         run.upto = run.upto.max(revision);
         self.next = self.next.max(revision + 1);
     }
 
-    fn canceled(&mut self, number: usize, response: &Response) -> Then {
+    fn canceled(&mut self, number: usize, response: &Response) -> Reaction {
         assert!(response.events.is_empty() && response.cancel_reason.is_empty(), "{response:?}");
         match self.state {
-            State::Lives(id) => {
+            State::Active(id) => {
                 assert!(response.compact_revision > 0, "only a compaction ends a valid watch: {response:?}");
                 assert!(
                     response.compact_revision > self.next,
@@ -333,16 +333,16 @@ impl Watch {
                 );
                 self.next = response.compact_revision;
                 self.state = State::Ending(id);
-                Then::Cancel(id)
+                Reaction::Cancel(id)
             }
             // The client's cancel request raced with a compaction.
             State::Ending(_) if response.compact_revision > 0 => {
                 self.next = self.next.max(response.compact_revision);
-                Then::Nothing
+                Reaction::Nothing
             }
             _ => {
                 self.state = State::Gone;
-                Then::Create(number)
+                Reaction::Create(number)
             }
         }
     }

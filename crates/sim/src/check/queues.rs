@@ -6,7 +6,7 @@ use member::{boot, limits};
 
 /// The sizes of a member's queues and of its data in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Waiting {
+pub struct QueueSizes {
     /// Entries for Store.
     pub entries: usize,
     /// Their size in bytes.
@@ -42,17 +42,17 @@ pub struct Bounds {
     pub in_flight_bytes: usize,
 }
 
-impl Waiting {
+impl QueueSizes {
     /// Raises each field to the maximum of both values.
-    pub fn widen(&mut self, other: &Waiting) {
-        let Waiting { entries, entry_bytes, appends, append_bytes, held, held_bytes, .. } = other;
+    pub fn merge_max(&mut self, other: &QueueSizes) {
+        let QueueSizes { entries, entry_bytes, appends, append_bytes, held, held_bytes, .. } = other;
         self.entries = self.entries.max(*entries);
         self.entry_bytes = self.entry_bytes.max(*entry_bytes);
         self.appends = self.appends.max(*appends);
         self.append_bytes = self.append_bytes.max(*append_bytes);
         self.held = self.held.max(*held);
         self.held_bytes = self.held_bytes.max(*held_bytes);
-        let Waiting { tail_bytes, in_flight_bytes, watch_bytes, snapshots, snapshot_bytes, .. } = other;
+        let QueueSizes { tail_bytes, in_flight_bytes, watch_bytes, snapshots, snapshot_bytes, .. } = other;
         self.tail_bytes = self.tail_bytes.max(*tail_bytes);
         self.in_flight_bytes = self.in_flight_bytes.max(*in_flight_bytes);
         self.watch_bytes = self.watch_bytes.max(*watch_bytes);
@@ -65,7 +65,7 @@ impl Waiting {
 const ENTRIES_MAX: usize = limits::APPLY_BACKLOG_MAX as usize + limits::PROPOSALS_MAX;
 
 /// The size of the largest simulated request, with a margin.
-const ONE_BYTES_MAX: usize = 256 << 10;
+const REQUEST_BYTES_MAX: usize = 256 << 10;
 
 /// A member sends each of the six others one snapshot at a time.
 const SNAPSHOTS_MAX: usize = 6;
@@ -75,39 +75,39 @@ const SNAPSHOTS_MAX: usize = 6;
 const SNAPSHOT_BYTES_MAX: usize = 64 << 20;
 
 /// A stream just below its limit can still receive one slice of history, or one revision.
-const WATCH_BYTES_MAX: usize = limits::WATCH_BYTES_MAX + limits::WATCH_CATCH_UP_BYTES + ONE_BYTES_MAX;
+const WATCH_BYTES_MAX: usize = limits::WATCH_BYTES_MAX + limits::WATCH_CATCH_UP_BYTES + REQUEST_BYTES_MAX;
 
 /// Checks the queue sizes of a member and updates `peak`.
 ///
 /// # Panics
 /// If a queue exceeds its limit.
-pub fn settled(peak: &mut Waiting, bounds: &Bounds, waiting: &Waiting) {
+pub fn check(peak: &mut QueueSizes, bounds: &Bounds, waiting: &QueueSizes) {
     let Bounds { backlog_bytes, uncommitted_bytes, in_flight_bytes } = *bounds;
     assert!(waiting.entries <= ENTRIES_MAX, "{} entries wait for Store", waiting.entries);
     assert!(waiting.held <= limits::HELD_PROPOSALS_MAX, "{} proposals are held", waiting.held);
     assert!(waiting.snapshots <= SNAPSHOTS_MAX, "{} snapshots of one member are in flight", waiting.snapshots);
     // Entries that were in the log before Store fell behind are still committed.
-    let entry_bytes_max = backlog_bytes + uncommitted_bytes + in_flight_bytes + ONE_BYTES_MAX;
+    let entry_bytes_max = backlog_bytes + uncommitted_bytes + in_flight_bytes + REQUEST_BYTES_MAX;
     let bounds = [
         (waiting.entry_bytes, entry_bytes_max, "bytes wait for Store"),
         (waiting.snapshot_bytes, SNAPSHOT_BYTES_MAX, "bytes of snapshots are in flight"),
-        (waiting.append_bytes, uncommitted_bytes + ONE_BYTES_MAX, "bytes wait for the log"),
-        (waiting.held_bytes, limits::HELD_PROPOSAL_BYTES_MAX + ONE_BYTES_MAX, "bytes of proposals are held"),
+        (waiting.append_bytes, uncommitted_bytes + REQUEST_BYTES_MAX, "bytes wait for the log"),
+        (waiting.held_bytes, limits::HELD_PROPOSAL_BYTES_MAX + REQUEST_BYTES_MAX, "bytes of proposals are held"),
         (waiting.tail_bytes, limits::TAIL_BYTES_MAX as usize + entry_bytes_max, "bytes of entries are kept"),
-        (waiting.in_flight_bytes, in_flight_bytes + ONE_BYTES_MAX, "bytes are in flight to one member"),
+        (waiting.in_flight_bytes, in_flight_bytes + REQUEST_BYTES_MAX, "bytes are in flight to one member"),
         (waiting.watch_bytes, WATCH_BYTES_MAX, "bytes are in flight to one watch stream"),
     ];
     for (bytes, most, what) in bounds {
         assert!(bytes <= most, "{bytes} {what}, {most} are allowed");
     }
-    peak.widen(waiting);
+    peak.merge_max(waiting);
 }
 
 /// Checks that a member of a quiescent cluster has installed or discarded every received snapshot.
 ///
 /// # Panics
 /// If a snapshot file remains.
-pub fn at_rest(member: usize, disk: &SimDisk) {
+pub fn quiesced(member: usize, disk: &SimDisk) {
     // The directory is missing if no snapshot was received.
     let left = disk.list(boot::dirs::SNAPSHOTS).unwrap_or_default();
     assert!(left.is_empty(), "member {member} leaks snapshot files: {left:?}");

@@ -9,30 +9,30 @@ use std::collections::BTreeMap;
 use store::AlarmKind;
 
 /// The interval between a member's comparisons.
-const EVERY: Micros = limits::CHAIN_CHECK_INTERVAL_MS * 1_000;
+const INTERVAL: Micros = limits::CHAIN_CHECK_INTERVAL_MS * 1_000;
 
 impl World {
-    pub(super) fn compare(&mut self, slot: usize, life: u32) {
-        if self.life(slot, life).is_none() {
+    pub(super) fn compare(&mut self, slot: usize, incarnation: u32) {
+        if self.running(slot, incarnation).is_none() {
             return;
         }
         let mut reports = BTreeMap::new();
-        for (other, place) in self.slots.iter().enumerate() {
+        for (other, machine) in self.slots.iter().enumerate() {
             let reached = other != slot && !self.net.is_cut(slot, other) && !self.net.is_cut(other, slot);
-            if let Some(neighbour) = &place.alive
+            if let Some(neighbour) = &machine.alive
                 && reached
-                && !place.paused.lasts(self.now)
+                && !machine.paused.is_active(self.now)
             {
-                reports.insert(place.id, neighbour.view().chain());
+                reports.insert(machine.id, neighbour.view().chain());
             }
         }
-        if let Some(member) = self.life(slot, life) {
+        if let Some(member) = self.running(slot, incarnation) {
             member.chains.compare(&member.view(), member.core.status().leader, reports);
         }
-        self.at(self.now + EVERY, Event::Compare(slot, life));
+        self.at(self.now + INTERVAL, Event::Compare(slot, incarnation));
         // Without a mutant no member diverges, and a false alarm would stop the whole cluster.
-        let may_differ = self.habits.mutant.is_some() || self.chains_unwatched;
-        while let Some(member) = self.life(slot, life)
+        let may_differ = self.tuning.mutant.is_some() || self.chain_checker_off;
+        while let Some(member) = self.running(slot, incarnation)
             && let Some(effect) = member.chains.next_effect(member.view().alarms())
         {
             assert!(may_differ, "m{slot} wrongly reports a hash chain mismatch: {effect:?}");
@@ -45,7 +45,7 @@ impl World {
     }
 
     /// Raises or clears the CORRUPT alarm for member 0.
-    pub fn alarm_of_nobody(&mut self, slot: usize, on: bool) {
+    pub fn set_unknown_member_alarm(&mut self, slot: usize, on: bool) {
         let alarm = AlarmRequest { action: if on { 1 } else { 2 }, member_id: 0, alarm: AlarmKind::CORRUPT.0 };
         self.propose(slot, InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() });
     }
@@ -53,16 +53,16 @@ impl World {
     /// Makes a member corrupt the next value that it applies. Disables the chain checker, so that the members must
     /// detect this.
     pub fn corrupt_next(&mut self, slot: usize) {
-        self.chains_unwatched = true;
+        self.chain_checker_off = true;
         if let Some(member) = self.slots[slot].alive.as_mut() {
-            member.spoils_next = true;
+            member.corrupts_next = true;
         }
     }
 
     /// Returns the slots in a member's CORRUPT alarms. `None` stands for member 0.
     pub fn named_corrupt(&self, slot: usize) -> Vec<Option<usize>> {
         let Some(member) = &self.slots[slot].alive else { return Vec::new() };
-        let place = |id: u64| self.slots.iter().position(|slot| slot.id == id);
-        member.view().alarms().list(AlarmKind::CORRUPT).iter().map(|alarm| place(alarm.member)).collect()
+        let slot_of = |id: u64| self.slots.iter().position(|slot| slot.id == id);
+        member.view().alarms().list(AlarmKind::CORRUPT).iter().map(|alarm| slot_of(alarm.member)).collect()
     }
 }

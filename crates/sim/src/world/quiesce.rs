@@ -5,14 +5,14 @@ use super::slot::Slot;
 use super::{Outcome, World};
 use crate::check;
 use crate::faults::PARTITIONS;
-use crate::ledger::Lasting;
-use crate::net::{Net, Weather};
+use crate::ledger::Condition;
+use crate::net::{Net, NetProfile};
 use crate::time::{Micros, SECOND};
 use disk::SimDisk;
 use std::collections::BTreeSet;
 
 /// The cluster must quiesce within this time after the last fault.
-const REST: Micros = 90 * SECOND;
+const QUIESCE_TIMEOUT: Micros = 90 * SECOND;
 
 impl World {
     /// Ends the faults, waits until the cluster is quiescent, and runs all checkers.
@@ -20,19 +20,19 @@ impl World {
     /// # Panics
     /// If a guarantee is violated.
     pub fn finish(self) -> Outcome {
-        self.finish_noting(|| {})
+        self.finish_with(|| {})
     }
 
-    /// Like [`World::finish`], and calls `at_rest` between quiescing and checking.
+    /// Like [`World::finish`], and calls `quiesced` between quiescing and checking.
     ///
     /// # Panics
     /// If a guarantee is violated.
-    pub fn finish_noting(mut self, at_rest: impl FnOnce()) -> Outcome {
-        self.rest();
-        at_rest();
+    pub fn finish_with(mut self, quiesced: impl FnOnce()) -> Outcome {
+        self.quiesce();
+        quiesced();
         check::all(&self.record, self.views());
-        for (slot, place) in self.slots.iter().enumerate() {
-            check::room::at_rest(slot, &place.disk);
+        for (slot, machine) in self.slots.iter().enumerate() {
+            check::queues::quiesced(slot, &machine.disk);
         }
         self.outcome()
     }
@@ -40,53 +40,53 @@ impl World {
     pub(super) fn outcome(mut self) -> Outcome {
         for (request, asked, by) in std::mem::take(&mut self.alarms_asked) {
             if self.record.index_of.contains_key(&request) {
-                self.ledger.strikes(by, asked);
+                self.ledger.record_effect(by, asked);
             }
         }
         if let Some((&index, link)) = self.record.links.last_key_value() {
-            let said = [12, index, link.keys ^ link.rest.rotate_left(32)];
-            self.trace.note(self.now, said, || format!("the hash chain is {link:?} after index {index}"));
+            let numbers = [12, index, link.keys ^ link.rest.rotate_left(32)];
+            self.trace.note(self.now, numbers, || format!("the hash chain is {link:?} after index {index}"));
         }
         let kinds = self.ledger.kinds();
-        self.record.counts.faults = kinds.all_struck();
-        self.record.counts.partitions = PARTITIONS.iter().map(|&kind| u64::from(kinds.struck[kind])).sum();
+        self.record.counts.faults = kinds.total_effective();
+        self.record.counts.partitions = PARTITIONS.iter().map(|&kind| u64::from(kinds.effective[kind])).sum();
         Outcome {
             kinds,
             trace_hash: self.trace.hash(),
-            happenings: self.trace.lines(),
+            traced_events: self.trace.lines(),
             simulated: self.now,
-            under_faults: self.storm_ends.min(self.now),
+            under_faults: self.load_ends.min(self.now),
             members: self.slots.len(),
             counts: self.record.counts,
-            most_waiting: self.record.most_waiting,
+            peak_queues: self.record.peak_queues,
             halted: self.has_halted(),
         }
     }
 
     /// Stops faults and load. All requests must complete, and all members must converge.
-    fn rest(&mut self) {
-        self.calm = true;
-        self.net = Net::new(Weather::fair());
+    fn quiesce(&mut self) {
+        self.quiescing = true;
+        self.net = Net::new(NetProfile::reliable());
         for slot in 0..self.slots.len() {
-            let place = &mut self.slots[slot];
-            place.look_at_disk(&mut self.ledger, self.now);
-            (place.slow, place.store_slow) = Default::default();
-            place.mend_disk_wholly();
-            (place.outputs_left, place.dies_at_vote) = (None, None);
-            (place.clients_cut, place.answers_lost) = Default::default();
-            place.set_clock(self.now, place.tick, Lasting::default());
-            if self.slots[slot].rotten.is_some() {
+            let machine = &mut self.slots[slot];
+            machine.record_disk_effects(&mut self.ledger, self.now);
+            (machine.slow, machine.store_slow) = Default::default();
+            machine.clear_disk_faults();
+            (machine.outputs_left, machine.dies_at_vote) = (None, None);
+            (machine.clients_cut, machine.answers_lost) = Default::default();
+            machine.set_clock(self.now, machine.tick, Condition::default());
+            if self.slots[slot].corrupted_by.is_some() {
                 self.crash(slot, false);
             }
         }
-        let deadline = self.pauses_end() + REST;
-        let mut look = self.now + SECOND;
+        let deadline = self.pauses_end() + QUIESCE_TIMEOUT;
+        let mut next_check = self.now + SECOND;
         while let Some((at, event)) = self.queue.pop_before(deadline) {
             self.now = at;
-            self.happen(event);
-            if self.now >= look {
-                look = self.now + SECOND;
-                if self.is_at_rest() {
+            self.handle(event);
+            if self.now >= next_check {
+                next_check = self.now + SECOND;
+                if self.is_quiescent() {
                     return;
                 }
             }
@@ -96,7 +96,7 @@ impl World {
         let open: Vec<&Client> = self.clients.iter().filter(|client| client.open.is_some()).collect();
         panic!(
             "the last fault ended {} s ago and the cluster has not quiesced: {states:#?}; open requests {open:?}; leases {leases:?}; watchers {:?}",
-            REST / SECOND,
+            QUIESCE_TIMEOUT / SECOND,
             self.watchers
         );
     }
@@ -104,22 +104,23 @@ impl World {
     /// Returns the time at which all pauses and disk stalls are over. Pauses are not shortened, because the member
     /// would then receive messages while its ticks are still postponed.
     pub(super) fn pauses_end(&self) -> Micros {
-        let stands = |place: &Slot| place.paused.until.max(place.stalled.until);
-        self.slots.iter().map(stands).fold(self.now, Micros::max)
+        let resumes_at = |machine: &Slot| machine.paused.until.max(machine.stalled.until);
+        self.slots.iter().map(resumes_at).fold(self.now, Micros::max)
     }
 
-    fn is_at_rest(&self) -> bool {
+    fn is_quiescent(&self) -> bool {
         let mut applied = BTreeSet::new();
         for slot in &self.slots {
             let Some(member) = &slot.alive else { return false };
             let status = member.core.status();
             // Renewals have stopped, so every lease must expire.
-            if status.leader == 0 || status.applied != status.commit || member.present().leases().next().is_some() {
+            if status.leader == 0 || status.applied != status.commit || member.current_view().leases().next().is_some()
+            {
                 return false;
             }
             applied.insert(status.applied);
         }
-        let revision = self.slots[0].alive.as_ref().map_or(0, |member| member.present().revision());
+        let revision = self.slots[0].alive.as_ref().map_or(0, |member| member.current_view().revision());
         // A restarted single member can have an outdated commit index until it writes the first entry of its term.
         applied.first() == Some(&self.committed())
             && applied.len() == 1
@@ -130,6 +131,6 @@ impl World {
 
     /// Returns the current View of every running member.
     pub(super) fn views(&self) -> Vec<store::View<SimDisk>> {
-        self.slots.iter().filter_map(|slot| slot.alive.as_ref()).map(|member| member.present()).collect()
+        self.slots.iter().filter_map(|slot| slot.alive.as_ref()).map(|member| member.current_view()).collect()
     }
 }

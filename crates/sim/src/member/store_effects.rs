@@ -1,7 +1,7 @@
 //! Executes the effects of a simulated member's store driver in order. Mutants alter them first.
 
 use super::job::{Done, Job, request_id};
-use super::{Member, broken};
+use super::{Member, mutations};
 use crate::mutant::Mutant;
 use crate::time::Micros;
 use disk::{DiskFile as _, SimDisk};
@@ -22,7 +22,7 @@ impl Member {
     /// Performs the oldest pending sync and queues its completion for Store.
     pub fn work_sync(&mut self) -> Result<(), Fault> {
         let Some(sync) = self.syncs.pop_front() else { return Ok(()) };
-        if !self.breaks(Mutant::SyncsUnwritten) {
+        if !self.has_mutant(Mutant::SyncsUnwritten) {
             sync.0.sync().map_err(|source| store::Fault::disk(boot::dirs::STORE, source))?;
         }
         self.store_jobs.push_back(Job::Synced(sync));
@@ -38,8 +38,8 @@ impl Member {
             Some(Job::Apply(Apply::Entries(mut entries))) => {
                 self.batches += 1;
                 self.tamper(&mut entries);
-                if self.spoils_next {
-                    self.spoils_next = !entries.iter_mut().any(broken::spoil);
+                if self.corrupts_next {
+                    self.corrupts_next = !entries.iter_mut().any(mutations::flip_bit);
                 }
                 self.store.apply(&entries, |applied, _| {
                     done.links.clone_from(&applied.links);
@@ -50,7 +50,7 @@ impl Member {
                 })?;
                 done.requests =
                     entries.iter().filter_map(|entry| Some((request_id(&entry.data)?, entry.index))).collect();
-                self.propose_anew(&entries);
+                self.repropose(&entries);
             }
             Some(Job::Apply(Apply::Restore(meta))) => {
                 match boot::install(&self.disk, self.store.store_mut(), &meta) {
@@ -71,18 +71,18 @@ impl Member {
     pub fn next_effect(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
         let Some(mut effect) = self.next_reordered()? else { return Ok(None) };
         match &mut effect {
-            Effect::Publish(_, events) => self.break_events(events),
-            Effect::Answer(outcomes) if self.breaks(Mutant::DeniesEnds) => {
+            Effect::Publish(_, events) => self.mutate_events(events),
+            Effect::Answer(outcomes) if self.has_mutant(Mutant::DeniesEnds) => {
                 let ended = |reply: &Reply| matches!(reply, Reply::LeaseRevoke(_));
                 outcomes
                     .iter_mut()
                     .filter(|(_, outcome)| outcome.as_ref().is_ok_and(ended))
                     .for_each(|(_, outcome)| *outcome = Err(Refusal::LeaseNotFound));
             }
-            Effect::Applied(applied) if self.breaks(Mutant::ForgetsChanges) && self.is_even() => {
+            Effect::Applied(applied) if self.has_mutant(Mutant::ForgetsChanges) && self.is_even() => {
                 applied.changes.clear();
             }
-            Effect::Sync(sync) if self.breaks(Mutant::LogForgetsEarly) => effect = Effect::Forget(sync.1),
+            Effect::Sync(sync) if self.has_mutant(Mutant::LogForgetsEarly) => effect = Effect::Forget(sync.1),
             _ => {}
         }
         Ok(Some(effect))
@@ -94,7 +94,7 @@ impl Member {
             return Ok(Some(effect));
         }
         let effect = self.store.next_effect()?;
-        match (self.habits.mutant, &effect) {
+        match (self.tuning.mutant, &effect) {
             (Some(Mutant::AnswersBeforePublish), Some(Effect::Publish(..)))
             | (Some(Mutant::AnswersBeforeLeases), Some(Effect::Leases(_)))
             | (Some(Mutant::AppliedBeforeAnswers), Some(Effect::Answer(_))) => {
@@ -106,30 +106,30 @@ impl Member {
     }
 
     /// Executes an effect. The world sends the responses.
-    pub fn carry_out(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
+    pub fn execute(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
         match effect {
             Effect::Publish(view, events) => {
-                if self.breaks(Mutant::HubHearsLate) {
-                    if let Some((view, events)) = self.untold.replace((view.clone(), events)) {
-                        self.tell_hub(view, &events)?;
+                if self.has_mutant(Mutant::HubHearsLate) {
+                    if let Some((view, events)) = self.withheld_view.replace((view.clone(), events)) {
+                        self.notify_hub(view, &events)?;
                     }
                 } else {
-                    self.tell_hub(view.clone(), &events)?;
+                    self.notify_hub(view.clone(), &events)?;
                 }
-                self.show(view);
+                self.publish(view);
             }
             Effect::Replace(view) => {
-                if self.breaks(Mutant::SnapshotUnheard) {
+                if self.has_mutant(Mutant::SnapshotUnheard) {
                     self.hub.publish(view.clone(), &[])?;
                 } else {
                     self.hub.replaced(view.clone());
                 }
-                if !self.breaks(Mutant::RestoreUnpublished) {
-                    self.show(view);
+                if !self.has_mutant(Mutant::RestoreUnpublished) {
+                    self.publish(view);
                 }
             }
-            Effect::Leases(changes) if self.breaks(Mutant::LeasesHeardLate) => {
-                let before = std::mem::replace(&mut self.unheard, changes);
+            Effect::Leases(changes) if self.has_mutant(Mutant::LeasesHeardLate) => {
+                let before = std::mem::replace(&mut self.withheld_leases, changes);
                 before.into_iter().for_each(|change| self.leases.changed(change, now));
             }
             Effect::Leases(changes) => changes.into_iter().for_each(|change| self.leases.changed(change, now)),
@@ -147,7 +147,7 @@ impl Member {
     }
 
     /// Passes a View to Hub. A quarter of the Views go without events, which simulates an overflow of Hub's queue.
-    fn tell_hub(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
+    fn notify_hub(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
         if view.applied() / 16 % 4 == 3 {
             self.hub.refresh(view);
         } else {
@@ -158,7 +158,7 @@ impl Member {
 
     /// Finishes a job after all its effects were executed.
     pub fn end_store_job(&mut self, now: Micros) -> Result<(), Fault> {
-        self.flush_by_and_by(now)?;
+        self.flush_if_due(now)?;
         if self.store_jobs.is_empty() && self.core.owes_commits() {
             self.core.step(Input::TellCommits);
         }
@@ -166,7 +166,7 @@ impl Member {
     }
 
     /// Writes the staged frames if the flush interval has passed.
-    pub fn flush_by_and_by(&mut self, now: Micros) -> Result<(), Fault> {
+    pub fn flush_if_due(&mut self, now: Micros) -> Result<(), Fault> {
         if now >= self.flushed + FLUSH_EVERY {
             self.flushed = now;
             self.store.store_mut().flush()?;
@@ -175,20 +175,20 @@ impl Member {
     }
 
     /// Publishes a View to clients.
-    fn show(&mut self, view: View<SimDisk>) {
+    fn publish(&mut self, view: View<SimDisk>) {
         let before = std::mem::replace(&mut self.before, view.clone());
-        self.published = if self.breaks(Mutant::PublishesLate) { before } else { view };
+        self.published = if self.has_mutant(Mutant::PublishesLate) { before } else { view };
     }
 
-    fn break_events(&self, events: &mut AppliedEvents) {
-        if self.breaks(Mutant::DropsEvents) {
+    fn mutate_events(&self, events: &mut AppliedEvents) {
+        if self.has_mutant(Mutant::DropsEvents) {
             events.retain(|change| change.revision % 20 != 0);
         }
-        if self.breaks(Mutant::DropsDeletions) {
+        if self.has_mutant(Mutant::DropsDeletions) {
             let deletes = |events: &store::Events| events.events.iter().all(|event| event.kind == EventKind::Delete);
             events.retain(|events| events.revision % 4 != 0 || !deletes(events));
         }
-        if self.breaks(Mutant::SwapsEvents) {
+        if self.has_mutant(Mutant::SwapsEvents) {
             events.reverse();
         }
     }

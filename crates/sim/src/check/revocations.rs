@@ -9,13 +9,13 @@ use store::LeaseChange;
 
 /// The observed lease revocations.
 #[derive(Debug, Default)]
-pub struct Ends {
+pub struct Revocations {
     /// By leader and lease: the last proposed revocation with an unknown outcome, and its time.
     undecided: BTreeMap<((u64, u64), i64), (u64, Micros)>,
     /// The key in `undecided` of each proposal.
-    place_of: BTreeMap<u64, ((u64, u64), i64)>,
+    key_of: BTreeMap<u64, ((u64, u64), i64)>,
     /// The revocations that each incarnation of a member has reported.
-    told: BTreeSet<((usize, u32), i64)>,
+    reported: BTreeSet<((usize, u32), i64)>,
     /// By lease: the request that revoked it.
     ended_by: BTreeMap<i64, u64>,
     /// Revocations that failed when they were applied.
@@ -26,23 +26,23 @@ pub struct Ends {
 ///
 /// # Panics
 /// If it has proposed the same revocation in this term, and that proposal was neither rejected nor timed out.
-pub fn proposed(ends: &mut Ends, now: Micros, leader: (u64, u64), lease: i64, request: u64) {
-    if let Some((before, since)) = ends.undecided.insert((leader, lease), (request, now)) {
+pub fn proposed(state: &mut Revocations, now: Micros, leader: (u64, u64), lease: i64, request: u64) {
+    if let Some((before, since)) = state.undecided.insert((leader, lease), (request, now)) {
         // The member's clock may run 10 % fast.
         assert!(
             now - since > REQUEST_TIMEOUT / 10 * 9,
             "the revocation of lease {lease} is proposed again {} µs later in one term",
             now - since
         );
-        ends.place_of.remove(&before);
+        state.key_of.remove(&before);
     }
-    ends.place_of.insert(request, (leader, lease));
+    state.key_of.insert(request, (leader, lease));
 }
 
 /// Records that a proposal was rejected and is not in the log.
-pub fn not_proposed(ends: &mut Ends, request: u64) {
-    if let Some(place) = ends.place_of.remove(&request) {
-        ends.undecided.remove(&place);
+pub fn not_proposed(state: &mut Revocations, request: u64) {
+    if let Some(key) = state.key_of.remove(&request) {
+        state.undecided.remove(&key);
     }
 }
 
@@ -50,15 +50,15 @@ pub fn not_proposed(ends: &mut Ends, request: u64) {
 ///
 /// # Panics
 /// If two requests have revoked the same lease.
-pub fn decided(ends: &mut Ends, request: u64, ok: bool) {
-    let Some(place) = ends.place_of.remove(&request) else { return };
-    ends.undecided.remove(&place);
-    let (_, lease) = place;
+pub fn decided(state: &mut Revocations, request: u64, ok: bool) {
+    let Some(key) = state.key_of.remove(&request) else { return };
+    state.undecided.remove(&key);
+    let (_, lease) = key;
     if ok {
-        let first = *ends.ended_by.entry(lease).or_insert(request);
+        let first = *state.ended_by.entry(lease).or_insert(request);
         assert_eq!(first, request, "lease {lease} has ended twice");
     } else {
-        ends.refused.insert(request);
+        state.refused.insert(request);
     }
 }
 
@@ -66,13 +66,17 @@ pub fn decided(ends: &mut Ends, request: u64, ok: bool) {
 ///
 /// # Panics
 /// If that incarnation has already applied the revocation of the lease.
-pub fn told(ends: &mut Ends, life: (usize, u32), change: &LeaseChange) {
+pub fn changed(state: &mut Revocations, incarnation: (usize, u32), change: &LeaseChange) {
     match *change {
         LeaseChange::Revoked { id } => {
-            assert!(ends.told.insert((life, id)), "m{} is told twice that lease {id} has ended", life.0);
+            assert!(
+                state.reported.insert((incarnation, id)),
+                "m{} reports the revocation of lease {id} twice",
+                incarnation.0
+            );
         }
         LeaseChange::Granted { id, .. } => {
-            assert!(!ends.told.contains(&(life, id)), "lease {id} was granted after its end");
+            assert!(!state.reported.contains(&(incarnation, id)), "lease {id} was granted after its end");
         }
         LeaseChange::Checkpointed { .. } => {}
     }
@@ -82,13 +86,13 @@ pub fn told(ends: &mut Ends, life: (usize, u32), change: &LeaseChange) {
 ///
 /// # Panics
 /// If revoking a missing lease succeeded, or revoking an existing one failed.
-pub fn check(ends: &Ends, model: &Model, id: u64, request: &InternalRaftRequest) {
+pub fn check(state: &Revocations, model: &Model, id: u64, request: &InternalRaftRequest) {
     let Some(revoke) = &request.lease_revoke else { return };
-    let lives = model.leases.contains_key(&revoke.id);
-    if ends.ended_by.get(&revoke.id) == Some(&id) {
-        assert!(lives, "lease {} ended twice, by {id:x} the second time", revoke.id);
+    let exists = model.leases.contains_key(&revoke.id);
+    if state.ended_by.get(&revoke.id) == Some(&id) {
+        assert!(exists, "lease {} ended twice, by {id:x} the second time", revoke.id);
     }
-    if ends.refused.contains(&id) {
-        assert!(!lives || model.is_corrupt(), "request {id:x} failed to revoke existing lease {}", revoke.id);
+    if state.refused.contains(&id) {
+        assert!(!exists || model.is_corrupt(), "request {id:x} failed to revoke existing lease {}", revoke.id);
     }
 }

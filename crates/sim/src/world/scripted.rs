@@ -1,37 +1,37 @@
 //! The methods with which scenarios control a simulation.
 
 use super::{Outcome, Settings, World};
-use crate::chance::Chances;
 use crate::check;
 use crate::faults::Plan;
 use crate::load::Mix;
-use crate::member::Habits;
-use crate::net::Weather;
+use crate::member::Tuning;
+use crate::net::NetProfile;
+use crate::random::Rngs;
 use crate::record::Counts;
-use crate::scenario::Story;
+use crate::scenario::Variant;
 use crate::time::Micros;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 
 impl World {
-    /// Creates a cluster of `count` members on a reliable network. Faults come only from [`World::befall`].
-    pub fn directed(story: Story, count: usize) -> World {
-        let settings = Settings { mutant: story.mutant, ..Settings::of(story.seed) };
-        World::with(settings, Chances::new(story.seed), count, Weather::fair(), Plan::none())
+    /// Creates a cluster of `count` members on a reliable network. Faults come only from [`World::inject`].
+    pub fn scripted(variant: Variant, count: usize) -> World {
+        let settings = Settings { mutant: variant.mutant, ..Settings::of(variant.seed) };
+        World::with(settings, Rngs::new(variant.seed), count, NetProfile::reliable(), Plan::none())
     }
 
     /// Runs the simulation for `time`.
-    pub fn go_on(&mut self, time: Micros) {
-        self.storm_ends = self.now + time;
-        self.storm();
+    pub fn run_for(&mut self, time: Micros) {
+        self.load_ends = self.now + time;
+        self.run_load();
     }
 
     /// Returns the slot of the leader with the highest term.
     pub fn leader(&self) -> Option<usize> {
-        let leads = |place: &usize| {
-            let status = self.slots[*place].alive.as_ref()?.core.status();
+        let leads = |target: &usize| {
+            let status = self.slots[*target].alive.as_ref()?.core.status();
             (status.role == raft::Role::Leader).then_some(status.term)
         };
-        (0..self.slots.len()).filter(|place| leads(place).is_some()).max_by_key(leads)
+        (0..self.slots.len()).filter(|target| leads(target).is_some()).max_by_key(leads)
     }
 
     /// Returns the statistics so far.
@@ -40,17 +40,17 @@ impl World {
     }
 
     /// Sets the request mix, the longest pause between requests, and the target slot (`None` for a random one).
-    pub fn clients_ask(&mut self, mix: Mix, rest: Micros, at: Option<usize>) {
-        (self.mix, self.client_rest, self.clients_at) = (mix, rest, at);
+    pub fn set_load(&mut self, mix: Mix, think_time: Micros, at: Option<usize>) {
+        (self.mix, self.think_time, self.clients_at) = (mix, think_time, at);
     }
 
     /// Sets the request timeout of clients.
-    pub fn clients_wait(&mut self, patience: Micros) {
-        self.patience = patience;
+    pub fn set_client_timeout(&mut self, client_timeout: Micros) {
+        self.client_timeout = client_timeout;
     }
 
     /// Sets the slot that watches connect to.
-    pub fn watches_connect(&mut self, at: Option<usize>) {
+    pub fn set_watch_slot(&mut self, at: Option<usize>) {
         self.watches_at = at;
     }
 
@@ -61,7 +61,7 @@ impl World {
     }
 
     /// Sets the leases that clients use.
-    pub fn clients_know(&mut self, leases: impl Iterator<Item = i64>) {
+    pub fn set_client_leases(&mut self, leases: impl Iterator<Item = i64>) {
         self.leases = leases.collect();
     }
 
@@ -71,14 +71,14 @@ impl World {
     }
 
     /// Sets the longest time that watchers take to read a response.
-    pub fn watches_are_slow(&mut self, slow: Micros) {
+    pub fn set_watch_delay(&mut self, slow: Micros) {
         self.watchers.iter_mut().for_each(|watcher| watcher.slow = slow);
     }
 
     /// Destroys a member's disk, even if the cluster cannot tolerate the loss.
     pub fn lose_disk(&mut self, slot: usize) {
         let by = self.ledger.begin(crate::faults::DISK_LOST);
-        self.slots[slot].rotten = Some(by);
+        self.slots[slot].corrupted_by = Some(by);
         if self.slots[slot].alive.is_some() {
             self.crash(slot, true);
         } else {
@@ -96,28 +96,28 @@ impl World {
     /// # Panics
     /// If a response was wrong.
     pub fn end(self) -> Outcome {
-        check::said(&self.record);
+        check::responses(&self.record);
         self.outcome()
     }
 
     /// Sets the network profile.
-    pub fn weather_is(&mut self, weather: Weather) {
-        self.net.weather = weather;
+    pub fn set_net_profile(&mut self, profile: NetProfile) {
+        self.net.profile = profile;
     }
 
     /// Makes members restart after 50 ms.
-    pub fn restarts_are_quick(&mut self) {
+    pub fn enable_quick_restarts(&mut self) {
         self.quick_restarts = true;
     }
 
     /// Returns the tuning of the members.
-    pub fn habits(&self) -> Habits {
-        self.habits
+    pub fn tuning(&self) -> Tuning {
+        self.tuning
     }
 
     /// Sets the tuning that members use from their next start.
-    pub fn keep_house(&mut self, habits: Habits) {
+    pub fn set_tuning(&mut self, tuning: Tuning) {
         // The mutant stays active.
-        self.habits = Habits { mutant: self.habits.mutant, ..habits };
+        self.tuning = Tuning { mutant: self.tuning.mutant, ..tuning };
     }
 }

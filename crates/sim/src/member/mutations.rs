@@ -19,7 +19,7 @@ impl Member {
 
     /// Mutates the entries that this member is about to apply.
     pub(super) fn tamper(&self, entries: &mut [Entry]) {
-        if self.habits.mutant.is_none() || !self.is_even() {
+        if self.tuning.mutant.is_none() || !self.is_even() {
             return;
         }
         let mut before = bytes::Bytes::new();
@@ -27,7 +27,7 @@ impl Member {
             let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
             let own = entry.data.clone();
             let seldom = entry.index.is_multiple_of(50);
-            match self.habits.mutant {
+            match self.tuning.mutant {
                 Some(Mutant::SkipsEntry) if seldom => entry.data.clear(),
                 Some(Mutant::RepeatsEntry) if seldom => entry.data = before,
                 Some(Mutant::SkipsCompaction) if request.compaction.is_some() => entry.data.clear(),
@@ -48,16 +48,16 @@ impl Member {
                     entry.data.clear();
                 }
                 Some(Mutant::AlarmsTwice) => {
-                    let stands = |id: u64| self.published.alarms().iter().any(|active| active.member == id);
+                    let is_active = |id: u64| self.published.alarms().iter().any(|active| active.member == id);
                     if let Some(alarm) =
-                        request.alarm.as_mut().filter(|alarm| alarm.action == 1 && stands(alarm.member_id))
+                        request.alarm.as_mut().filter(|alarm| alarm.action == 1 && is_active(alarm.member_id))
                     {
                         alarm.member_id ^= 1;
                         entry.data = request.encode_to_vec().into();
                     }
                 }
                 Some(Mutant::FlipsBit) if seldom => {
-                    spoil(entry);
+                    flip_bit(entry);
                 }
                 _ => {}
             }
@@ -67,7 +67,7 @@ impl Member {
 
     /// Records forwarded proposals for a mutant that retries them.
     pub fn forwards(&mut self, message: &raft::Message) {
-        if message.kind != MessageKind::Prop || !self.breaks(Mutant::AnewTooSoon) {
+        if message.kind != MessageKind::Prop || !self.has_mutant(Mutant::AnewTooSoon) {
             return;
         }
         let (term, own) = (self.core.status().term, self.log.identity().member_id & 0xffff);
@@ -79,7 +79,7 @@ impl Member {
     }
 
     /// Retries forwarded proposals under the same id as soon as another entry of their term is applied.
-    pub(super) fn propose_anew(&mut self, applied: &[Entry]) {
+    pub(super) fn repropose(&mut self, applied: &[Entry]) {
         let Some(last) = applied.last().filter(|_| !self.forwarded.is_empty()) else { return };
         applied.iter().filter_map(|entry| request_id(&entry.data)).for_each(|id| {
             self.forwarded.remove(&id);
@@ -91,11 +91,11 @@ impl Member {
     }
 
     /// Mutates a request to create a watch.
-    pub fn break_watch(&self, request: &mut WatchCreateRequest, present: i64, resumes: bool) {
-        match self.habits.mutant {
+    pub fn mutate_watch(&self, request: &mut WatchCreateRequest, current: i64, resumes: bool) {
+        match self.tuning.mutant {
             Some(Mutant::IgnoresFilters) => request.filters.clear(),
-            Some(Mutant::FutureIsNow) if request.start_revision > present + 1 => request.start_revision = 0,
-            Some(Mutant::NowIsBefore) if request.start_revision == 0 => request.start_revision = present.max(1),
+            Some(Mutant::FutureIsNow) if request.start_revision > current + 1 => request.start_revision = 0,
+            Some(Mutant::NowIsBefore) if request.start_revision == 0 => request.start_revision = current.max(1),
             Some(Mutant::ResumesLate) if resumes => request.start_revision += 1,
             Some(Mutant::FragmentsAll) => request.fragment = true,
             _ => {}
@@ -104,40 +104,44 @@ impl Member {
 
     /// Delays each response with events until the next one, so that other responses overtake it.
     fn held_back(&mut self, out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
-        let mut told = Vec::new();
+        let mut responses = Vec::new();
         for (stream, response) in out {
             if response.events.is_empty() {
-                told.push((stream, response));
+                responses.push((stream, response));
             } else if let Some(before) = self.held.insert(stream, response) {
-                told.push((stream, before));
+                responses.push((stream, before));
             }
         }
-        told
+        responses
     }
 
     /// Mutates Hub's responses.
-    pub(super) fn break_told(&mut self, mut out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
-        if self.breaks(Mutant::ProgressOfTheView) {
+    pub(super) fn mutate_responses(&mut self, mut out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
+        if self.has_mutant(Mutant::ProgressOfTheView) {
             let revision = self.published.revision();
             let answers = out.iter_mut().filter(|(_, response)| response.watch_id == -1 && !response.created);
             answers.for_each(|(_, response)| response.revision = revision);
         }
-        if self.breaks(Mutant::ForgetsPrevious) {
+        if self.has_mutant(Mutant::ForgetsPrevious) {
             let some = |revision: i64| revision % 10 == 0;
-            let told = out.iter_mut().filter(|(_, response)| some(response.revision));
-            told.for_each(|(_, response)| response.events.iter_mut().for_each(|event| event.previous = None));
+            let responses = out.iter_mut().filter(|(_, response)| some(response.revision));
+            responses.for_each(|(_, response)| response.events.iter_mut().for_each(|event| event.previous = None));
         }
-        if self.breaks(Mutant::ProgressOvertakes) {
+        if self.has_mutant(Mutant::ProgressOvertakes) {
             out = self.held_back(out);
         }
-        if self.breaks(Mutant::DoublesEvents) {
-            let again = |told: &&(u64, Response)| !told.1.events.is_empty() && told.1.revision % 7 == 0;
-            out = out.iter().flat_map(|told| std::iter::once(told).chain(Some(told).filter(again))).cloned().collect();
+        if self.has_mutant(Mutant::DoublesEvents) {
+            let again = |response: &&(u64, Response)| !response.1.events.is_empty() && response.1.revision % 7 == 0;
+            out = out
+                .iter()
+                .flat_map(|response| std::iter::once(response).chain(Some(response).filter(again)))
+                .cloned()
+                .collect();
         }
-        if self.breaks(Mutant::CompactedUntold) {
+        if self.has_mutant(Mutant::CompactedUntold) {
             out.retain(|(_, response)| !response.canceled);
         }
-        if self.breaks(Mutant::LosesFragments) {
+        if self.has_mutant(Mutant::LosesFragments) {
             out.retain(|(_, response)| !response.fragment);
         }
         out
@@ -157,7 +161,7 @@ fn strip_reads(txn: &mut TxnRequest) {
 }
 
 /// Flips a bit in the value of an unconditional put. Returns false for any other entry.
-pub(super) fn spoil(entry: &mut Entry) -> bool {
+pub(super) fn flip_bit(entry: &mut Entry) -> bool {
     if entry.kind != EntryKind::Normal || entry.data.is_empty() {
         return false;
     }

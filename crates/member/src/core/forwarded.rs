@@ -8,18 +8,18 @@ use raft::Message;
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
-pub(super) struct Aside {
+pub(super) struct ForwardedQueue {
     messages: VecDeque<(Message, u64)>,
     bytes: usize,
 }
 
-impl Aside {
+impl ForwardedQueue {
     /// Queues a message. If the queue is full, drops it as raft would have.
     pub fn put(&mut self, message: Message, now_ticks: u64, bounds: &Bounds) {
         let bytes = bytes(&message);
-        let has_room =
+        let has_capacity =
             self.messages.len() < bounds.held && (self.messages.is_empty() || self.bytes + bytes <= bounds.held_bytes);
-        if has_room {
+        if has_capacity {
             self.bytes += bytes;
             self.messages.push_back((message, now_ticks));
         }

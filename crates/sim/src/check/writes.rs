@@ -11,7 +11,7 @@ use proto::etcdserverpb::{
 use store::{Header, Refusal};
 
 /// Checks the response to the request committed at `index`, if the client received one.
-pub fn check(record: &Record, id: u64, index: u64, said: &Result<Said, Refusal>) {
+pub fn check(record: &Record, id: u64, index: u64, response: &Result<Said, Refusal>) {
     let Some(answer) = record.answers.get(&id) else { return };
     assert_eq!(record.index_of[&id], index, "request {id:x} is in the log twice");
     assert!(
@@ -19,7 +19,7 @@ pub fn check(record: &Record, id: u64, index: u64, said: &Result<Said, Refusal>)
         "request {id:x} was sent after index {} was known, but took effect at {index}",
         answer.known_before
     );
-    match (said, &answer.outcome) {
+    match (response, &answer.outcome) {
         (Err(expected), Err(got)) => assert_eq!(got, expected, "request {id:x} at index {index}"),
         (Ok(expected), Ok(bytes)) => compare(&format!("request {id:x} at index {index}"), expected, answer, bytes),
         (expected, got) => panic!("request {id:x} at index {index}: got {got:?}, expected {expected:?}"),
@@ -39,14 +39,14 @@ fn compare(place: &str, expected: &Said, answer: &Answer, bytes: &[u8]) {
 }
 
 /// A message with a header.
-pub trait Headed: Message + Default + Clone + PartialEq + std::fmt::Debug {
+pub trait HasHeader: Message + Default + Clone + PartialEq + std::fmt::Debug {
     /// Its header.
     fn header(&mut self) -> &mut Option<ResponseHeader>;
 }
 
-macro_rules! headed {
+macro_rules! has_header {
     ($($message:ty)*) => {$(
-        impl Headed for $message {
+        impl HasHeader for $message {
             fn header(&mut self) -> &mut Option<ResponseHeader> {
                 &mut self.header
             }
@@ -54,7 +54,7 @@ macro_rules! headed {
     )*};
 }
 
-headed! {
+has_header! {
     PutResponse DeleteRangeResponse TxnResponse LeaseGrantResponse LeaseRevokeResponse CompactionResponse RangeResponse
 }
 
@@ -62,7 +62,7 @@ headed! {
 ///
 /// # Panics
 /// If they differ.
-pub fn same_bytes<M: Headed>(place: &str, expected: &M, by: &Header, bytes: &[u8]) {
+pub fn same_bytes<M: HasHeader>(place: &str, expected: &M, by: &Header, bytes: &[u8]) {
     let mut expected = expected.clone();
     let revision = expected.header().as_ref().map_or(0, |header| header.revision);
     let (cluster_id, member_id, raft_term) = (by.cluster_id, by.member_id, by.raft_term);
@@ -75,7 +75,7 @@ pub fn same_bytes<M: Headed>(place: &str, expected: &M, by: &Header, bytes: &[u8
 }
 
 /// Checks that every answered request is committed.
-pub fn none_invented(record: &Record) {
+pub fn all_committed(record: &Record) {
     for id in record.answers.keys() {
         assert!(record.index_of.contains_key(id), "request {id:x} was answered and is not in the committed log");
     }

@@ -1,11 +1,11 @@
 //! Runs the components of a member and dispatches their outputs.
 
 use super::{Event, World};
-use crate::chance::between;
 use crate::check;
 use crate::faults::Fault;
 use crate::member::{Image, Job, Member};
 use crate::mutant::Mutant;
+use crate::random::between;
 use crate::time::Micros;
 use member::core::{Apply, Executor, Input, Outputs, Strange, TurnedBack};
 use member::store_driver::Effect;
@@ -15,35 +15,35 @@ use std::rc::Rc;
 use std::vec::Drain;
 
 /// The delay of the response to a snapshot.
-const ANSWER: Micros = 1_000;
+const SNAPSHOT_RESPONSE_DELAY: Micros = 1_000;
 
 impl World {
-    pub(super) fn tick(&mut self, slot: usize, life: u32) {
+    pub(super) fn tick(&mut self, slot: usize, incarnation: u32) {
         let now = self.now;
-        let place = &mut self.slots[slot];
-        let steady = place.steady(now);
-        if place.life != life || place.alive.is_none() {
+        let machine = &mut self.slots[slot];
+        let monotonic = machine.monotonic(now);
+        if machine.incarnation != incarnation || machine.alive.is_none() {
             return;
         }
-        if !self.calm && place.frozen.holds_up(&mut self.ledger, now) {
-            let until = place.frozen.until;
-            return self.at(until, Event::Tick(slot, life));
+        if !self.quiescing && machine.frozen.record_blocking(&mut self.ledger, now) {
+            let until = machine.frozen.until;
+            return self.at(until, Event::Tick(slot, incarnation));
         }
-        place.look_at_disk(&mut self.ledger, now);
-        place.tick_by.into_iter().for_each(|by| self.ledger.strikes(by, now));
-        self.pair_up();
-        let Some(member) = self.life(slot, life) else { return };
+        machine.record_disk_effects(&mut self.ledger, now);
+        machine.tick_by.into_iter().for_each(|by| self.ledger.record_effect(by, now));
+        self.schedule_follow_ups();
+        let Some(member) = self.running(slot, incarnation) else { return };
         for to in member.lost_snapshots() {
             member.core.step(Input::SnapshotSent(to, false));
         }
         member.core.step(Input::Tick);
         if !member.store_busy
-            && let Err(fault) = member.flush_by_and_by(steady)
+            && let Err(fault) = member.flush_if_due(monotonic)
         {
             return self.failed(slot, &fault.to_string());
         }
-        let Some(member) = self.life(slot, life) else { return };
-        member.hub.tick(steady / 1_000);
+        let Some(member) = self.running(slot, incarnation) else { return };
+        member.hub.tick(monotonic / 1_000);
         for _ in 0..4 {
             if member.hub.has_work()
                 && let Err(fault) = member.hub.catch_up()
@@ -51,42 +51,42 @@ impl World {
                 return self.failed(slot, &fault.to_string());
             }
         }
-        member.leases.look(steady);
-        let (kept, bounds) = (member.kept(), member.bounds());
-        let met = member.met_bounds();
-        self.record.counts.met.add(&met);
-        check::room::settled(&mut self.record.most_waiting, &bounds, &kept);
+        member.leases.poll(monotonic);
+        let (buffer_sizes, bounds) = (member.buffer_sizes(), member.bounds());
+        let limit_hits = member.take_limit_hits();
+        self.record.counts.limit_hits.add(&limit_hits);
+        check::queues::check(&mut self.record.peak_queues, &bounds, &buffer_sizes);
         self.propose_for_leases(slot);
         let next = now + self.slots[slot].tick;
-        self.at(next, Event::Tick(slot, life));
-        self.settle(slot);
+        self.at(next, Event::Tick(slot, incarnation));
+        self.dispatch(slot);
     }
 
-    pub(super) fn write_log(&mut self, slot: usize, life: u32) {
-        let place = &mut self.slots[slot];
-        let Some(member) = place.alive.as_mut().filter(|_| place.life == life) else { return };
+    pub(super) fn write_log(&mut self, slot: usize, incarnation: u32) {
+        let machine = &mut self.slots[slot];
+        let Some(member) = machine.alive.as_mut().filter(|_| machine.incarnation == incarnation) else { return };
         member.log_busy = false;
         if let Err(fault) = member.write_log(&mut self.record) {
             return self.failed(slot, &fault.to_string());
         }
-        self.settle(slot);
+        self.dispatch(slot);
     }
 
-    pub(super) fn work_store(&mut self, slot: usize, life: u32) {
-        let (now, steady) = (self.now, self.slots[slot].steady(self.now));
-        let Some(member) = self.life(slot, life) else { return };
+    pub(super) fn work_store(&mut self, slot: usize, incarnation: u32) {
+        let (now, monotonic) = (self.now, self.slots[slot].monotonic(self.now));
+        let Some(member) = self.running(slot, incarnation) else { return };
         member.store_busy = false;
         let done = match member.work_store() {
             Ok(done) => done,
             Err(fault) => return self.failed(slot, &fault.to_string()),
         };
-        for (index, link) in done.links.iter().filter(|_| !self.chains_unwatched) {
+        for (index, link) in done.links.iter().filter(|_| !self.chain_checker_off) {
             check::chain::applied(&mut self.record, slot, *index, *link);
         }
         for &(request, index) in &done.requests {
-            check::once::applied(&mut self.record.applied, (slot, life), request, index);
+            check::once::applied(&mut self.record.applied, (slot, incarnation), request, index);
         }
-        while let Some(member) = self.life(slot, life) {
+        while let Some(member) = self.running(slot, incarnation) {
             let effect = match member.next_effect() {
                 Ok(Some(effect)) => effect,
                 Ok(None) => break,
@@ -104,30 +104,30 @@ impl World {
                     Ok(())
                 }
                 Effect::Leases(changes) => {
-                    let done = member.carry_out(Effect::Leases(changes.clone()), steady);
+                    let done = member.execute(Effect::Leases(changes.clone()), monotonic);
                     for change in &changes {
                         check::lease::changed(&mut self.record, now, change);
-                        check::ends::told(&mut self.record.ends, (slot, life), change);
+                        check::revocations::changed(&mut self.record.ends, (slot, incarnation), change);
                     }
                     done
                 }
-                effect => member.carry_out(effect, steady),
+                effect => member.execute(effect, monotonic),
             };
             if let Err(fault) = done {
                 return self.failed(slot, &fault.to_string());
             }
         }
-        if let Some(member) = self.life(slot, life)
-            && let Err(fault) = member.end_store_job(steady)
+        if let Some(member) = self.running(slot, incarnation)
+            && let Err(fault) = member.end_store_job(monotonic)
         {
             return self.failed(slot, &fault.to_string());
         }
-        self.settle(slot);
+        self.dispatch(slot);
     }
 
     /// Completes a sync of the revision log.
-    pub(super) fn work_sync(&mut self, slot: usize, life: u32) {
-        let Some(member) = self.life(slot, life) else { return };
+    pub(super) fn work_sync(&mut self, slot: usize, incarnation: u32) {
+        let Some(member) = self.running(slot, incarnation) else { return };
         member.sync_busy = false;
         if let Err(fault) = member.work_sync() {
             return self.failed(slot, &fault.to_string());
@@ -140,31 +140,31 @@ impl World {
             return; // The message is for a previous member in this slot.
         }
         if let (Some(image), Some(snapshot)) = (&image, &message.snapshot) {
-            if !self.calm && self.plan.strikes_snapshots(&mut self.chances.faults) {
+            if !self.quiescing && self.plan.interrupts_snapshot(&mut self.rngs.faults) {
                 // Installing a snapshot is the riskiest time for a power loss.
-                let operations = self.chances.faults.u64(1..40);
-                self.befall(Fault::PowerLossSoon(slot, operations));
+                let operations = self.rngs.faults.u64(1..40);
+                self.inject(Fault::PowerLossSoon(slot, operations));
             }
             let Some(member) = self.slots[slot].alive.as_mut() else { return };
             let stored = member.receive_snapshot(snapshot.meta.index, &image.content);
-            let ((sender, life), told) = (image.sender, self.now + ANSWER);
+            let ((sender, incarnation), reply_at) = (image.sender, self.now + SNAPSHOT_RESPONSE_DELAY);
             if let Err(error) = stored {
                 if self.slots[slot].disk.is_dead() {
                     return self.failed(slot, &error.to_string());
                 }
                 // A failure to store a snapshot is not fatal. The sender is notified.
-                return self.at(told, Event::SnapshotSent(sender, life, message.to, None));
+                return self.at(reply_at, Event::SnapshotSent(sender, incarnation, message.to, None));
             }
-            self.at(told, Event::SnapshotSent(sender, life, message.to, Some(image.number)));
+            self.at(reply_at, Event::SnapshotSent(sender, incarnation, message.to, Some(image.number)));
         }
-        if self.habits.mutant == Some(Mutant::LateAnswersCount)
+        if self.tuning.mutant == Some(Mutant::LateAnswersCount)
             && message.kind == MessageKind::HeartbeatResp
             && !message.context.is_empty()
             && let Some(newest) = self.newest_heartbeats.get(&slot)
         {
             message.context = newest.clone();
         }
-        if self.habits.mutant == Some(Mutant::DropsChanges)
+        if self.tuning.mutant == Some(Mutant::DropsChanges)
             && message.entries.iter().any(|entry| entry.kind.is_change())
             && message.kind == MessageKind::Prop
             && self.changes.drops_next()
@@ -179,32 +179,32 @@ impl World {
             )
         });
         member.core.step(Input::Message(message));
-        self.settle(slot);
+        self.dispatch(slot);
     }
 
     /// Dispatches the ready outputs of a member's components.
-    pub(super) fn settle(&mut self, slot: usize) {
+    pub(super) fn dispatch(&mut self, slot: usize) {
         // One pass is enough. Only a renewal can cause more outputs, and these can wait for the next tick.
-        let steady = self.slots[slot].steady(self.now);
+        let monotonic = self.slots[slot].monotonic(self.now);
         if let Some(member) = self.slots[slot].alive.as_mut() {
             let mut outputs = Outputs::default();
             member.core.take(&mut outputs);
-            check::raft::counts(&mut self.record.raft, &member.core);
-            if let Some(term) = member.notice_leadership(steady) {
+            check::raft::commits(&mut self.record.raft, &member.core);
+            if let Some(term) = member.update_leadership(monotonic) {
                 check::raft::leads(&self.record.raft, &member.core);
                 let id = self.slots[slot].id;
                 self.trace.note(self.now, [2, slot as u64, term], || format!("m{slot} leads term {term}"));
                 self.record.leads(term, id);
             }
             // The member may crash at any of the outputs.
-            outputs.hand_on(&mut Hands { world: self, slot });
+            outputs.hand_on(&mut Dispatcher { world: self, slot });
         }
         if let Some(member) = &self.slots[slot].alive {
-            check::room::settled(&mut self.record.most_waiting, &member.bounds(), &member.waiting());
+            check::queues::check(&mut self.record.peak_queues, &member.bounds(), &member.queue_sizes());
         }
         self.begin_work(slot);
-        self.tell_renewals(slot);
-        self.tell_watchers(slot);
+        self.complete_renewals(slot);
+        self.notify_watchers(slot);
     }
 
     /// Proposes a request without a waiting client, if the member is running. Returns the request id.
@@ -212,37 +212,37 @@ impl World {
         let member = self.slots[slot].alive.as_mut()?;
         let id = member.ids.next_id();
         member.propose(id, request, None);
-        self.settle(slot);
+        self.dispatch(slot);
         Some(id)
     }
 
     /// Schedules the queued log writes, Store jobs and syncs.
     fn begin_work(&mut self, slot: usize) {
-        let place = &mut self.slots[slot];
-        let Some(member) = place.alive.as_mut() else { return };
+        let machine = &mut self.slots[slot];
+        let Some(member) = machine.alive.as_mut() else { return };
         let mut begin = Vec::new();
         if !member.log_jobs.is_empty() && !member.log_busy {
             member.log_busy = true;
-            let mut slow = if place.slow.strikes(&mut self.ledger, self.now) { 400_000 } else { 0 };
-            slow += if place.full.lasts(self.now) { 50_000 } else { 0 };
-            place.stalled.holds_up(&mut self.ledger, self.now);
-            slow += place.stalled.until.saturating_sub(self.now);
-            begin.push((between(&mut self.chances.disk, 50, 3_000) + slow, Event::Log(slot, place.life)));
+            let mut slow = if machine.slow.record_effect(&mut self.ledger, self.now) { 400_000 } else { 0 };
+            slow += if machine.full.is_active(self.now) { 50_000 } else { 0 };
+            machine.stalled.record_blocking(&mut self.ledger, self.now);
+            slow += machine.stalled.until.saturating_sub(self.now);
+            begin.push((between(&mut self.rngs.disk, 50, 3_000) + slow, Event::Log(slot, machine.incarnation)));
         }
         if !member.store_jobs.is_empty() && !member.store_busy {
             member.store_busy = true;
-            let mut slow = if place.store_slow.strikes(&mut self.ledger, self.now) { 150_000 } else { 0 };
-            slow += if place.full.lasts(self.now) { 50_000 } else { 0 };
-            place.stalled.holds_up(&mut self.ledger, self.now);
-            slow += place.stalled.until.saturating_sub(self.now);
-            begin.push((between(&mut self.chances.disk, 10, 500) + slow, Event::Store(slot, place.life)));
+            let mut slow = if machine.store_slow.record_effect(&mut self.ledger, self.now) { 150_000 } else { 0 };
+            slow += if machine.full.is_active(self.now) { 50_000 } else { 0 };
+            machine.stalled.record_blocking(&mut self.ledger, self.now);
+            slow += machine.stalled.until.saturating_sub(self.now);
+            begin.push((between(&mut self.rngs.disk, 10, 500) + slow, Event::Store(slot, machine.incarnation)));
         }
         if member.has_syncs() && !member.sync_busy {
             member.sync_busy = true;
-            let mut slow = if place.slow.strikes(&mut self.ledger, self.now) { 400_000 } else { 0 };
-            place.stalled.holds_up(&mut self.ledger, self.now);
-            slow += place.stalled.until.saturating_sub(self.now);
-            begin.push((between(&mut self.chances.disk, 50, 20_000) + slow, Event::Sync(slot, place.life)));
+            let mut slow = if machine.slow.record_effect(&mut self.ledger, self.now) { 400_000 } else { 0 };
+            machine.stalled.record_blocking(&mut self.ledger, self.now);
+            slow += machine.stalled.until.saturating_sub(self.now);
+            begin.push((between(&mut self.rngs.disk, 50, 20_000) + slow, Event::Sync(slot, machine.incarnation)));
         }
         for (wait, event) in begin {
             self.at(self.now + wait, event);
@@ -251,27 +251,27 @@ impl World {
 }
 
 /// Passes Core's outputs to the other components and to the network.
-struct Hands<'a> {
+struct Dispatcher<'a> {
     world: &'a mut World,
     slot: usize,
 }
 
-impl Hands<'_> {
+impl Dispatcher<'_> {
     /// The member, if it has not died at an earlier output.
     fn member(&mut self) -> Option<&mut Member> {
         self.world.slots[self.slot].alive.as_deref_mut()
     }
 
     /// Whether the member is running and does not crash at this output.
-    fn goes_on(&mut self) -> bool {
+    fn survives_output(&mut self) -> bool {
         self.member().is_some() && !self.world.dies_at_output(self.slot)
     }
 }
 
-impl Executor for Hands<'_> {
+impl Executor for Dispatcher<'_> {
     fn send(&mut self, messages: Drain<'_, Message>) {
         for message in messages {
-            if !self.goes_on() {
+            if !self.survives_output() {
                 return;
             }
             let votes = message.kind == MessageKind::VoteResp && !message.reject;
@@ -283,7 +283,7 @@ impl Executor for Hands<'_> {
     }
 
     fn append(&mut self, appends: Vec<Append>) {
-        if self.goes_on()
+        if self.survives_output()
             && let Some(member) = self.member()
         {
             member.log_jobs.extend(appends);
@@ -293,7 +293,7 @@ impl Executor for Hands<'_> {
     fn apply(&mut self, apply: Apply) {
         let Some(member) = self.world.slots[self.slot].alive.as_mut() else { return };
         if let Apply::Entries(entries) = &apply {
-            self.world.record.counts.met.batches += u64::from(member.is_full_batch(entries));
+            self.world.record.counts.limit_hits.batches += u64::from(member.is_full_batch(entries));
             entries.iter().for_each(|entry| self.world.record.commits(self.slot, entry));
         }
         member.store_jobs.push_back(Job::Apply(apply));
@@ -315,7 +315,7 @@ impl Executor for Hands<'_> {
         if ended.is_err() {
             return self.turned_back(id, TurnedBack::NoLeader);
         }
-        if self.goes_on() {
+        if self.survives_output() {
             self.world.answered_read(self.slot, id);
         }
     }
@@ -323,7 +323,7 @@ impl Executor for Hands<'_> {
     fn turned_back(&mut self, id: u64, why: TurnedBack) {
         let Some(member) = self.member() else { return };
         let is_bounded = why == TurnedBack::TooMany && member.core.status().leader == 0;
-        self.world.record.counts.met.held += u64::from(is_bounded);
+        self.world.record.counts.limit_hits.held += u64::from(is_bounded);
         self.world.reject(self.slot, id);
     }
 

@@ -30,7 +30,7 @@ pub fn proposal(id: u64) -> Proposal {
 }
 
 /// One Core and its output queues.
-pub struct Desk {
+pub struct Node {
     pub core: Core,
     /// For the log, not yet durable.
     pub appends: VecDeque<Append>,
@@ -40,12 +40,12 @@ pub struct Desk {
     pub applied: Vec<(u64, String)>,
     pub reads: Vec<u64>,
     pub failed_reads: Vec<(u64, TurnedBack)>,
-    pub turned_back: Vec<(u64, TurnedBack)>,
+    pub rejected: Vec<(u64, TurnedBack)>,
     /// Superseded proposals, without those that this node has applied.
-    pub overtaken: Vec<u64>,
+    pub superseded: Vec<u64>,
     pub releases: Vec<u64>,
     pub sent: Vec<Message>,
-    pub strange: Vec<Strange>,
+    pub invalid_messages: Vec<Strange>,
     pub unwanted_snapshots: Vec<u64>,
     /// Suspends writes to the log.
     pub hold_log: bool,
@@ -54,18 +54,18 @@ pub struct Desk {
     durable: u64,
 }
 
-impl Desk {
+impl Node {
     /// Creates a member of `voters` with an empty log.
-    pub fn new(id: u64, voters: &[u64]) -> Desk {
+    pub fn new(id: u64, voters: &[u64]) -> Node {
         let conf_state = ConfState { voters: voters.to_vec(), ..ConfState::default() };
-        Desk::restored(
+        Node::restored(
             id,
             Restored { snapshot: SnapshotMeta { conf_state, ..Default::default() }, ..Default::default() },
         )
     }
 
-    pub fn restored(id: u64, restored: Restored) -> Desk {
-        Desk {
+    pub fn restored(id: u64, restored: Restored) -> Node {
+        Node {
             durable: restored.snapshot.index + restored.entries.len() as u64,
             core: Core::new(config(id), restored),
             appends: VecDeque::new(),
@@ -73,11 +73,11 @@ impl Desk {
             applied: Vec::new(),
             reads: Vec::new(),
             failed_reads: Vec::new(),
-            turned_back: Vec::new(),
-            overtaken: Vec::new(),
+            rejected: Vec::new(),
+            superseded: Vec::new(),
             releases: Vec::new(),
             sent: Vec::new(),
-            strange: Vec::new(),
+            invalid_messages: Vec::new(),
             unwanted_snapshots: Vec::new(),
             hold_log: false,
             hold_store: false,
@@ -115,15 +115,15 @@ impl Desk {
                 applies,
                 reads,
                 failed_reads,
-                turned_back,
-                overtaken,
+                rejected,
+                superseded,
                 release,
-                strange,
+                invalid_messages,
                 unwanted_snapshots,
             } = outputs;
             self.unwanted_snapshots.extend(unwanted_snapshots);
             self.sent.extend(messages);
-            self.strange.extend(strange);
+            self.invalid_messages.extend(invalid_messages);
             self.appends.extend(appends);
             for apply in &applies {
                 self.check_bounds(apply);
@@ -131,9 +131,9 @@ impl Desk {
             self.applies.extend(applies);
             self.reads.extend(reads);
             self.failed_reads.extend(failed_reads);
-            self.turned_back.extend(turned_back);
-            let is_applied = |id: &u64| self.applied.iter().any(|(_, words)| *words == format!("proposal {id}"));
-            self.overtaken.extend(overtaken.into_iter().filter(|id| !is_applied(id)));
+            self.rejected.extend(rejected);
+            let is_applied = |id: &u64| self.applied.iter().any(|(_, text)| *text == format!("proposal {id}"));
+            self.superseded.extend(superseded.into_iter().filter(|id| !is_applied(id)));
             self.releases.extend(release);
             let mut moved = false;
             if !self.hold_log {
@@ -178,8 +178,8 @@ impl Desk {
             Apply::Entries(entries) => {
                 let refused = entries.iter().filter(|entry| entry.kind != store::EntryKind::Normal);
                 changes.extend(refused.map(|_| ConfChange::refused()));
-                let words = |entry: &store::Entry| (entry.index, String::from_utf8_lossy(&entry.data).into_owned());
-                self.applied.extend(entries.iter().map(words));
+                let text = |entry: &store::Entry| (entry.index, String::from_utf8_lossy(&entry.data).into_owned());
+                self.applied.extend(entries.iter().map(text));
                 entries.last().expect("no empty batch").index
             }
             Apply::Restore(meta) => meta.index,
@@ -197,32 +197,32 @@ impl Desk {
     }
 
     /// The applied commands, without a leader's empty entries.
-    pub fn words(&self) -> Vec<&str> {
-        self.applied.iter().map(|(_, words)| words.as_str()).filter(|words| !words.is_empty()).collect()
+    pub fn commands(&self) -> Vec<&str> {
+        self.applied.iter().map(|(_, text)| text.as_str()).filter(|text| !text.is_empty()).collect()
     }
 }
 
 /// Several nodes and the network between them.
-pub struct Office {
-    pub desks: BTreeMap<u64, Desk>,
+pub struct Cluster {
+    pub nodes: BTreeMap<u64, Node>,
     /// Directed links that drop all messages.
     pub cut: Vec<(u64, u64)>,
     /// Everything that was delivered.
     pub delivered: Vec<Message>,
 }
 
-impl Office {
-    pub fn new(count: u64) -> Office {
+impl Cluster {
+    pub fn new(count: u64) -> Cluster {
         let voters: Vec<u64> = (1..=count).collect();
-        let desks = voters.iter().map(|&id| (id, Desk::new(id, &voters))).collect();
-        Office { desks, cut: Vec::new(), delivered: Vec::new() }
+        let nodes = voters.iter().map(|&id| (id, Node::new(id, &voters))).collect();
+        Cluster { nodes, cut: Vec::new(), delivered: Vec::new() }
     }
 
     /// With member 1 as leader.
-    pub fn led(count: u64) -> Office {
-        let mut office = Office::new(count);
-        office.campaign(1);
-        office
+    pub fn with_leader(count: u64) -> Cluster {
+        let mut cluster = Cluster::new(count);
+        cluster.campaign(1);
+        cluster
     }
 
     pub fn campaign(&mut self, id: u64) {
@@ -231,12 +231,12 @@ impl Office {
         assert_eq!(self.at(id).role(), Role::Leader, "{id} campaigned");
     }
 
-    pub fn at(&mut self, id: u64) -> &mut Desk {
-        self.desks.get_mut(&id).expect("the node exists")
+    pub fn at(&mut self, id: u64) -> &mut Node {
+        self.nodes.get_mut(&id).expect("the node exists")
     }
 
     pub fn isolate(&mut self, id: u64) {
-        for &other in self.desks.keys().filter(|&&other| other != id) {
+        for &other in self.nodes.keys().filter(|&&other| other != id) {
             self.cut.extend([(id, other), (other, id)]);
         }
     }
@@ -249,7 +249,7 @@ impl Office {
     pub fn deliver(&mut self) {
         for _ in 0..10_000 {
             let messages: Vec<Message> =
-                self.desks.values_mut().flat_map(|desk| std::mem::take(&mut desk.sent)).collect();
+                self.nodes.values_mut().flat_map(|node| std::mem::take(&mut node.sent)).collect();
             if messages.is_empty() {
                 return;
             }
@@ -267,11 +267,11 @@ impl Office {
     /// Ticks all members except `old` until one of them is the leader.
     pub fn elect_another(&mut self, old: u64) {
         for _ in 0..60 {
-            for desk in self.desks.iter_mut().filter(|(id, _)| **id != old).map(|(_, desk)| desk) {
-                desk.step(Input::Tick);
+            for node in self.nodes.iter_mut().filter(|(id, _)| **id != old).map(|(_, node)| node) {
+                node.step(Input::Tick);
             }
             self.deliver();
-            if self.desks.iter().any(|(&id, desk)| id != old && desk.role() == Role::Leader) {
+            if self.nodes.iter().any(|(&id, node)| id != old && node.role() == Role::Leader) {
                 return;
             }
         }
@@ -281,8 +281,8 @@ impl Office {
     /// Ticks all nodes and delivers after each tick.
     pub fn ticks(&mut self, count: u32) {
         for _ in 0..count {
-            for desk in self.desks.values_mut() {
-                desk.step(Input::Tick);
+            for node in self.nodes.values_mut() {
+                node.step(Input::Tick);
             }
             self.deliver();
         }

@@ -1,0 +1,315 @@
+//! Injects faults, and crashes and restarts members.
+
+use super::disk_faults::DiskFault;
+use super::{Event, World};
+use crate::check;
+use crate::faults::{FOLLOW_UP_MAX, Fault};
+use crate::ledger::{Condition, FaultId};
+use crate::member::{Member, Startup};
+use crate::mutant::Mutant;
+use crate::random::between;
+use crate::time::{ELECTION_TIMEOUT, Micros};
+use member::boot::Start;
+use member::core::Input;
+use member::log::Identity;
+use std::collections::BTreeSet;
+
+/// The minimum time between two follow-up faults.
+const FOLLOW_UP_INTERVAL: Micros = 2_000_000;
+
+impl World {
+    /// Handles a fatal error of a member. It is expected after a power loss or disk fault, and a bug otherwise.
+    pub(super) fn failed(&mut self, slot: usize, message: &str) {
+        let dead = self.slots[slot].disk.is_dead();
+        let healthy = !self.slots[slot].has_io_errors() && self.slots[slot].corrupted_by.is_none();
+        assert!(dead || !healthy, "m{slot} stopped on a healthy disk: {message}");
+        self.crash(slot, dead);
+    }
+
+    /// Crashes a process because of a fault. The fault's effect lasts until the restart.
+    pub(super) fn crash_by(&mut self, slot: usize, power: bool, by: FaultId) {
+        self.ledger.record_effect(by, self.now);
+        let back = self.crash(slot, power);
+        self.ledger.record_effect(by, back);
+    }
+
+    /// Crashes a process. Returns the time of its restart.
+    pub(super) fn crash(&mut self, slot: usize, power: bool) -> Micros {
+        self.slots[slot].record_disk_effects(&mut self.ledger, self.now);
+        let died_by = self.slots[slot].clear_disk_faults().filter(|_| self.slots[slot].disk.is_dead());
+        self.trace.note(self.now, [3, slot as u64, u64::from(power)], || {
+            format!("m{slot} {}", if power { "loses power" } else { "is killed" })
+        });
+        self.record.counts.crashes += 1;
+        let machine = &mut self.slots[slot];
+        machine.alive = None;
+        machine.incarnation += 1;
+        (machine.paused, machine.full) = Default::default();
+        (machine.outputs_left, machine.dies_at_vote) = (None, None);
+        if power && !machine.disk.is_dead() {
+            machine.disk.kill();
+        }
+        machine.disk = if machine.disk.is_dead() { machine.disk.restart() } else { machine.disk.restart_process() };
+        let corrupted_by = machine.corrupted_by.take();
+        if corrupted_by.is_some() && self.beyond {
+            machine.down = true;
+        } else if corrupted_by.is_some() && self.tuning.mutant != Some(Mutant::ComesBackRotten) {
+            self.replace(slot);
+        }
+        self.pending.retain(|(member, _), _| *member != slot);
+        self.changes.hang_up(slot);
+        self.disconnect(slot);
+        let down = if self.quick_restarts {
+            50_000
+        } else if self.quiescing {
+            100_000
+        } else {
+            between(&mut self.rngs.faults, 50_000, 4_000_000)
+        };
+        let back = self.now + down;
+        self.at(back, Event::Restart(slot));
+        // The downtime after an exit on a corrupt disk counts as an effect of the corruption.
+        corrupted_by.into_iter().for_each(|by| self.ledger.extend_effect(by, back));
+        if let Some(by) = died_by {
+            self.ledger.record_effect(by, self.now);
+            self.ledger.record_effect(by, back);
+        }
+        back
+    }
+
+    pub(super) fn restart(&mut self, slot: usize) {
+        let machine = &mut self.slots[slot];
+        if machine.alive.is_some() || machine.down {
+            return;
+        }
+        let identity = Identity { member_id: machine.id, cluster_id: super::CLUSTER };
+        let start = if machine.joins { Start::Join } else { Start::New(self.first_changes.clone()) };
+        match self.tuning.mutant {
+            Some(Mutant::NamesUnsynced) => machine.disk.lie_about_names(member::boot::dirs::LOG),
+            Some(Mutant::SweepsUnsynced) => machine.disk.lie_about_names(member::boot::dirs::STORE),
+            _ => {}
+        }
+        let seed = self.rngs.members.u64(..);
+        let startup = Startup { now: machine.monotonic(self.now), id_seed: seed.rotate_left(32) };
+        match Member::open(machine.disk.clone(), identity, start, seed, startup, self.tuning) {
+            Ok(member) => {
+                let held = member.current_view();
+                check::chain::applied(&mut self.record, slot, held.applied(), held.link());
+                check::raft::restarted(&mut self.record.raft, machine.id, &member.core);
+                machine.alive = Some(Box::new(member));
+                let (incarnation, first) = (machine.incarnation, self.now + machine.tick);
+                self.trace.note(self.now, [4, slot as u64, u64::from(incarnation)], || format!("m{slot} starts"));
+                self.at(first, Event::Tick(slot, incarnation));
+                self.at(first, Event::Compare(slot, incarnation));
+                let machine = &mut self.slots[slot];
+                if let Some((left, by)) = machine.crashes_left.take_if(|_| !self.quiescing) {
+                    machine.crashes_left = (left > 1).then_some((left - 1, by));
+                    machine.outputs_left = Some((self.rngs.faults.u32(1..30), by));
+                }
+                self.dispatch(slot);
+            }
+            // A running member waits for free space. A starting member exits and is restarted.
+            Err(fault) if fault.is_full() && self.slots[slot].full.is_active(self.now) => {
+                self.crash(slot, false);
+            }
+            Err(fault) => self.failed(slot, &fault.to_string()),
+        }
+    }
+
+    pub(super) fn fault(&mut self) {
+        if self.quiescing {
+            return;
+        }
+        let fault = self.plan.next(&mut self.rngs.faults, self.slots.len());
+        self.trace.note(self.now, [5, fault.kind() as u64, 0], || format!("fault: {fault:?}"));
+        self.inject(fault);
+        let next = self.now + self.plan.wait(&mut self.rngs.faults);
+        self.at(next, Event::Fault);
+    }
+
+    pub(super) fn fault_of(&mut self, kind: usize) {
+        if !self.quiescing {
+            let fault = Fault::of(kind, &mut self.rngs.faults, self.slots.len());
+            self.trace.note(self.now, [5, fault.kind() as u64, 1], || format!("follow-up fault: {fault:?}"));
+            self.inject(fault);
+        }
+    }
+
+    /// Schedules the paired fault for each fault that has just had its first effect.
+    pub(super) fn schedule_follow_ups(&mut self) {
+        for kind in self.ledger.newly_effective() {
+            if let Some(other) = self.plan.partner(kind).filter(|_| self.now >= self.next_follow_up) {
+                self.next_follow_up = self.now + FOLLOW_UP_INTERVAL;
+                let soon = self.now + self.rngs.faults.u64(1_000..FOLLOW_UP_MAX);
+                self.at(soon, Event::FaultOf(other));
+            }
+        }
+    }
+
+    /// Corrupts a disk, if the cluster tolerates its loss.
+    fn corrupt_disk(&mut self, slot: usize, by: FaultId, disk_fault: DiskFault) {
+        if self.can_spare(slot) {
+            self.slots[slot].corrupted_by = Some(by);
+            self.slots[slot].add_disk_fault(by, disk_fault);
+        }
+    }
+
+    /// Injects a fault. The affected code records whether it has an effect.
+    pub fn inject(&mut self, fault: Fault) {
+        let by = self.ledger.begin(fault.kind());
+        let count = self.slots.len();
+        let condition = |time: Micros| Condition::new(self.now + time, by);
+        match fault {
+            Fault::PowerLoss(slot) => self.stop(slot, true, by),
+            Fault::Kill(slot) => self.stop(slot, false, by),
+            Fault::Stop(slot) => self.stop_gracefully(slot, by),
+            Fault::StopAll => (0..count).for_each(|slot| self.stop_gracefully(slot, by)),
+            Fault::AllPowerLoss => (0..count).for_each(|slot| self.stop(slot, true, by)),
+            Fault::LeaderPowerLoss => self.leader().into_iter().for_each(|leader| self.stop(leader, true, by)),
+            Fault::FollowersPowerLoss => {
+                let leader = self.leader();
+                (0..count).filter(|slot| Some(*slot) != leader).for_each(|slot| self.stop(slot, true, by));
+            }
+            Fault::CrashLoop(slot, times) => {
+                self.slots[slot].crashes_left = Some((times, by));
+                self.stop(slot, false, by);
+            }
+            Fault::PowerLossAtVote(slot) => self.slots[slot].dies_at_vote = Some(by),
+            Fault::KillSoon(slot, outputs) => self.slots[slot].outputs_left = Some((outputs, by)),
+            Fault::Split(side) => self.net.split(&side.into_iter().collect(), count, by),
+            Fault::OneWay(from, to) => self.net.cut(from, to, by),
+            Fault::Isolate(slot) => self.net.split(&BTreeSet::from([slot]), count, by),
+            Fault::Flap(from, to, times) => self.flap(from, to, times, by),
+            Fault::Ring => self.net.ring(count, by),
+            Fault::Bridge(slot) => self.net.bridge(slot, count, by),
+            Fault::LeaderMuted | Fault::LeaderDeaf => {
+                let mute = fault == Fault::LeaderMuted;
+                self.leader().into_iter().for_each(|leader| self.net.one_way(leader, mute, count, by));
+            }
+            Fault::Heal => self.net.heal(),
+            Fault::Clog(from, to, time) => self.net.clog(from, to, condition(time)),
+            Fault::Reset(from, to) => self.reset(from, to, by),
+            Fault::SlowDrain(from, to, time) => self.net.throttle(from, to, condition(time)),
+            Fault::Echoes(time) => self.net.echo(condition(time)),
+            Fault::LossyNetwork(time) => self.net.lose(condition(time)),
+            Fault::SlowMember(slot, time) => self.net.slow_member(slot, condition(time)),
+            Fault::SlowNetwork(time) => self.net.slow_down(condition(time)),
+            Fault::Pause(slot, time) => self.slots[slot].pause(condition(time)),
+            Fault::PauseOthers(one, time) => {
+                let paused = condition(time);
+                (0..count).filter(|slot| *slot != one).for_each(|slot| self.slots[slot].pause(paused));
+            }
+            Fault::LeaderPaused(time) => {
+                let paused = condition(time);
+                self.leader().into_iter().for_each(|leader| self.slots[leader].pause(paused));
+            }
+            Fault::SlowDisk(slot, time) => self.slots[slot].slow = condition(time),
+            Fault::SlowStore(slot, time) => self.slots[slot].store_slow = condition(time),
+            Fault::SlowMachine(slot, time) => {
+                let slow = condition(time);
+                (self.slots[slot].slow, self.slots[slot].store_slow) = (slow, slow);
+            }
+            Fault::Stall(slot, time) => self.slots[slot].stalled = condition(time),
+            Fault::PowerLossSoon(..) | Fault::BadDisk(_) | Fault::BadReads(_) | Fault::FullDisk(..) => {
+                self.inject_disk_error(&fault, by);
+            }
+            Fault::DiskLost(_)
+            | Fault::BitFlips(_)
+            | Fault::Misdirected(_)
+            | Fault::StaleReads(_)
+            | Fault::MisdirectedReads(_) => self.inject_corruption(&fault, by),
+            Fault::ClientsCut(slot, time) => self.cut_clients(slot, condition(time)),
+            Fault::AllClientsCut(time) => {
+                let cut = condition(time);
+                (0..count).for_each(|slot| self.cut_clients(slot, cut));
+            }
+            Fault::AnswersLost(slot, time) => self.slots[slot].answers_lost = condition(time),
+            Fault::ClockDrift(slot, tick) => {
+                let machine = &mut self.slots[slot];
+                machine.set_clock(self.now, tick, machine.frozen);
+                machine.tick_by = Some(by);
+                self.record.fastest_tick = self.record.fastest_tick.min(tick);
+            }
+            Fault::ClockFrozen(slot, time) => {
+                let frozen = condition(time);
+                let machine = &mut self.slots[slot];
+                machine.set_clock(self.now, machine.tick, frozen);
+            }
+            Fault::Alarm(slot, on) => self.alarm(slot, on, by),
+            Fault::Transfer(slot) => self.transfer(slot, by),
+        }
+    }
+
+    /// Crashes a member's process, if it is running.
+    fn stop(&mut self, slot: usize, power: bool, by: FaultId) {
+        if self.slots[slot].alive.is_some() {
+            self.crash_by(slot, power, by);
+        }
+    }
+
+    /// Injects a fault that makes disk operations fail.
+    fn inject_disk_error(&mut self, fault: &Fault, by: FaultId) {
+        match *fault {
+            Fault::PowerLossSoon(slot, operations) => {
+                let at = self.slots[slot].disk.operations() + operations;
+                self.slots[slot].add_disk_fault(by, DiskFault::Dies(at));
+            }
+            Fault::BadDisk(slot) => self.slots[slot].add_disk_fault(by, DiskFault::FailsToWrite),
+            Fault::BadReads(slot) => self.slots[slot].add_disk_fault(by, DiskFault::FailsToRead),
+            Fault::FullDisk(slot, time) => {
+                let machine = &mut self.slots[slot];
+                machine.full = Condition::new(self.now + time, by);
+                machine.add_disk_fault(by, DiskFault::Full);
+                let (at, incarnation) = (machine.full.until, machine.incarnation);
+                self.at(at, Event::SpaceFreed(slot, incarnation));
+            }
+            _ => {}
+        }
+    }
+
+    /// Injects a fault that corrupts or loses a disk.
+    fn inject_corruption(&mut self, fault: &Fault, by: FaultId) {
+        match *fault {
+            Fault::DiskLost(slot) if self.can_spare(slot) => {
+                self.slots[slot].corrupted_by = Some(by);
+                self.crash_by(slot, true, by);
+            }
+            Fault::BitFlips(slot) => self.corrupt_disk(slot, by, DiskFault::Flips),
+            Fault::Misdirected(slot) => self.corrupt_disk(slot, by, DiskFault::Misplaces),
+            Fault::StaleReads(slot) => self.corrupt_disk(slot, by, DiskFault::ReadsStale),
+            Fault::MisdirectedReads(slot) => self.corrupt_disk(slot, by, DiskFault::ReadsElsewhere),
+            _ => {}
+        }
+    }
+
+    fn cut_clients(&mut self, slot: usize, cut: Condition) {
+        self.slots[slot].clients_cut = cut;
+        self.hang_up(slot);
+    }
+
+    /// Shuts a process down gracefully: it writes its queued appends and closes both logs.
+    fn stop_gracefully(&mut self, slot: usize, by: FaultId) {
+        let machine = &mut self.slots[slot];
+        if machine.paused.is_active(self.now) {
+            return;
+        }
+        let Some(member) = machine.alive.take() else { return };
+        match member.stop(&mut self.record) {
+            Err(fault) if !fault.is_full() => self.failed(slot, &fault.to_string()),
+            _ => self.crash_by(slot, false, by),
+        }
+    }
+
+    /// Requests a leadership transfer to this slot. It counts as effective if the leader sends `TimeoutNow` within an
+    /// election timeout.
+    fn transfer(&mut self, slot: usize, by: FaultId) {
+        let to = self.slots[slot].id;
+        self.transfer = Condition::new(self.now + ELECTION_TIMEOUT, by);
+        for machine in 0..self.slots.len() {
+            if let Some(member) = self.slots[machine].alive.as_mut() {
+                member.core.step(Input::Transfer(to));
+                self.dispatch(machine);
+            }
+        }
+    }
+}
