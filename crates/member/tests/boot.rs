@@ -1,5 +1,4 @@
-//! How a member comes to be, as stories: new, joining, again, and what is
-//! refused.
+//! Tests of startup: new clusters, joining, restarts and rejected data directories.
 
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
@@ -12,7 +11,7 @@ use proto::etcdserverpb as pb;
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 use store::Store;
 
-const WHO: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 
 fn disk() -> SimDisk {
     SimDisk::new(5, SimFaults::default())
@@ -20,7 +19,7 @@ fn disk() -> SimDisk {
 
 fn config() -> Config {
     Config {
-        raft: raft::Config::new(WHO.member_id, 3),
+        raft: raft::Config::new(IDENTITY.member_id, 3),
         catch_up_entries: 10,
         read_retry_ticks: 5,
         hold_ticks: 70,
@@ -42,7 +41,7 @@ fn settings() -> store::Settings {
 }
 
 fn try_open(disk: &SimDisk, start: Start) -> Result<Opened<SimDisk>, Fault> {
-    boot::open(disk.clone(), WHO, start, config(), settings())
+    boot::open(disk.clone(), IDENTITY, start, config(), settings())
 }
 
 fn open(disk: &SimDisk) -> Opened<SimDisk> {
@@ -81,7 +80,7 @@ fn run(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
             opened.core.step(Input::Appended(mark));
         }
         for apply in outputs.applies {
-            let Apply::Entries(entries) = apply else { panic!("nobody sends a snapshot") };
+            let Apply::Entries(entries) = apply else { panic!("the test sends no snapshots") };
             let applied = opened.store.apply(&entries, &|_| true)?;
             opened.store.flush()?;
             let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
@@ -103,11 +102,11 @@ fn write(opened: &mut Opened<SimDisk>, id: u64, key: &str) -> Result<(), Fault> 
 }
 
 #[test]
-fn a_new_cluster_of_one_leads_and_writes_and_goes_on_after_a_restart() {
+fn a_single_member_cluster_writes_and_recovers_after_a_restart() {
     let disk = disk();
     assert_eq!(boot::identity(&disk).unwrap(), None);
     let mut opened = open(&disk);
-    assert_eq!(opened.identity, WHO);
+    assert_eq!(opened.identity, IDENTITY);
     lead(&mut opened).unwrap();
     for id in 1..=20 {
         write(&mut opened, id, "k").unwrap();
@@ -115,8 +114,8 @@ fn a_new_cluster_of_one_leads_and_writes_and_goes_on_after_a_restart() {
     assert_eq!(opened.store.view().revision(), 21);
     assert_eq!(opened.store.view().conf_state().voters, [7]);
     drop(opened);
-    assert_eq!(boot::identity(&disk).unwrap(), Some(WHO));
-    // The revision log was not synced: what it lost comes from the log again.
+    assert_eq!(boot::identity(&disk).unwrap(), Some(IDENTITY));
+    // The revision log was not synced. Lost entries are applied again from the write-ahead log.
     let mut again = open(&disk.restart());
     lead(&mut again).unwrap();
     assert_eq!(again.store.view().revision(), 21);
@@ -132,15 +131,15 @@ fn a_member_that_joins_starts_with_nothing_and_waits() {
     assert!(opened.core.conf_state().voters.is_empty());
     opened.core.step(Input::Campaign);
     run(&mut opened).unwrap();
-    assert_eq!(opened.core.status().leader, 0, "who is in no configuration does not lead");
+    assert_eq!(opened.core.status().leader, 0, "a member outside the configuration does not lead");
 }
 
 #[test]
-fn a_blank_log_is_begun_as_if_it_were_new() {
+fn a_blank_log_is_initialized_like_a_new_one() {
     let disk = disk();
     // The process ended after the log was created and before its first entry.
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-    Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
+    Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let mut opened = open(&disk);
     lead(&mut opened).unwrap();
     write(&mut opened, 1, "k").unwrap();
@@ -148,29 +147,29 @@ fn a_blank_log_is_begun_as_if_it_were_new() {
 }
 
 #[test]
-fn a_log_in_use_says_itself_whose_it_is() {
+fn an_existing_log_determines_the_identity() {
     let disk = disk();
     drop(open(&disk));
     let other = Identity { member_id: 1, cluster_id: 1 };
     let opened = boot::open(disk, other, Start::Join, config(), settings()).unwrap();
-    assert_eq!(opened.identity, WHO);
+    assert_eq!(opened.identity, IDENTITY);
 }
 
 #[test]
-fn a_first_start_that_dies_at_any_operation_is_begun_again() {
-    let story = |disk: &SimDisk| -> Result<u64, Fault> {
+fn a_first_start_recovers_from_a_crash_at_any_operation() {
+    let workload = |disk: &SimDisk| -> Result<u64, Fault> {
         let mut opened = try_open(disk, first_start())?;
         lead(&mut opened)?;
         write(&mut opened, 1, "k")?;
         Ok(1)
     };
     let whole = disk();
-    story(&whole).unwrap();
+    workload(&whole).unwrap();
     let operations = whole.operations();
     assert!(operations > 10, "{operations}");
     for dies_at in 1..=operations {
         let disk = SimDisk::new(dies_at, SimFaults { dies_at: Some(dies_at), ..SimFaults::default() });
-        assert!(story(&disk).is_err(), "the disk died at {dies_at}");
+        assert!(workload(&disk).is_err(), "the disk died at {dies_at}");
         let disk = disk.restart();
         let mut opened = match try_open(&disk, first_start()) {
             Ok(opened) => opened,
@@ -183,17 +182,17 @@ fn a_first_start_that_dies_at_any_operation_is_begun_again() {
     }
 }
 
-/// Receives an image, with something beside it, as every driver does.
-fn receive(disk: &SimDisk, index: u64, image: &[u8], beside: &str) -> std::io::Result<()> {
+/// Stores a received image and its sidecar, as the drivers do.
+fn receive(disk: &SimDisk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
     let (part, file) = boot::begin_snapshot(disk, index, 3)?;
     file.write_at(0, &[image])?;
     file.sync()?;
-    boot::name_snapshot(disk, &part, index, beside.as_bytes())
+    boot::commit_snapshot(disk, &part, index, sidecar.as_bytes())
 }
 
-/// A log that stands on a snapshot which Store has not installed yet. Its files are there, if there is something beside it.
-/// Its index, and the image.
-fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
+/// Writes a log that starts from a snapshot which Store has not installed. Stores the snapshot's files only if `sidecar`
+/// is given. Returns the index and the image.
+fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
     drop(open(disk));
     let donor = self::disk();
     let mut ahead = open(&donor);
@@ -214,8 +213,8 @@ fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
         Ok(())
     })
     .unwrap();
-    if let Some(beside) = beside {
-        receive(disk, meta.index, &image, beside).unwrap();
+    if let Some(sidecar) = sidecar {
+        receive(disk, meta.index, &image, sidecar).unwrap();
     }
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, member::limits::LOG_SEGMENT_BYTES).unwrap();
     let hard_state = HardState { term: meta.term, vote: 0, commit: meta.index };
@@ -231,22 +230,22 @@ fn waiting_snapshot(disk: &SimDisk, beside: Option<&str>) -> (u64, Vec<u8>) {
     (index, image)
 }
 
-/// What etcd 3.5 puts beside its image: what members say of themselves. This is of the one that is opened here, and of
-/// somebody who is in no roster.
-fn said_beside() -> String {
+/// A sidecar as etcd 3.5 sends it, with the published attributes of this member and of one that is not in the roster.
+fn v2_sidecar() -> String {
     let published = r#""{\"name\":\"renamed\",\"clientURLs\":[\"http://a:2379\"]}""#;
     let attributes = |id: u64| format!(r#""{id:x}":{{"Children":{{"attributes":{{"Value":{published}}}}}}}"#);
-    let members = format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, attributes(WHO.member_id), attributes(0xabcd));
+    let members =
+        format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, attributes(IDENTITY.member_id), attributes(0xabcd));
     format!(r#"{{"Root":{{"Children":{{"0":{{"Children":{members}}}}}}}}}"#)
 }
 
 #[test]
-fn a_snapshot_that_waits_is_installed_at_start() {
+fn a_pending_snapshot_is_installed_at_start() {
     let disk = disk();
-    waiting_snapshot(&disk, Some(""));
+    pending_snapshot(&disk, Some(""));
     let mut opened = open(&disk);
     assert_eq!(opened.store.view().revision(), 51);
-    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "its file is of no use any more");
+    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the file is removed");
     lead(&mut opened).unwrap();
     write(&mut opened, 99, "k").unwrap();
     assert_eq!(opened.store.view().revision(), 52);
@@ -254,46 +253,46 @@ fn a_snapshot_that_waits_is_installed_at_start() {
     assert_eq!(open(&disk).store.view().revision(), 52);
 }
 
-/// etcd 3.5 keeps what members say of themselves beside its image; a crash in between does not lose it.
+/// etcd 3.5 sends the members' attributes in the sidecar. A crash before the installation does not lose them.
 #[test]
-fn what_came_beside_a_snapshot_is_installed_with_it() {
+fn the_sidecar_is_installed_with_its_snapshot() {
     let disk = disk();
-    let (index, _) = waiting_snapshot(&disk, Some(&said_beside()));
-    let file = disk.open(&boot::beside_path(index), OpenMode::ReadWrite).unwrap();
+    let (index, _) = pending_snapshot(&disk, Some(&v2_sidecar()));
+    let file = disk.open(&boot::sidecar_path(index), OpenMode::ReadWrite).unwrap();
     let mut before = [0];
     file.read_at(7, &mut before).unwrap();
     file.write_at(7, &[b"X"]).unwrap();
-    let words = refusal(&disk);
-    assert!(words.contains(".snap.v2 does not match its checksum"), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains(".snap.v2 does not match its checksum"), "{message}");
     file.write_at(7, &[&before]).unwrap();
     for _ in 0..2 {
         let view = open(&disk).store.view();
-        let member = view.roster().get(WHO.member_id).unwrap();
+        let member = view.roster().get(IDENTITY.member_id).unwrap();
         assert_eq!((member.name.as_str(), &member.client_urls[..]), ("renamed", &["http://a:2379".to_owned()][..]));
         assert_eq!(view.roster().get(0xabcd), None);
-        assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "its files are of no use any more");
+        assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the files are removed");
     }
 }
 
-/// A second one of the same moment takes the names of the first, which the log stands on already. Wherever the power goes,
-/// there is one with what came beside it.
+/// A second snapshot of the same index replaces the files that the log already depends on. A power loss at any point
+/// leaves a snapshot with a sidecar.
 #[test]
-fn a_snapshot_that_comes_twice_is_never_without_what_came_beside_it() {
+fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
     let whole = disk();
-    let (index, image) = waiting_snapshot(&whole, Some(&said_beside()));
+    let (index, image) = pending_snapshot(&whole, Some(&v2_sidecar()));
     let before = whole.operations();
-    receive(&whole, index, &image, &said_beside()).unwrap();
+    receive(&whole, index, &image, &v2_sidecar()).unwrap();
     let operations = whole.operations() - before;
     assert!(operations >= 9, "{operations}");
-    // What the disk keeps of what was not made durable is a matter of chance.
+    // The seed determines which unsynced data survives.
     for (step, seed) in (1..=operations).flat_map(|step| (0..20).map(move |seed| (step, seed))) {
         let disk = SimDisk::new(seed, SimFaults::default());
-        waiting_snapshot(&disk, Some(&said_beside()));
+        pending_snapshot(&disk, Some(&v2_sidecar()));
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + step), ..SimFaults::default() });
-        assert!(receive(&disk, index, &image, &said_beside()).is_err(), "the disk died at step {step}");
+        assert!(receive(&disk, index, &image, &v2_sidecar()).is_err(), "the disk died at step {step}");
         let opened = try_open(&disk.restart(), first_start());
         let opened = opened.unwrap_or_else(|fault| panic!("died at step {step}, seed {seed}: {fault}"));
-        let name = opened.store.view().roster().get(WHO.member_id).map(|member| member.name.clone());
+        let name = opened.store.view().roster().get(IDENTITY.member_id).map(|member| member.name.clone());
         assert_eq!(name.as_deref(), Some("renamed"), "died at step {step}, seed {seed}");
     }
 }
@@ -301,14 +300,14 @@ fn a_snapshot_that_comes_twice_is_never_without_what_came_beside_it() {
 #[test]
 fn a_crash_while_installing_at_start_is_tried_again() {
     let whole = disk();
-    waiting_snapshot(&whole, Some(""));
+    pending_snapshot(&whole, Some(""));
     let before = whole.operations();
     drop(open(&whole));
     let operations = whole.operations() - before;
     assert!(operations > 5, "{operations}");
     for step in 1..=operations {
         let disk = disk();
-        waiting_snapshot(&disk, Some(""));
+        pending_snapshot(&disk, Some(""));
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + step), ..SimFaults::default() });
         assert!(try_open(&disk, first_start()).is_err(), "the disk died at step {step}");
         let opened = try_open(&disk.restart(), first_start());
@@ -319,11 +318,11 @@ fn a_crash_while_installing_at_start_is_tried_again() {
 }
 
 #[test]
-fn a_snapshot_whose_file_is_gone_is_named() {
+fn a_missing_snapshot_file_is_reported() {
     let disk = disk();
-    waiting_snapshot(&disk, None);
-    let words = refusal(&disk);
-    assert!(words.contains("snapshot at index") && words.contains("removed and added anew"), "{words}");
+    pending_snapshot(&disk, None);
+    let message = refusal(&disk);
+    assert!(message.contains("snapshot at index") && message.contains("removed and added again"), "{message}");
 }
 
 #[test]
@@ -331,17 +330,17 @@ fn old_snapshot_files_are_swept_at_start() {
     let disk = disk();
     drop(open(&disk));
     disk.create_dir(dirs::SNAPSHOTS).unwrap();
-    // Also of positions that were never reached: whoever sent them was not believed, or stopped half-way.
+    // This includes later indexes, from snapshots that were rejected or interrupted.
     for index in [0, 1 << 40] {
         for name in
-            [boot::snapshot_path(index), boot::beside_path(index), format!("{}.3.part", boot::snapshot_path(index))]
+            [boot::snapshot_path(index), boot::sidecar_path(index), format!("{}.3.part", boot::snapshot_path(index))]
         {
             disk.open(&name, OpenMode::Create).unwrap();
         }
     }
     disk.open(&format!("{}/db", dirs::SNAPSHOTS), OpenMode::Create).unwrap();
     drop(open(&disk));
-    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), ["db"], "what is not ours stays");
+    assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), ["db"], "unrelated files remain");
 }
 
 fn remove_all(disk: &SimDisk, dir: &str) {
@@ -366,8 +365,8 @@ fn with_data() -> SimDisk {
 fn a_store_whose_log_is_gone_is_not_wiped() {
     let disk = with_data();
     remove_all(&disk, dirs::LOG);
-    let words = refusal(&disk);
-    assert!(words.contains("there is no write-ahead log in member/log"), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains("there is no write-ahead log in member/log"), "{message}");
     assert!(!disk.list(dirs::STORE).unwrap().is_empty(), "the data is still there");
 }
 
@@ -375,25 +374,25 @@ fn a_store_whose_log_is_gone_is_not_wiped() {
 fn a_log_whose_store_is_gone_is_refused() {
     let disk = with_data();
     remove_all(&disk, dirs::STORE);
-    let words = refusal(&disk);
-    assert!(words.contains(dirs::STORE), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains(dirs::STORE), "{message}");
 }
 
 #[test]
 fn two_logs_of_different_times_are_refused() {
-    // The revision log of a member that went on, the write-ahead log of before.
+    // The revision log is newer than the write-ahead log.
     let disk = with_data();
     remove_all(&disk, dirs::LOG);
-    Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
-    let words = refusal(&disk);
-    assert!(words.contains("has applied index 7") && words.contains("removed and added anew"), "{words}");
+    Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
+    let message = refusal(&disk);
+    assert!(message.contains("has applied index 7") && message.contains("removed and added again"), "{message}");
 }
 
 #[test]
 fn a_log_that_ends_before_its_own_commit_is_refused() {
     let disk = disk();
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-    let mut log = Log::create(disk.clone(), dirs::LOG, WHO, 1 << 20).unwrap();
+    let mut log = Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let entry = Entry { kind: EntryKind::Normal, term: 1, index: 1, data: Bytes::new() };
     let append = Append {
         mark: AppendMark::default(),
@@ -404,6 +403,6 @@ fn a_log_that_ends_before_its_own_commit_is_refused() {
     };
     log.append(&[append]).unwrap();
     drop(log);
-    let words = refusal(&disk);
-    assert!(words.contains("ends at index 1, but index 30 was committed"), "{words}");
+    let message = refusal(&disk);
+    assert!(message.contains("ends at index 1, but index 30 was committed"), "{message}");
 }

@@ -1,5 +1,4 @@
-//! The write-ahead log as stories: what was synced is there, what was torn is
-//! cut, what was damaged is named.
+//! Tests of the write-ahead log: synced data survives, a torn tail is truncated, and corruption is reported.
 
 use bytes::Bytes;
 use disk::{Disk, SegmentReader, SegmentWriter, SimDisk, SimFaults, Standing};
@@ -7,10 +6,10 @@ use member::log::{Identity, Log, Recovered};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 
 const DIR: &str = "log";
-const WHO: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 const SEGMENT_BYTES: u64 = 4_096;
 
-fn quiet_disk() -> SimDisk {
+fn healthy_disk() -> SimDisk {
     SimDisk::new(1, SimFaults::default())
 }
 
@@ -35,7 +34,7 @@ fn run(first: u64, last: u64, term: u64) -> Append {
 }
 
 fn create(disk: &SimDisk) -> Log<SimDisk> {
-    Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES).expect("an empty disk takes a log")
+    Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES).expect("the log is created")
 }
 
 fn reopen(disk: &SimDisk) -> (Log<SimDisk>, Recovered) {
@@ -47,14 +46,14 @@ fn indexes(recovered: &Recovered) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn what_was_appended_comes_back_with_its_owner_and_hard_state() {
-    let disk = quiet_disk();
+fn entries_identity_and_hard_state_are_recovered() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     let mark = log.append(&[run(1, 3, 1), run(4, 5, 2)]).unwrap();
     assert_eq!(mark, Some(AppendMark { sequence: 5, index: 5, term: 2 }), "the mark is the last append's");
     drop(log);
     let (log, recovered) = reopen(&disk);
-    assert_eq!(log.identity(), WHO);
+    assert_eq!(log.identity(), IDENTITY);
     assert_eq!(recovered.base, (0, 0));
     assert_eq!(indexes(&recovered), vec![(1, 1), (2, 1), (3, 1), (4, 2), (5, 2)]);
     assert_eq!(recovered.entries[4].data, Bytes::from("entry 5 of term 2"));
@@ -63,8 +62,8 @@ fn what_was_appended_comes_back_with_its_owner_and_hard_state() {
 }
 
 #[test]
-fn a_new_leader_overwrites_what_was_never_committed() {
-    let disk = quiet_disk();
+fn a_new_leader_overwrites_uncommitted_entries() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 6, 1)]).unwrap();
     log.append(&[run(4, 5, 3)]).unwrap();
@@ -74,8 +73,8 @@ fn a_new_leader_overwrites_what_was_never_committed() {
 }
 
 #[test]
-fn a_snapshot_starts_the_log_anew() {
-    let disk = quiet_disk();
+fn a_snapshot_resets_the_log() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 4, 1)]).unwrap();
     let meta = SnapshotMeta { index: 100, term: 5, ..SnapshotMeta::default() };
@@ -88,8 +87,8 @@ fn a_snapshot_starts_the_log_anew() {
 }
 
 #[test]
-fn released_segments_are_gone_and_the_rest_knows_where_it_begins() {
-    let disk = quiet_disk();
+fn released_segments_are_removed_and_the_base_is_recovered() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     for index in 1..=400 {
         log.append(&[run(index, index, 1 + index / 100)]).unwrap();
@@ -109,8 +108,8 @@ fn released_segments_are_gone_and_the_rest_knows_where_it_begins() {
 }
 
 #[test]
-fn an_overwrite_across_released_segments_keeps_its_place() {
-    let disk = quiet_disk();
+fn an_overwrite_across_released_segments_is_recovered() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 200, 1)]).unwrap();
     log.append(&[run(150, 260, 4)]).unwrap();
@@ -124,10 +123,10 @@ fn an_overwrite_across_released_segments_keeps_its_place() {
 }
 
 #[test]
-fn a_crash_at_any_operation_keeps_what_was_acknowledged() {
-    // First count the operations of the whole story, then die at each of them.
-    let story = |disk: &SimDisk, acknowledged: &mut u64| -> Result<(), member::Fault> {
-        let mut log = Log::create(disk.clone(), DIR, WHO, SEGMENT_BYTES)?;
+fn a_crash_at_any_operation_keeps_acknowledged_entries() {
+    // Count the disk operations of the workload, then crash at each of them.
+    let workload = |disk: &SimDisk, acknowledged: &mut u64| -> Result<(), member::Fault> {
+        let mut log = Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES)?;
         for index in 1..=60 {
             log.append(&[run(index, index, 1)])?;
             *acknowledged = index;
@@ -137,34 +136,34 @@ fn a_crash_at_any_operation_keeps_what_was_acknowledged() {
         }
         Ok(())
     };
-    let whole = quiet_disk();
-    story(&whole, &mut 0).unwrap();
+    let whole = healthy_disk();
+    workload(&whole, &mut 0).unwrap();
     let operations = whole.operations();
     assert!(operations > 100, "{operations} operations");
     for dies_at in 1..=operations {
         let disk = SimDisk::new(dies_at, SimFaults { dies_at: Some(dies_at), ..SimFaults::default() });
         let mut acknowledged = 0;
-        assert!(story(&disk, &mut acknowledged).is_err(), "the disk died at {dies_at}");
+        assert!(workload(&disk, &mut acknowledged).is_err(), "the disk died at {dies_at}");
         let disk = disk.restart();
         if !Log::exists(&disk, DIR).unwrap() {
-            assert_eq!(acknowledged, 0, "a log that answered has not vanished (died at {dies_at})");
+            assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (died at {dies_at})");
             continue;
         }
         let (mut log, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES)
             .unwrap_or_else(|fault| panic!("died at {dies_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
         assert!(last >= acknowledged, "died at {dies_at}: {acknowledged} were acknowledged, {last} are there");
-        assert!(last <= acknowledged + 1, "died at {dies_at}: {last} entries, {acknowledged} acknowledged: invented");
+        assert!(last <= acknowledged + 1, "died at {dies_at}: {last} entries, {acknowledged} acknowledged");
         log.append(&[run(last + 1, last + 1, 1)]).unwrap();
         drop(log);
         let (_, again) = reopen(&disk);
-        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {dies_at}: goes on after");
+        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {dies_at}: appending continues");
     }
 }
 
 #[test]
-fn a_flipped_bit_in_a_closed_segment_is_named_with_file_and_offset() {
-    let disk = quiet_disk();
+fn a_flipped_bit_in_a_closed_segment_is_reported_with_file_and_offset() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     for index in 1..=200 {
         log.append(&[run(index, index, 1)]).unwrap();
@@ -172,12 +171,12 @@ fn a_flipped_bit_in_a_closed_segment_is_named_with_file_and_offset() {
     drop(log);
     let path = format!("{DIR}/{}", disk.list(DIR).unwrap()[0]);
     disk.flip_bit(&path, 700, 4).unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("damage is not passed over").to_string();
-    assert!(words.contains(&path) && words.contains("corrupt at offset"), "{words}");
+    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("corruption is detected").to_string();
+    assert!(message.contains(&path) && message.contains("corrupt at offset"), "{message}");
 }
 
 #[test]
-fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
+fn an_append_to_a_full_disk_fails_and_can_be_retried() {
     for over_quota in [false, true] {
         let faults = SimFaults { capacity_bytes: Some(3_000), over_quota, ..SimFaults::default() };
         let disk = SimDisk::new(3, faults);
@@ -192,25 +191,25 @@ fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
         assert!(refused.is_full(), "{refused}");
         assert!(written > 0);
         disk.set_faults(SimFaults::default());
-        log.append(&[run(written + 1, written + 1, 1)]).expect("the same batch again, now with room");
+        log.append(&[run(written + 1, written + 1, 1)]).expect("the retry succeeds with free space");
         drop(log);
         let (_, recovered) = reopen(&disk);
         assert_eq!(recovered.entries.len() as u64, written + 1, "each entry once");
     }
 }
 
-/// The next segment cannot even be created: the open one grows on, and gets its successor when there is room.
+/// If the next segment cannot be created, the open one keeps growing until there is free space.
 #[test]
 fn a_segment_that_cannot_be_created_is_made_later() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     disk.set_faults(SimFaults { files_max: Some(1), ..SimFaults::default() });
     for index in 1..=300 {
         log.append(&[run(index, index, 1)]).unwrap();
     }
     assert_eq!(disk.list(DIR).unwrap().len(), 1);
-    assert!(disk.stats().no_space > 0, "the change of segments was tried in vain");
-    // Not for ever: offsets end at 4 GiB.
+    assert!(disk.stats().no_space > 0, "creating the next segment failed");
+    // The growth is limited, because offsets end at 4 GiB.
     let mut next = 301;
     let refused = loop {
         match log.append(&[run(next, next, 1)]) {
@@ -221,7 +220,7 @@ fn a_segment_that_cannot_be_created_is_made_later() {
     assert!(refused.is_full(), "{refused}");
     assert!((300..2_000).contains(&next), "{next}");
     disk.set_faults(SimFaults::default());
-    log.append(&[run(next, next, 1)]).expect("the same batch again, now with room");
+    log.append(&[run(next, next, 1)]).expect("the retry succeeds with free space");
     assert_eq!(disk.list(DIR).unwrap().len(), 2);
     drop(log);
     assert_eq!(reopen(&disk).1.entries.len() as u64, next);
@@ -229,7 +228,7 @@ fn a_segment_that_cannot_be_created_is_made_later() {
 
 #[test]
 fn a_missing_segment_between_others_is_corruption() {
-    let disk = quiet_disk();
+    let disk = healthy_disk();
     let mut log = create(&disk);
     for index in 1..=300 {
         log.append(&[run(index, index, 1)]).unwrap();
@@ -238,8 +237,8 @@ fn a_missing_segment_between_others_is_corruption() {
     let names = disk.list(DIR).unwrap();
     assert!(names.len() > 3);
     disk.remove(&format!("{DIR}/{}", names[1])).unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a hole is not passed over").to_string();
-    assert!(words.contains(&names[1]), "{words}");
+    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("the gap is detected").to_string();
+    assert!(message.contains(&names[1]), "{message}");
 }
 
 #[test]
@@ -250,7 +249,7 @@ fn a_loss_of_power_while_segments_are_released_leaves_no_hole() {
         for index in 1..=400 {
             log.append(&[run(index, index, 1)]).unwrap();
         }
-        // Dies while it removes, or right after.
+        // Crash during the removal or right after it.
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + seed % 12), ..SimFaults::default() });
         let _ = log.release(350);
         disk.kill();
@@ -259,10 +258,10 @@ fn a_loss_of_power_while_segments_are_released_leaves_no_hole() {
     }
 }
 
-/// Found by the fuzz target `wal_frames`: a frame is whole, but what it says cannot be.
+/// Found by the fuzz target `wal_frames`: a frame with a valid checksum and impossible contents.
 #[test]
-fn a_term_that_falls_is_corruption_with_file_and_offset() {
-    let disk = quiet_disk();
+fn a_decreasing_term_is_reported_with_file_and_offset() {
+    let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 2, 5)]).unwrap();
     log.close().unwrap();
@@ -283,6 +282,6 @@ fn a_term_that_falls_is_corruption_with_file_and_offset() {
         writer.append(&[(kind, &[&body])]).unwrap();
     }
     writer.sync().unwrap();
-    let words = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a term that falls is not taken").to_string();
-    assert!(words.contains(&path) && words.contains("entry 2 of term 4 behind one of term 5"), "{words}");
+    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a decreasing term is rejected").to_string();
+    assert!(message.contains(&path) && message.contains("entry 2 of term 4 after one of term 5"), "{message}");
 }

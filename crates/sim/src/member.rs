@@ -1,39 +1,41 @@
-//! One life of one member: the owners of `member` and the queues between them, as `etcd/src/run.rs` has them on threads.
+//! One incarnation of a simulated member, from a start to the next exit: the components of crate `member` and the
+//! queues between them.
 
-mod broken;
+mod job;
 pub mod leases;
-mod storing;
+mod mutations;
+mod store_effects;
 
 use crate::check;
-use crate::check::room::{Bounds, Waiting};
+use crate::check::queues::{Bounds, QueueSizes};
 use crate::mutant::Mutant;
-use crate::record::{Met, Record};
-use crate::world::Micros;
+use crate::record::{LimitHits, Record};
+use crate::time::{Micros, TIMING};
 use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;
 use member::Fault;
 use member::boot::{self, Opened, Receipts, Start};
+use member::chain_driver::ChainDriver;
 use member::core::{self, Apply, Config, Core, Input, Proposal};
 use member::hub::{self, Hub, Response};
 use member::ids::IdMaker;
 use member::limits;
 use member::log::{Identity, Log};
-use member::store_driver::{StoreDriver, Sync, SyncRule};
+use member::store_driver::{Effect, StoreDriver, Sync, SyncRule};
 use proto::etcdserverpb::InternalRaftRequest;
-use raft::{Append, Role};
+use raft::Append;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
 use store::{AppliedEvents, LeaseChange, Settings, View};
 
-pub use storing::{Done, Job};
+pub use job::{Done, Job};
 
-/// How the members of a run keep house. Small numbers, so that members fall
-/// behind the log and need snapshots.
+/// The tuning of the members in a run. Many values are small, so that members fall behind the log and need snapshots.
 #[derive(Clone, Copy, Debug)]
-pub struct Habits {
-    /// Entries after which the store is synced and the log may forget.
+pub struct Tuning {
+    /// Applied entries after which the revision log is synced.
     pub sync_every: u64,
-    /// Bytes of them after which it is, whatever their number.
+    /// Applied bytes after which the revision log is synced.
     pub sync_bytes: u64,
     /// Entries kept for members that lag.
     pub catch_up_entries: u64,
@@ -41,32 +43,32 @@ pub struct Habits {
     pub log_segment_bytes: u64,
     /// Values that Store holds in memory, in bytes; others are read from the disk.
     pub resident_bytes: usize,
-    /// A watch response longer than this comes in parts.
+    /// A longer watch response is split into fragments.
     pub fragment_bytes: usize,
-    /// How much Core gathers and keeps.
+    /// Limits on Core's batches and queues.
     pub core: core::Bounds,
-    /// Revisions and bytes that one look of Hub at history may pass.
+    /// The revisions and bytes in one slice of Hub's history.
     pub slice: (i64, usize),
-    /// A frame of the revision log that has become so long is followed by another one.
+    /// The size at which the revision log starts a new frame.
     pub frame_bytes: usize,
     /// Bytes that may wait for Store.
     pub backlog_bytes: u64,
     /// Bytes that may wait to be committed.
     pub uncommitted_bytes: usize,
-    /// Bytes that may be on their way to one member.
+    /// Bytes in flight to one member.
     pub in_flight_bytes: usize,
-    /// Bytes of entries in one message to it.
+    /// Bytes of entries in one message.
     pub message_bytes: usize,
     /// Time between two checkpoints of a lease, in milliseconds; none: none are made.
     pub checkpoint_ms: Option<u64>,
-    /// What this run breaks on purpose.
+    /// The mutant of this run.
     pub mutant: Option<Mutant>,
 }
 
-impl Habits {
-    /// Habits of a run.
-    pub fn draw(rng: &mut fastrand::Rng, mutant: Option<Mutant>) -> Habits {
-        Habits {
+impl Tuning {
+    /// Draws the tuning of a run.
+    pub fn draw(rng: &mut fastrand::Rng, mutant: Option<Mutant>) -> Tuning {
+        Tuning {
             sync_every: [8, 24, 64, 64][rng.usize(..4)],
             sync_bytes: [4 << 10, limits::UNSYNCED_BYTES_MAX, limits::UNSYNCED_BYTES_MAX][rng.usize(..3)],
             catch_up_entries: [4, 16, 48, 200][rng.usize(..4)],
@@ -74,207 +76,193 @@ impl Habits {
             resident_bytes: [512, 4 << 10, 16 << 10][rng.usize(..3)],
             core: draw_core(rng),
             slice: [SLICE, SLICE, (5, SLICE.1), (SLICE.0, 600)][rng.usize(..4)],
-            frame_bytes: [200, 2 << 10, FRAME_BYTES][rng.usize(..3)],
+            frame_bytes: [200, 2 << 10, default_frame_bytes()][rng.usize(..3)],
             fragment_bytes: [300, 1_000, 4 << 10][rng.usize(..3)],
             checkpoint_ms: [None, None, Some(500), Some(1_500)][rng.usize(..4)],
             backlog_bytes: [2 << 10, 16 << 10, limits::APPLY_BACKLOG_BYTES_MAX][rng.usize(..3)],
-            uncommitted_bytes: [8 << 10, 64 << 10, UNCOMMITTED_BYTES_MAX][rng.usize(..3)],
-            message_bytes: [150, 2 << 10, MESSAGE_BYTES_MAX][rng.usize(..3)],
-            in_flight_bytes: [64 << 10, IN_FLIGHT_BYTES_MAX][rng.usize(..2)],
+            uncommitted_bytes: [8 << 10, 64 << 10, limits::UNCOMMITTED_BYTES_MAX][rng.usize(..3)],
+            message_bytes: [150, 2 << 10, default_message_bytes()][rng.usize(..3)],
+            in_flight_bytes: [64 << 10, limits::IN_FLIGHT_BYTES_MAX][rng.usize(..2)],
             mutant,
         }
     }
 
-    /// With room for everything, as it ships.
-    pub fn roomy(self) -> Habits {
-        Habits {
+    /// Sets the limits on queues and batches to their production values.
+    pub fn with_production_limits(self) -> Tuning {
+        Tuning {
             backlog_bytes: limits::APPLY_BACKLOG_BYTES_MAX,
-            uncommitted_bytes: UNCOMMITTED_BYTES_MAX,
-            in_flight_bytes: IN_FLIGHT_BYTES_MAX,
-            message_bytes: MESSAGE_BYTES_MAX,
+            uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
+            in_flight_bytes: limits::IN_FLIGHT_BYTES_MAX,
+            message_bytes: default_message_bytes(),
             sync_bytes: limits::UNSYNCED_BYTES_MAX,
             core: core::Bounds::default(),
             slice: SLICE,
-            frame_bytes: FRAME_BYTES,
+            frame_bytes: default_frame_bytes(),
             ..self
         }
     }
 }
 
-/// As in `etcd/src/boot.rs`: bytes that a leader may have on their way to one member, and that may wait to be committed.
-pub const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
-/// As in `raft::Config::new`.
-const MESSAGE_BYTES_MAX: usize = 1 << 20;
-/// See [`IN_FLIGHT_BYTES_MAX`].
-pub const UNCOMMITTED_BYTES_MAX: usize = 256 << 20;
-
-/// What ships: see `member/src/limits.rs`, and `store::Settings`.
+/// The production limits on a slice of history.
 const SLICE: (i64, usize) = (limits::WATCH_CATCH_UP_REVISIONS, limits::WATCH_CATCH_UP_BYTES);
-/// See [`SLICE`].
-const FRAME_BYTES: usize = 16 << 20;
 
-/// Each bound of Core is what ships, or so small that it is met.
+/// The production limit on a frame of the revision log.
+fn default_frame_bytes() -> usize {
+    Settings::default().frame_bytes
+}
+
+/// The production limit on the entries in one raft message.
+fn default_message_bytes() -> usize {
+    raft::Config::new(1, 0).message_bytes_max
+}
+
+/// Draws each of Core's limits: either the production value or one so small that the run reaches it.
 fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
-    let ships = core::Bounds::default();
+    let production = core::Bounds::default();
     core::Bounds {
-        apply_batch: [ships.apply_batch, ships.apply_batch, 3][rng.usize(..3)],
-        apply_batch_bytes: [ships.apply_batch_bytes, ships.apply_batch_bytes, 500][rng.usize(..3)],
-        tail_bytes: [ships.tail_bytes, ships.tail_bytes, 3_000][rng.usize(..3)],
-        held: [ships.held, ships.held, 2][rng.usize(..3)],
-        held_bytes: [ships.held_bytes, ships.held_bytes, 300][rng.usize(..3)],
-        changes: [ships.changes, ships.changes, 1][rng.usize(..3)],
+        apply_batch: [production.apply_batch, production.apply_batch, 3][rng.usize(..3)],
+        apply_batch_bytes: [production.apply_batch_bytes, production.apply_batch_bytes, 500][rng.usize(..3)],
+        tail_bytes: [production.tail_bytes, production.tail_bytes, 3_000][rng.usize(..3)],
+        held: [production.held, production.held, 2][rng.usize(..3)],
+        held_bytes: [production.held_bytes, production.held_bytes, 300][rng.usize(..3)],
+        changes: [production.changes, production.changes, 1][rng.usize(..3)],
     }
 }
 
-/// A tick, in microseconds: the heartbeat interval.
-pub const TICK: Micros = 100_000;
-/// Ticks of an election timeout.
-pub const ELECTION_TICKS: u32 = 10;
-
 /// A member that runs.
 pub struct Member {
-    /// Decides.
+    /// The consensus component.
     pub core: Core,
     log: Log<SimDisk>,
     store: StoreDriver<SimDisk>,
-    /// Tells.
+    /// The watch hub.
     pub hub: Hub<SimDisk>,
-    /// Counts leases.
+    /// The lease driver.
     pub leases: Leases,
     disk: SimDisk,
-    /// Waiting for the log.
+    /// The queue of the write-ahead log.
     pub log_jobs: Vec<Append>,
     /// The log is writing.
     pub log_busy: bool,
-    /// Waiting for the store.
+    /// The queue of Store.
     pub store_jobs: VecDeque<Job>,
     /// The store is applying.
     pub store_busy: bool,
-    /// Waiting for the disk.
+    /// Pending syncs of the revision log.
     syncs: VecDeque<Sync<SimFile>>,
     /// The disk is syncing for Store.
     pub sync_busy: bool,
-    /// Makes request ids of this life.
+    /// Generates the request ids of this incarnation.
     pub ids: IdMaker,
     leads: Option<u64>,
-    /// When what was staged was last written.
+    /// The time of the last flush.
     flushed: Micros,
-    /// Counters of Store and Hub when they were last looked at, and batches applied since then.
-    met: Met,
+    /// The counters of Store and Hub at the last sample, and the batches applied since.
+    limit_hits: LimitHits,
     batches: u64,
-    /// What everybody reads.
+    /// The View that clients read.
     published: View<SimDisk>,
     before: View<SimDisk>,
-    habits: Habits,
-    /// A mutant's: acknowledged and not written.
+    tuning: Tuning,
+    /// For a mutant: appends that are acknowledged but not written.
     unwritten: Vec<Append>,
-    /// A mutant's: what Hub has not been told yet.
-    untold: Option<(View<SimDisk>, AppliedEvents)>,
-    /// A mutant's: what the lease driver has not been told yet.
-    unheard: Vec<LeaseChange>,
-    /// A mutant's: requests that were forwarded and are not applied, each with the term in which that was.
+    /// For a mutant: an effect that is executed after its successor.
+    swapped: Option<Effect<SimDisk>>,
+    /// For a mutant: the View and events withheld from Hub.
+    withheld_view: Option<(View<SimDisk>, AppliedEvents)>,
+    /// For a mutant: the changes withheld from the lease driver.
+    withheld_leases: Vec<LeaseChange>,
+    /// For a mutant: forwarded requests that are not applied yet, each with its term.
     forwarded: BTreeMap<u64, (u64, bytes::Bytes)>,
-    /// A mutant's: what each stream will be told later.
+    /// For a mutant: the delayed response of each stream.
     held: BTreeMap<u64, Response>,
-    /// The next value that is put comes to be another one here.
-    pub spoils_next: bool,
-    /// Snapshots on their way to others, one to each.
-    pub under_way: BTreeMap<u64, Weak<Image>>,
-    /// How many comparisons of hash chains in a row it could not decide.
-    pub undecided: u32,
+    /// Whether this member corrupts the value of the next put.
+    pub corrupts_next: bool,
+    /// Snapshots in flight, at most one per peer.
+    pub snapshots_in_flight: BTreeMap<u64, Weak<Image>>,
+    /// The chain driver.
+    pub chains: ChainDriver,
     receipts: Receipts,
 }
 
-/// When a member is born.
+/// The values that differ at each start of a member.
 #[derive(Clone, Copy, Debug)]
-pub struct Born {
-    /// What its steady clock says.
+pub struct Startup {
+    /// The time on the member's monotonic clock.
     pub now: Micros,
-    /// A number by chance, as `etcd/src/clock.rs` draws it.
-    pub birth: u64,
+    /// A random number from which ids are derived.
+    pub id_seed: u64,
 }
 
-/// A snapshot on its way.
+/// A snapshot in flight.
 #[derive(Debug)]
 pub struct Image {
-    /// Which of the run's it is.
+    /// The sequence number of the snapshot within the run.
     pub number: u64,
-    /// Who sends it: the place and the life.
+    /// The slot and incarnation of the sender.
     pub sender: (usize, u32),
-    /// What it holds.
+    /// The data.
     pub content: Content,
 }
 
-/// What a snapshot holds.
+/// The data of a snapshot.
 #[derive(Clone, Debug)]
 pub struct Content {
     /// etcd's database file.
     pub bytes: Vec<u8>,
-    /// What the message brings beside it.
-    pub beside: Vec<u8>,
+    /// The data in the snapshot message itself.
+    pub sidecar: Vec<u8>,
 }
 
 impl Member {
-    /// Opens what the disk holds, or starts anew.
+    /// Opens the member on `disk`, or creates it.
     pub fn open(
         disk: SimDisk,
         identity: Identity,
         start: Start,
         seed: u64,
-        born: Born,
-        habits: Habits,
+        startup: Startup,
+        tuning: Tuning,
     ) -> Result<Member, Fault> {
-        let Born { now, mut birth } = born;
-        if habits.mutant == Some(Mutant::WallStandsStill) {
-            birth = 1;
+        let Startup { now, mut id_seed } = startup;
+        if tuning.mutant == Some(Mutant::WallStandsStill) {
+            id_seed = 1;
         }
-        let mut raft = raft::Config::new(identity.member_id, seed);
-        raft.election_ticks = ELECTION_TICKS;
-        raft.heartbeat_ticks = 1;
-        raft.pre_vote = true;
-        raft.check_quorum = true;
-        raft.lazy_commits = true;
-        raft.inflight_bytes_max = habits.in_flight_bytes;
-        raft.message_bytes_max = habits.message_bytes.min(habits.in_flight_bytes);
-        raft.uncommitted_bytes_max = habits.uncommitted_bytes;
-        let core = Config {
-            raft,
-            catch_up_entries: habits.catch_up_entries,
-            read_retry_ticks: 5,
-            hold_ticks: 70,
-            bounds: habits.core,
-            checks_changes: false,
-            backlog_bytes_max: match habits.mutant {
-                Some(Mutant::StoreUnbounded) => u64::MAX,
-                _ => habits.backlog_bytes,
-            },
-            birth,
+        let mut core = Config::new(identity.member_id, seed, id_seed, TIMING, tuning.catch_up_entries);
+        core.raft.inflight_bytes_max = tuning.in_flight_bytes;
+        core.raft.message_bytes_max = tuning.message_bytes.min(tuning.in_flight_bytes);
+        core.raft.uncommitted_bytes_max = tuning.uncommitted_bytes;
+        core.bounds = tuning.core;
+        core.checks_changes = false;
+        core.backlog_bytes_max = match tuning.mutant {
+            Some(Mutant::StoreUnbounded) => u64::MAX,
+            _ => tuning.backlog_bytes,
         };
         let settings = Settings {
             member_id: identity.member_id,
             cluster_id: identity.cluster_id,
             segment_bytes: 32 << 10,
-            resident_bytes: habits.resident_bytes,
-            frame_bytes: habits.frame_bytes,
+            resident_bytes: tuning.resident_bytes,
+            frame_bytes: tuning.frame_bytes,
             tells_links: true,
             ..Settings::default()
         };
         let Opened { core, log, mut store, .. } =
-            boot::open_sized(disk.clone(), identity, start, core, settings, habits.log_segment_bytes)?;
-        // Room comes back at the very moment Store finds that there is none.
-        let room = disk.clone();
+            boot::open_sized(disk.clone(), identity, start, core, settings, tuning.log_segment_bytes)?;
+        // Space is freed as soon as Store finds the disk full.
+        let full_disk = disk.clone();
         store.wait_when_full(Box::new(move |_| {
-            room.set_faults(disk::SimFaults { capacity_bytes: None, ..room.faults() });
+            full_disk.set_faults(disk::SimFaults { capacity_bytes: None, ..full_disk.faults() });
             true
         }));
         let hub_settings = hub::Settings {
-            catch_up_revisions: habits.slice.0,
-            catch_up_bytes: habits.slice.1,
-            ..hub::Settings::new(2_000, habits.fragment_bytes)
+            catch_up_revisions: tuning.slice.0,
+            catch_up_bytes: tuning.slice.1,
+            ..hub::Settings::new(2_000, tuning.fragment_bytes)
         };
-        let leases = Leases::new(&store.view(), now, habits.checkpoint_ms, habits.mutant);
+        let leases = Leases::new(&store.view(), now, tuning.checkpoint_ms, tuning.mutant);
         let committed = core.status().commit;
-        let rule = SyncRule { entries: habits.sync_every, bytes: habits.sync_bytes };
+        let rule = SyncRule { entries: tuning.sync_every, bytes: tuning.sync_bytes };
         Ok(Member {
             hub: Hub::new(hub_settings, store.view()),
             core,
@@ -287,43 +275,44 @@ impl Member {
             store_busy: false,
             syncs: VecDeque::new(),
             sync_busy: false,
-            ids: IdMaker::new(identity.member_id, birth),
+            ids: IdMaker::new(identity.member_id, id_seed),
             leads: None,
             flushed: now,
-            met: Met { frames: store.stats().frames, ..Met::default() },
+            limit_hits: LimitHits { frames: store.stats().frames, ..LimitHits::default() },
             batches: 0,
             published: store.view(),
             before: store.view(),
-            habits,
+            tuning,
             unwritten: Vec::new(),
-            untold: None,
-            unheard: Vec::new(),
+            swapped: None,
+            withheld_view: None,
+            withheld_leases: Vec::new(),
             forwarded: BTreeMap::new(),
             held: BTreeMap::new(),
-            spoils_next: false,
-            under_way: BTreeMap::new(),
-            undecided: 0,
+            corrupts_next: false,
+            snapshots_in_flight: BTreeMap::new(),
+            chains: ChainDriver::new(identity.member_id),
             receipts: Receipts::default(),
             store: StoreDriver::new(store, identity.member_id, committed, rule),
         })
     }
 
-    /// What may wait in it.
+    /// Returns the limits on the member's queues.
     pub fn bounds(&self) -> Bounds {
-        let Habits { backlog_bytes, uncommitted_bytes, in_flight_bytes, .. } = self.habits;
+        let Tuning { backlog_bytes, uncommitted_bytes, in_flight_bytes, .. } = self.tuning;
         Bounds { backlog_bytes: backlog_bytes as usize, uncommitted_bytes, in_flight_bytes }
     }
 
-    /// What waits between its parts.
-    pub fn waiting(&self) -> Waiting {
+    /// Returns the sizes of the queues between the components.
+    pub fn queue_sizes(&self) -> QueueSizes {
         let bytes_of = |append: &Append| append.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         let status = self.core.status();
-        let mut waiting = Waiting {
+        let mut waiting = QueueSizes {
             appends: self.log_jobs.len(),
             append_bytes: self.log_jobs.iter().map(bytes_of).sum(),
             held: status.held,
             held_bytes: status.held_bytes,
-            ..Waiting::default()
+            ..QueueSizes::default()
         };
         for job in &self.store_jobs {
             if let Job::Apply(Apply::Entries(entries)) = job {
@@ -334,93 +323,93 @@ impl Member {
         waiting
     }
 
-    /// What Core and Hub keep, which is looked at now and then.
-    pub fn kept(&self) -> Waiting {
+    /// Returns the sizes of Core's and Hub's buffers, which are sampled once per tick.
+    pub fn buffer_sizes(&self) -> QueueSizes {
         let status = self.core.raft_status();
-        Waiting {
+        QueueSizes {
             tail_bytes: status.tail_bytes,
             in_flight_bytes: status.peers.values().map(|peer| peer.inflight_bytes).max().unwrap_or(0),
             watch_bytes: self.hub.stats().most_pending_bytes,
-            ..Waiting::default()
+            ..QueueSizes::default()
         }
     }
 
-    /// What has met a bound since this was last asked.
-    pub fn met_bounds(&mut self) -> Met {
-        let bounds = self.habits.core;
-        let (frames, slices) = (self.store.store().stats().frames, self.hub.stats().cut_slices);
-        let met = Met {
+    /// Returns the limits that were reached since the last call.
+    pub fn take_limit_hits(&mut self) -> LimitHits {
+        let bounds = self.tuning.core;
+        let (frames, slices) = (self.store.store().stats().frames, self.hub.stats().partial_slices);
+        let limit_hits = LimitHits {
             tails: u64::from(self.core.raft_status().tail_bytes as u64 > bounds.tail_bytes),
-            frames: (frames - self.met.frames).saturating_sub(self.batches),
-            slices: slices - self.met.slices,
-            ..Met::default()
+            frames: (frames - self.limit_hits.frames).saturating_sub(self.batches),
+            slices: slices - self.limit_hits.slices,
+            ..LimitHits::default()
         };
-        (self.met.frames, self.met.slices, self.batches) = (frames, slices, 0);
-        met
+        (self.limit_hits.frames, self.limit_hits.slices, self.batches) = (frames, slices, 0);
+        limit_hits
     }
 
-    /// Whether a batch for Store is as large as may be.
+    /// Whether a batch for Store has reached a limit.
     pub fn is_full_batch(&self, entries: &[store::Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-        entries.len() >= self.habits.core.apply_batch || bytes >= self.habits.core.apply_batch_bytes
+        entries.len() >= self.tuning.core.apply_batch || bytes >= self.tuning.core.apply_batch_bytes
     }
 
-    /// The moment that is published.
+    /// The published View.
     pub fn view(&self) -> View<SimDisk> {
         self.published.clone()
     }
 
-    /// The moment that Store is at; for the checkers.
-    pub fn present(&self) -> View<SimDisk> {
+    /// Store's current View, for the checkers.
+    pub fn current_view(&self) -> View<SimDisk> {
         self.store.store().view()
     }
 
-    /// Whether it believes to lead.
+    /// Whether this member considers itself the leader.
     pub fn leads(&self) -> bool {
         self.leads.is_some()
     }
 
-    /// Whether this run breaks a rule.
-    pub fn breaks(&self, rule: Mutant) -> bool {
-        self.habits.mutant == Some(rule)
+    /// Whether this mutant is active.
+    pub fn has_mutant(&self, rule: Mutant) -> bool {
+        self.tuning.mutant == Some(rule)
     }
 
-    /// Writes all that waits for the log, as one batch.
+    /// Writes all queued appends as one batch.
     pub fn write_log(&mut self, record: &mut Record) -> Result<(), Fault> {
         let mut batch = std::mem::take(&mut self.log_jobs);
         let id = self.log.identity().member_id;
-        if self.breaks(Mutant::AcknowledgesBeforeWriting) {
+        if self.has_mutant(Mutant::AcknowledgesBeforeWriting) {
             let mark = batch.last().map(|last| last.mark);
             std::mem::swap(&mut batch, &mut self.unwritten);
-            check::raft::writes(record, id, &batch);
+            check::raft::writes(&mut record.raft, id, &batch);
             self.log.append(&batch)?;
-            check::raft::wrote(record, id, &batch, true);
+            check::raft::wrote(&mut record.raft, id, &batch, true);
             mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark)));
             return Ok(());
         }
         for append in &mut batch {
-            if self.habits.mutant == Some(Mutant::SkipsSync) {
+            if self.tuning.mutant == Some(Mutant::SkipsSync) {
                 append.must_sync = false;
             }
-            if self.habits.mutant == Some(Mutant::ForgetsVotes) {
+            if self.tuning.mutant == Some(Mutant::ForgetsVotes) {
                 append.hard_state = None;
             }
         }
-        check::raft::writes(record, id, &batch);
+        check::raft::writes(&mut record.raft, id, &batch);
         let written = self.log.append(&batch);
         if !written.as_ref().is_err_and(|fault| !fault.is_full()) {
-            check::raft::wrote(record, id, &batch, written.is_ok());
+            check::raft::wrote(&mut record.raft, id, &batch, written.is_ok());
         }
         if written.is_ok() && batch.iter().any(|append| append.must_sync) {
             check::raft::is_durable(id, &self.disk);
         }
         match written {
             Ok(mark) => mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark))),
-            Err(fault) if fault.is_full() && self.breaks(Mutant::FullMeansDone) => {
+            Err(fault) if fault.is_full() && self.has_mutant(Mutant::FullMeansDone) => {
                 batch.last().into_iter().for_each(|last| self.core.step(Input::Appended(last.mark)));
             }
             Err(fault) if fault.is_full() => {
-                // Nothing was written; the same batch again, a little later.
+                // Nothing was written. Retry the batch later.
                 batch.append(&mut self.log_jobs);
                 self.log_jobs = batch;
             }
@@ -429,25 +418,23 @@ impl Member {
         Ok(())
     }
 
-    /// An orderly stop: what waits for the log is written, and both logs are closed.
+    /// Shuts down gracefully: writes the queued appends and closes both logs.
     pub fn stop(mut self, record: &mut Record) -> Result<(), Fault> {
         self.write_log(record)?;
-        // As in production: one that could not be closed in order is told, and nothing is lost.
+        // A failure to close the log loses no data.
         let _ = self.log.close();
         self.store.store_mut().sync()?;
         Ok(())
     }
 
-    /// The log forgets.
+    /// Releases the log's entries up to `index`.
     pub fn release_log(&mut self, index: u64) -> Result<(), Fault> {
         self.log.release(index)
     }
 
-    /// Keeper learns whether this member leads; returns the term if it has
-    /// just begun to.
-    pub fn notice_leadership(&mut self, now: Micros) -> Option<u64> {
-        let status = self.core.status();
-        let leads = (status.role == Role::Leader).then_some(status.term);
+    /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.
+    pub fn update_leadership(&mut self, now: Micros) -> Option<u64> {
+        let leads = self.core.status().leader_term();
         if leads == self.leads {
             return None;
         }
@@ -456,7 +443,7 @@ impl Member {
         leads
     }
 
-    /// The image of a snapshot to another member, and where it stands.
+    /// Creates a snapshot for a peer. Returns its position and data.
     pub fn snapshot(&self) -> Result<(raft::SnapshotMeta, Content), Fault> {
         let view = self.store.store().view();
         let plan = view.image()?;
@@ -467,47 +454,46 @@ impl Member {
         })
         .map_err(|error| Fault::Mismatch(format!("writing to memory failed: {error}")))?;
         let conf_state = boot::raft_conf_state(&view.conf_state());
-        let index = view.applied() - u64::from(self.breaks(Mutant::SnapshotMisplaced));
+        let index = view.applied() - u64::from(self.has_mutant(Mutant::SnapshotMisplaced));
         let meta = raft::SnapshotMeta { index, term: view.term(), conf_state };
-        Ok((meta, Content { bytes: image, beside: plan.beside() }))
+        Ok((meta, Content { bytes: image, sidecar: plan.beside() }))
     }
 
-    /// A read round for a renewal.
-    pub fn prove_that_it_leads(&mut self, id: u64) {
-        let waits_on = self.breaks(Mutant::WaitsForItsDisk);
+    /// Starts a read round for a renewal.
+    pub fn confirm_leadership(&mut self, id: u64) {
+        let waits_on = self.has_mutant(Mutant::WaitsForItsDisk);
         self.core.step(if waits_on { Input::Read(id) } else { Input::ReadAsLeader(id) });
     }
 
-    /// A command of its own or of a client.
+    /// Proposes a request.
     pub fn propose(&mut self, id: u64, request: InternalRaftRequest, only_in: Option<u64>) {
         self.core.step(Input::Propose(Proposal::new(id, request, only_in)));
     }
 
-    /// A snapshot to another member has arrived there; false if that is not the one that is under way.
+    /// Records that a snapshot has reached a peer. Returns false if it is not the one in flight.
     pub fn has_arrived(&mut self, to: u64, number: u64) -> bool {
         let is_this = |image: &Weak<Image>| image.upgrade().is_none_or(|image| image.number == number);
-        if !self.under_way.get(&to).is_some_and(is_this) {
+        if !self.snapshots_in_flight.get(&to).is_some_and(is_this) {
             return false;
         }
-        self.under_way.remove(&to);
+        self.snapshots_in_flight.remove(&to);
         true
     }
 
-    /// Members that do not get what was on its way to them: it was lost.
+    /// Returns the peers whose snapshot in flight was lost.
     pub fn lost_snapshots(&mut self) -> Vec<u64> {
         let lost: Vec<u64> =
-            self.under_way.iter().filter(|(_, image)| image.strong_count() == 0).map(|(&to, _)| to).collect();
-        self.under_way.retain(|_, image| image.strong_count() > 0);
+            self.snapshots_in_flight.iter().filter(|(_, image)| image.strong_count() == 0).map(|(&to, _)| to).collect();
+        self.snapshots_in_flight.retain(|_, image| image.strong_count() > 0);
         lost
     }
 
-    /// A snapshot that has come is of no use.
+    /// Discards a received snapshot.
     pub fn discard_snapshot(&mut self, index: u64) -> std::io::Result<()> {
         self.receipts.discard(&self.disk, index, self.published.applied())
     }
 
-    /// Stores a received snapshot under its name. Of one that cannot be stored nothing is left, but on a disk that removes
-    /// nothing either.
+    /// Stores a received snapshot under its final name. After a failure, tries to remove the partial file.
     pub fn receive_snapshot(&mut self, index: u64, image: &Content) -> std::io::Result<()> {
         let (part, file) = boot::begin_snapshot(&self.disk, index, 0)?;
         let stored = self.store_snapshot(index, image, &part, &file);
@@ -522,17 +508,17 @@ impl Member {
         for (number, chunk) in image.bytes.chunks(4_096).enumerate() {
             file.write_at(number as u64 * 4_096, &[chunk])?;
         }
-        if !self.breaks(Mutant::SnapshotUnsynced) {
+        if !self.has_mutant(Mutant::SnapshotUnsynced) {
             file.sync()?;
         }
-        boot::check_image(&self.disk, part, &image.beside).map_err(std::io::Error::other)?;
-        self.receipts.name(&self.disk, part, index, &image.beside)
+        boot::check_image(&self.disk, part, &image.sidecar).map_err(std::io::Error::other)?;
+        self.receipts.name(&self.disk, part, index, &image.sidecar)
     }
 
-    /// What Hub has to say.
-    pub fn told(&mut self) -> Vec<(u64, Response)> {
+    /// Takes Hub's ready responses.
+    pub fn take_responses(&mut self) -> Vec<(u64, Response)> {
         let mut out = Vec::new();
         self.hub.take(&mut out);
-        self.break_told(out)
+        self.mutate_responses(out)
     }
 }

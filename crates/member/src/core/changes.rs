@@ -1,8 +1,8 @@
-//! Changes of the configuration that wait for the one in progress.
+//! Queues configuration changes while another one is in progress.
 //!
-//! Raft takes one at a time and would put an empty entry in the place of a second one, whose client would then wait until
-//! its time is over. A leader therefore keeps changes until the one before is applied, whether they are its own or come
-//! from other members. A member that does not lead passes its own on as soon as it knows a leader.
+//! Raft accepts one change at a time and replaces a second one with an empty entry, so its client would time out. A
+//! leader therefore queues local and forwarded changes until the previous one is applied. A follower forwards its
+//! changes as soon as it knows a leader.
 
 use super::{Bounds, TurnedBack};
 use crate::ids::RequestId;
@@ -12,64 +12,63 @@ use proto::raftpb::{self, ConfChangeType};
 use raft::{EntryKind, MemberId, Message};
 use std::collections::VecDeque;
 
-/// A change that shall go into the log.
+/// A change to propose.
 #[derive(Debug)]
 pub(super) enum Change {
     /// From a client of this member.
-    Own {
-        /// The id of the request that gets the answer.
+    Local {
+        /// The id of the request that gets the response.
         request: RequestId,
         /// How it is encoded.
         kind: EntryKind,
         /// The encoded change.
         data: Bytes,
-        /// Propose only as the leader: what was checked holds there alone.
+        /// Propose only as the leader, because the checks of the request are valid only there.
         as_leader: bool,
     },
     /// From another member.
-    Passed(Box<Message>),
+    Forwarded(Box<Message>),
 }
 
 /// What a change does to the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Alters {
-    /// There is one more, or a learner becomes one.
+pub(super) enum VoterChange {
+    /// Adds a voter or promotes a learner.
     Adds(MemberId),
-    /// There is one less, unless it is a learner.
+    /// Removes a member, which may be a learner.
     Removes(MemberId),
-    /// They stay as they are.
+    /// Leaves the voters unchanged.
     Nothing,
 }
 
-/// One that waits.
+/// A queued change.
 #[derive(Debug)]
 struct Waiting {
     change: Change,
     since_ticks: u64,
-    /// Another one was in progress when it came.
-    is_late: bool,
+    /// Another change was in progress when this one arrived.
+    was_blocked: bool,
 }
 
-/// The changes that wait, oldest first.
+/// The queued changes, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Changes(VecDeque<Waiting>);
 
 impl Changes {
-    /// Keeps a change. One of this member that finds no room is returned: its client gets an answer. One of another member
-    /// is dropped then, as raft would have dropped it.
-    /// `is_late`: another one is in progress.
+    /// Queues a change. `was_blocked` is true if another change is in progress. If the queue is full, returns the rejection
+    /// for a local change, and drops a forwarded one as raft would have.
     pub fn put(
         &mut self,
         change: Change,
         since_ticks: u64,
-        is_late: bool,
+        was_blocked: bool,
         bounds: &Bounds,
     ) -> Option<(RequestId, TurnedBack)> {
         if self.0.len() >= bounds.changes {
-            return change.answer(TurnedBack::TooMany);
+            return change.rejection(TurnedBack::TooMany);
         }
-        let is_late = is_late || !self.0.is_empty();
-        self.0.push_back(Waiting { change, since_ticks, is_late });
+        let was_blocked = was_blocked || !self.0.is_empty();
+        self.0.push_back(Waiting { change, since_ticks, was_blocked });
         None
     }
 
@@ -77,43 +76,43 @@ impl Changes {
         self.0.is_empty()
     }
 
-    /// The next one that may be made now. `may` is asked of those that have waited.
-    pub fn next(&mut self, may: impl Fn(Alters) -> bool) -> Option<Change> {
-        let at = self.0.iter().position(|waiting| !waiting.is_late || may(waiting.change.alters()))?;
+    /// Removes the next change that can be proposed. A change that had to wait must also satisfy `is_safe`.
+    pub fn next(&mut self, is_safe: impl Fn(VoterChange) -> bool) -> Option<Change> {
+        let at = self.0.iter().position(|waiting| !waiting.was_blocked || is_safe(waiting.change.voter_change()))?;
         self.0.remove(at).map(|waiting| waiting.change)
     }
 
-    /// Forgets those whose clients have stopped waiting, and says which of them were this member's.
+    /// Drops the changes that have timed out, and returns rejections for the local ones.
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) -> Vec<(RequestId, TurnedBack)> {
         let is_over = |waiting: &mut Waiting| now_ticks - waiting.since_ticks > u64::from(hold_ticks);
         let over = std::iter::from_fn(|| self.0.pop_front_if(is_over));
-        over.filter_map(|waiting| waiting.change.answer(TurnedBack::NoLeader)).collect()
+        over.filter_map(|waiting| waiting.change.rejection(TurnedBack::NoLeader)).collect()
     }
 }
 
 impl Change {
-    /// What it does to the voters. Nothing, if it cannot be read: Store refuses it then.
-    fn alters(&self) -> Alters {
+    /// Returns the effect on the voters. An undecodable change has none, because Store rejects it.
+    fn voter_change(&self) -> VoterChange {
         let data = match self {
-            Change::Own { data, .. } => data,
-            Change::Passed(message) => match message.entries.first() {
+            Change::Local { data, .. } => data,
+            Change::Forwarded(message) => match message.entries.first() {
                 Some(entry) => &entry.data,
-                None => return Alters::Nothing,
+                None => return VoterChange::Nothing,
             },
         };
-        let Ok(change) = raftpb::ConfChange::decode(data.as_ref()) else { return Alters::Nothing };
+        let Ok(change) = raftpb::ConfChange::decode(data.as_ref()) else { return VoterChange::Nothing };
         match change.r#type() {
-            ConfChangeType::ConfChangeAddNode => Alters::Adds(change.node_id),
-            ConfChangeType::ConfChangeRemoveNode => Alters::Removes(change.node_id),
-            _ => Alters::Nothing,
+            ConfChangeType::ConfChangeAddNode => VoterChange::Adds(change.node_id),
+            ConfChangeType::ConfChangeRemoveNode => VoterChange::Removes(change.node_id),
+            _ => VoterChange::Nothing,
         }
     }
 
-    /// The answer for the client, if it is one of this member.
-    fn answer(&self, why: TurnedBack) -> Option<(RequestId, TurnedBack)> {
+    /// Returns the rejection for the client, if the change is local.
+    fn rejection(&self, why: TurnedBack) -> Option<(RequestId, TurnedBack)> {
         match self {
-            Change::Own { request, .. } => Some((*request, why)),
-            Change::Passed(_) => None,
+            Change::Local { request, .. } => Some((*request, why)),
+            Change::Forwarded(_) => None,
         }
     }
 }

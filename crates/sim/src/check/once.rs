@@ -1,20 +1,19 @@
 //! Each request takes effect once on each member, however often it was forwarded or proposed.
 
-use crate::record::Record;
 use std::collections::BTreeMap;
 
-/// By member and request: the index at which it was applied, and in which life of the member that was last.
+/// By member and request: the index at which it was applied, and the last incarnation that applied it.
 pub type Applied = BTreeMap<(usize, u64), (u64, u32)>;
 
-/// A life of a member has applied a request. A later life may apply it again at the same index: what the one before had
-/// applied was not durable.
+/// Records that a member has applied a request. After a restart it may apply the request again at the same index,
+/// because the earlier result was not durable.
 ///
 /// # Panics
-/// When the request has taken effect on this member before.
-pub fn applied(record: &mut Record, (member, life): (usize, u32), request: u64, index: u64) {
-    if let Some((before, last)) = record.applied.insert((member, request), (index, life)) {
+/// If the request has taken effect on this member before.
+pub fn applied(applied: &mut Applied, (member, incarnation): (usize, u32), request: u64, index: u64) {
+    if let Some((before, last)) = applied.insert((member, request), (index, incarnation)) {
         assert!(
-            before == index && last != life,
+            before == index && last != incarnation,
             "m{member} has applied request {request:x} twice: at index {before} and at {index}"
         );
     }

@@ -1,20 +1,21 @@
-//! etcd #14890 and #18424: a client asked again what had been done already, because the
-//! answer had been lost.
+//! etcd #14890 and #18424: a client retried an applied request because the response was lost.
 //!
-//! Here a client that hears nothing does not know, and says so.
+//! A client without a response must treat the outcome as unknown.
 
-use super::{SECOND, Story, busy};
+use super::Variant;
+use super::setup::busy;
 use crate::faults::Fault;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Links to clients break while requests are under way.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+/// Links to clients break while requests are in flight.
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     for round in 0..12 {
-        world.befall(Fault::ClientsCut(round % 3, SECOND));
-        world.go_on(SECOND);
-        world.befall(Fault::KillSoon(round % 3, 5));
-        world.go_on(2 * SECOND);
+        world.inject(Fault::ClientsCut(round % 3, SECOND));
+        world.run_for(SECOND);
+        world.inject(Fault::KillSoon(round % 3, 5));
+        world.run_for(2 * SECOND);
     }
     let outcome = world.finish();
     assert!(outcome.counts.asked > outcome.counts.answered, "{outcome:?}");

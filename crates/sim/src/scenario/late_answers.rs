@@ -1,32 +1,34 @@
-//! etcd #20418, the way it really went: answers to heartbeats of before come to a leader that others have replaced, and it
-//! has reads that were asked for since.
+//! etcd #20418, in its original sequence: a deposed leader receives responses to old heartbeats while it has newer
+//! reads pending.
 //!
-//! An answer confirms what was asked before its heartbeat left, and nothing that came after.
+//! A response confirms only the reads that arrived before its heartbeat was sent.
 
-use super::{SECOND, Story, await_leader, busy};
+use super::Variant;
+use super::setup::{await_leader, busy};
 use crate::faults::Fault;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// What the others say to the leader is held up, then nobody hears it any more; another leads before it has noticed, and
-/// then all that was held up comes at once.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, _) = busy(story, 3);
+/// Messages to the leader are delayed, then its outgoing links are cut. The delayed messages arrive after a new
+/// election that it has not noticed.
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, _) = busy(variant, 3);
     let before = world.counts().elections;
-    world.clients_ask(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);
+    world.set_load(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);
     for round in 0..10 {
         let leader = await_leader(&mut world);
-        world.go_on(SECOND);
+        world.run_for(SECOND);
         let held_up = 13 * SECOND / 10 + round * SECOND / 20;
         for other in (0..3).filter(|other| *other != leader) {
-            world.befall(Fault::Clog(other, leader, held_up));
+            world.inject(Fault::Clog(other, leader, held_up));
         }
-        world.go_on(SECOND / 10);
-        world.befall(Fault::LeaderMuted);
-        world.go_on(4 * SECOND);
-        world.befall(Fault::Heal);
-        world.go_on(2 * SECOND);
+        world.run_for(SECOND / 10);
+        world.inject(Fault::LeaderMuted);
+        world.run_for(4 * SECOND);
+        world.inject(Fault::Heal);
+        world.run_for(2 * SECOND);
     }
-    assert!(world.counts().elections >= before + 5, "others led: {:?}", world.counts());
+    assert!(world.counts().elections >= before + 5, "the leader changed: {:?}", world.counts());
     world.finish()
 }

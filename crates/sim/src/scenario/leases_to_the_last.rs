@@ -1,14 +1,17 @@
-//! Found by seeds, 2000607 the first: time is counted in whole milliseconds, and a lease could end a part of one before its time.
+//! Time is counted in whole milliseconds, so rounding could expire a lease a fraction of a millisecond early (seed
+//! 2000607).
 //!
-//! Here a lease ends when the millisecond of its end is over.
+//! A lease expires only after the millisecond of its deadline is over.
 
-use super::{SECOND, Story, busy};
+use super::Variant;
+use super::setup::busy;
 use crate::load::Mix;
+use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leases by the thousand at a member alone: it hears of nobody else's clock, and what it proposes is soon applied.
-pub fn run(story: Story) -> Outcome {
-    let (mut world, leader) = busy(story, 1);
+/// Thousands of leases on a single member, which has only one clock and applies its proposals quickly.
+pub fn run(variant: Variant) -> Outcome {
+    let (mut world, leader) = busy(variant, 1);
     let mix = Mix {
         puts: 0,
         deletes: 0,
@@ -20,8 +23,8 @@ pub fn run(story: Story) -> Outcome {
         revocations: 0,
         ..Mix::default()
     };
-    world.clients_ask(mix, SECOND / 200, Some(leader));
-    world.go_on(20 * SECOND);
+    world.set_load(mix, SECOND / 200, Some(leader));
+    world.run_for(20 * SECOND);
     let outcome = world.finish();
     assert!(outcome.counts.answered > 2_000, "{outcome:?}");
     outcome

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!   SEQUENCE-INDEX.wal   length u64 LE, walpb.Record, padding to 8 bytes │ the same │ … │ zeros to the end
-//!                        └ the upper byte says how long the padding is
+//!                        └ the upper byte holds the length of the padding
 //! ```
 //!
-//! Each record has the running CRC-32C of the data of all records since the last checksum record. What a crash has torn off
-//! the end of the last file ends the log, as with etcd's own repair; anything else that does not verify is a [`Fault`].
+//! Each record has the running CRC-32C of the data of all records since the last checksum record. A torn write in the
+//! last file ends the log, as in etcd's own repair. Any other verification failure is a [`Fault`].
 
 use crate::Fault;
 use crate::log::Identity;
@@ -16,27 +16,27 @@ use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use raft::{Entry, EntryKind, HardState};
 
-/// A disk writes so much at once, or nothing of it.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 const LENGTH_BYTES: usize = 8;
 
-/// What a record says.
+/// A decoded record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// Who writes the log; at the beginning of each file.
+    /// The member that writes the log. Each file begins with this record.
     Identity(Identity),
-    /// Replaces entries with the same index and all behind them. Its data holds the memory of its file.
+    /// Replaces the entries at this index and after it. Its data keeps the buffer of the whole file alive.
     Entry(Entry),
-    /// Replaces the one before.
+    /// Replaces the previous hard state.
     HardState(HardState),
-    /// There was a snapshot of this position.
+    /// A snapshot exists at this position.
     Snapshot(walpb::Snapshot),
 }
 
-/// The files of the log in `dir`, in order: the last ones without a gap between them.
+/// Returns the last gapless sequence of log files in `dir`, in order.
 ///
 /// # Errors
-/// When the directory cannot be listed. A missing one has no files.
+/// If the directory cannot be listed. A missing one has no files.
 pub fn files<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, Fault> {
     let names = match disk.list(dir) {
         Ok(names) => names,
@@ -56,10 +56,10 @@ fn sequence(name: &str) -> Option<u64> {
     u64::from_str_radix(sequence, 16).ok()
 }
 
-/// Gives every record of the log to `each`. Returns where the torn end begins, as (file, offset), if there is one.
+/// Calls `each` for every record. Returns the file and offset of a torn tail, if there is one.
 ///
 /// # Errors
-/// When the log is damaged, or `each` fails.
+/// If the log is damaged, or `each` fails.
 pub fn read<D: Disk>(
     disk: &D,
     dir: &str,
@@ -69,7 +69,7 @@ pub fn read<D: Disk>(
     let mut crc = 0;
     for (number, name) in files.iter().enumerate() {
         let path = format!("{dir}/{name}");
-        let mut file = File { bytes: whole(disk, &path)?, path, offset: 0, is_last: number + 1 == files.len() };
+        let mut file = File { bytes: read_file(disk, &path)?, path, offset: 0, is_last: number + 1 == files.len() };
         while let Some(record) = file.next(&mut crc)? {
             match record {
                 Step::Record(record) => each(record)?,
@@ -81,8 +81,8 @@ pub fn read<D: Disk>(
     Ok(None)
 }
 
-/// A file is not much longer than 64 MB.
-fn whole<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
+/// Reads a file into memory. Log files are not much longer than 64 MB.
+fn read_file<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
     let fault = |source| Fault::Log { path: path.to_owned(), source };
     let file = disk.open(path, OpenMode::Read).map_err(fault)?;
     let mut bytes = vec![0; file.len().map_err(fault)? as usize];
@@ -94,14 +94,14 @@ fn whole<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
 struct File {
     path: String,
     bytes: Bytes,
-    /// Behind the last record that verifies.
+    /// The end of the last valid record.
     offset: usize,
     is_last: bool,
 }
 
 enum Step {
     Record(Record),
-    /// The checksum begins anew.
+    /// A checksum record, which sets the running checksum.
     Checksum,
     Torn,
 }
@@ -123,12 +123,12 @@ impl File {
         let record = walpb::Record::decode(body.slice(..size));
         let record = match record {
             Ok(record) => record,
-            Err(_) if self.has_hole(&body) => return self.torn("a record was written in part"),
+            Err(_) if self.has_hole(&body) => return self.torn("a record is incomplete"),
             Err(error) => return Err(self.corrupt(error)),
         };
         if record.r#type == CHECKSUM {
             if *crc != 0 && *crc != record.crc {
-                return Err(self.corrupt("the checksum of the file before does not match"));
+                return Err(self.corrupt("the checksum of the previous file does not match"));
             }
             *crc = record.crc;
             self.offset += end;
@@ -139,13 +139,13 @@ impl File {
             let what = "a record does not match its checksum";
             return if self.has_hole(&body) { self.torn(what) } else { Err(self.corrupt(what)) };
         }
-        let said = decode(record).map_err(|what| self.corrupt(what))?;
+        let decoded = decode(record).map_err(|what| self.corrupt(what))?;
         *crc = running;
         self.offset += end;
-        Ok(Some(Step::Record(said)))
+        Ok(Some(Step::Record(decoded)))
     }
 
-    /// Ends the log, if that can be a crash's work: only at the end of the last file.
+    /// Treats an invalid record as a torn write in the last file, and as corruption in any other.
     fn torn(&self, what: &str) -> Result<Option<Step>, Fault> {
         if self.is_last { Ok(Some(Step::Torn)) } else { Err(self.corrupt(what)) }
     }
@@ -159,7 +159,7 @@ impl File {
     }
 
     fn corrupt(&self, what: impl std::fmt::Display) -> Fault {
-        Fault::Corrupt(format!("{} of etcd at offset {}: {what}", self.path, self.offset))
+        Fault::Corrupt(format!("etcd's {} at offset {}: {what}", self.path, self.offset))
     }
 }
 
@@ -167,23 +167,23 @@ impl File {
 const CHECKSUM: i64 = 4;
 
 fn decode(record: walpb::Record) -> Result<Record, String> {
-    let said = |error: prost::DecodeError| error.to_string();
+    let describe = |error: prost::DecodeError| error.to_string();
     let data = record.data;
     Ok(match record.r#type {
         1 => {
-            let metadata = etcdserverpb::Metadata::decode(data).map_err(said)?;
+            let metadata = etcdserverpb::Metadata::decode(data).map_err(describe)?;
             Record::Identity(Identity { member_id: metadata.node_id, cluster_id: metadata.cluster_id })
         }
         2 => {
-            let raftpb::Entry { r#type, term, index, data } = raftpb::Entry::decode(data).map_err(said)?;
+            let raftpb::Entry { r#type, term, index, data } = raftpb::Entry::decode(data).map_err(describe)?;
             let kind = EntryKind::try_from(r#type).map_err(|error| error.to_string())?;
             Record::Entry(Entry { kind, term, index, data })
         }
         3 => {
-            let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data).map_err(said)?;
+            let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data).map_err(describe)?;
             Record::HardState(HardState { term, vote, commit })
         }
-        5 => Record::Snapshot(walpb::Snapshot::decode(data).map_err(said)?),
+        5 => Record::Snapshot(walpb::Snapshot::decode(data).map_err(describe)?),
         other => return Err(format!("a record of unknown type {other}")),
     })
 }

@@ -1,19 +1,17 @@
-//! Ranges of keys, and which of them hold a key.
+//! An interval tree that finds the ranges which contain a key.
 //!
-//! A tree of distinct ranges, in the order of their starts, then of their
-//! ends; each node knows how far the ranges below it reach:
+//! Distinct ranges are ordered by start, then by end. Each node stores the greatest end in its subtree:
 //!
 //! ```text
 //!               [f, k) → z
 //!              ╱          ╲
 //!     [b, c) → h           [p, z) → z
 //!       ╲
-//!        [d, h) → h                        [from, end) → reach
+//!        [d, h) → h                        [from, end) → max_end
 //! ```
 //!
-//! A look-up goes right only where a range may start at or before the key, and
-//! nowhere where all end before it: a path for each range that is found. The
-//! tree is balanced by heights (AVL), so no order of watches makes it deep.
+//! A look-up descends right only if a range there may start at or before the key, and skips subtrees that end before
+//! it. It follows one path per match. The tree is an AVL tree, so no insertion order makes it deep.
 
 use super::{End, WatcherId};
 use bytes::Bytes;
@@ -33,20 +31,20 @@ struct Node {
     end: End,
     ids: BTreeSet<WatcherId>,
     /// The furthest end in this subtree.
-    reach: End,
+    max_end: End,
     height: u8,
     left: Tree,
     right: Tree,
 }
 
 impl Spans {
-    /// False if it is there already.
+    /// Returns false if the watcher is already present.
     pub fn insert(&mut self, id: WatcherId, from: &Bytes, end: &End) -> bool {
         assert!(*end != End::Single, "a single key is no range");
         insert(&mut self.root, id, from, end)
     }
 
-    /// False if it is not there.
+    /// Returns false if the watcher is not present.
     pub fn remove(&mut self, id: WatcherId, from: &Bytes, end: &End) -> bool {
         remove(&mut self.root, id, from, end)
     }
@@ -62,16 +60,16 @@ impl Node {
         from.cmp(&self.from).then_with(|| end.cmp(&self.end))
     }
 
-    /// How much higher the left side is.
-    fn slant(&self) -> i16 {
+    /// The height of the left subtree minus that of the right.
+    fn balance(&self) -> i16 {
         i16::from(height(&self.left)) - i16::from(height(&self.right))
     }
 
-    /// Looks again at what is below.
-    fn measure(&mut self) {
+    /// Recomputes `height` and `max_end` from the children.
+    fn update(&mut self) {
         self.height = 1 + height(&self.left).max(height(&self.right));
-        let below = self.left.iter().chain(&self.right).map(|node| &node.reach);
-        self.reach = below.fold(&self.end, std::cmp::max).clone();
+        let below = self.left.iter().chain(&self.right).map(|node| &node.max_end);
+        self.max_end = below.fold(&self.end, std::cmp::max).clone();
     }
 }
 
@@ -80,7 +78,7 @@ fn height(tree: &Tree) -> u8 {
 }
 
 fn find(tree: &Tree, key: &[u8], found: &mut impl FnMut(WatcherId)) {
-    let Some(node) = tree.as_ref().filter(|node| node.reach.is_beyond(key)) else { return };
+    let Some(node) = tree.as_ref().filter(|node| node.max_end.is_beyond(key)) else { return };
     find(&node.left, key, found);
     if node.from[..] <= *key {
         if node.end.is_beyond(key) {
@@ -93,8 +91,8 @@ fn find(tree: &Tree, key: &[u8], found: &mut impl FnMut(WatcherId)) {
 fn insert(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
     let Some(node) = tree else {
         let (from, end) = (from.clone(), end.clone());
-        let (reach, ids) = (end.clone(), BTreeSet::from([id]));
-        *tree = Some(Box::new(Node { from, end, ids, reach, height: 1, left: None, right: None }));
+        let (max_end, ids) = (end.clone(), BTreeSet::from([id]));
+        *tree = Some(Box::new(Node { from, end, ids, max_end, height: 1, left: None, right: None }));
         return true;
     };
     let new = match node.order(from, end) {
@@ -102,7 +100,7 @@ fn insert(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
         Ordering::Greater => insert(&mut node.right, id, from, end),
         Ordering::Equal => return node.ids.insert(id),
     };
-    settle(tree);
+    rebalance(tree);
     new
 }
 
@@ -120,12 +118,12 @@ fn remove(tree: &mut Tree, id: WatcherId, from: &Bytes, end: &End) -> bool {
             gone
         }
     };
-    settle(tree);
+    rebalance(tree);
     gone
 }
 
-/// One tree of two whose heights differ by at most one, all of `left` before
-/// all of `right`. What is on top is not settled yet.
+/// Joins two trees whose heights differ by at most one. All of `left` must precede all of `right`. The caller must
+/// rebalance the root.
 fn join(left: Tree, mut right: Tree) -> Tree {
     match take_first(&mut right) {
         Some(mut first) => {
@@ -140,58 +138,58 @@ fn take_first(tree: &mut Tree) -> Tree {
     let node = tree.as_mut()?;
     if node.left.is_some() {
         let first = take_first(&mut node.left);
-        settle(tree);
+        rebalance(tree);
         return first;
     }
     let right = node.right.take();
     std::mem::replace(tree, right)
 }
 
-/// Balances the top, of which one side was changed by one, and measures it.
-fn settle(tree: &mut Tree) {
+/// Rebalances and updates the root after the height of one subtree changed by one.
+fn rebalance(tree: &mut Tree) {
     let Some(node) = tree else { return };
-    match node.slant() {
+    match node.balance() {
         2.. => {
-            if node.left.as_ref().is_some_and(|left| left.slant() < 0) {
-                turn_left(&mut node.left);
+            if node.left.as_ref().is_some_and(|left| left.balance() < 0) {
+                rotate_left(&mut node.left);
             }
-            turn_right(tree);
+            rotate_right(tree);
         }
         ..=-2 => {
-            if node.right.as_ref().is_some_and(|right| right.slant() > 0) {
-                turn_right(&mut node.right);
+            if node.right.as_ref().is_some_and(|right| right.balance() > 0) {
+                rotate_right(&mut node.right);
             }
-            turn_left(tree);
+            rotate_left(tree);
         }
-        _ => node.measure(),
+        _ => node.update(),
     }
 }
 
-/// Its left side comes to the top.
-fn turn_right(tree: &mut Tree) {
+/// Makes the left child the root.
+fn rotate_right(tree: &mut Tree) {
     let Some(mut node) = tree.take() else { return };
     let Some(mut top) = node.left.take() else {
         *tree = Some(node);
         return;
     };
     node.left = top.right.take();
-    node.measure();
+    node.update();
     top.right = Some(node);
-    top.measure();
+    top.update();
     *tree = Some(top);
 }
 
-/// Its right side comes to the top.
-fn turn_left(tree: &mut Tree) {
+/// Makes the right child the root.
+fn rotate_left(tree: &mut Tree) {
     let Some(mut node) = tree.take() else { return };
     let Some(mut top) = node.right.take() else {
         *tree = Some(node);
         return;
     };
     node.right = top.left.take();
-    node.measure();
+    node.update();
     top.left = Some(node);
-    top.measure();
+    top.update();
     *tree = Some(top);
 }
 
@@ -201,18 +199,18 @@ mod tests {
     use std::collections::BTreeMap;
 
     /// Short keys of few letters, so that ranges touch, nest and repeat.
-    fn key(chance: &mut fastrand::Rng) -> Bytes {
-        (0..chance.usize(1..4)).map(|_| chance.u8(b'a'..=b'd')).collect()
+    fn key(rng: &mut fastrand::Rng) -> Bytes {
+        (0..rng.usize(1..4)).map(|_| rng.u8(b'a'..=b'd')).collect()
     }
 
-    /// The height, if everything in it is as it must be.
+    /// Asserts the invariants of the tree and returns its height.
     fn checked(tree: &Tree) -> u8 {
         let Some(node) = tree else { return 0 };
         let (left, right) = (checked(&node.left), checked(&node.right));
         assert!(left.abs_diff(right) <= 1, "not balanced");
         assert_eq!(node.height, 1 + left.max(right));
         let below = node.left.iter().chain(&node.right);
-        assert_eq!(&node.reach, below.map(|node| &node.reach).fold(&node.end, std::cmp::max));
+        assert_eq!(&node.max_end, below.map(|node| &node.max_end).fold(&node.end, std::cmp::max));
         assert!(node.left.iter().all(|below| node.order(&below.from, &below.end) == Ordering::Less));
         assert!(node.right.iter().all(|below| node.order(&below.from, &below.end) == Ordering::Greater));
         assert!(!node.ids.is_empty());
@@ -220,33 +218,33 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_what_a_search_of_all_finds() {
-        let chance = &mut fastrand::Rng::with_seed(7);
+    fn finds_the_same_ranges_as_a_linear_search() {
+        let rng = &mut fastrand::Rng::with_seed(7);
         for round in 0..60 {
             let mut spans = Spans::default();
             let mut all: BTreeMap<WatcherId, (Bytes, End)> = BTreeMap::new();
             let most = [3, 20, 200][round % 3];
             let mut found_any = 0;
             for step in 0..600 {
-                let known = all.keys().nth(chance.usize(..all.len().max(1))).copied();
-                if let Some(id) = known.filter(|_| chance.usize(..most) < all.len()) {
+                let known = all.keys().nth(rng.usize(..all.len().max(1))).copied();
+                if let Some(id) = known.filter(|_| rng.usize(..most) < all.len()) {
                     let (from, end) = all.remove(&id).unwrap();
                     assert!(spans.remove(id, &from, &end));
-                    assert!(!spans.remove(id, &from, &end), "it has gone");
+                    assert!(!spans.remove(id, &from, &end), "already removed");
                 } else {
-                    let id = (chance.u64(..4), step);
-                    let (from, end) = (key(chance), key(chance));
-                    let end = if chance.u8(..8) == 0 {
+                    let id = (rng.u64(..4), step);
+                    let (from, end) = (key(rng), key(rng));
+                    let end = if rng.u8(..8) == 0 {
                         End::Open
                     } else {
                         End::Before(end.max([&from[..], b"\0"].concat().into()))
                     };
                     assert!(spans.insert(id, &from, &end));
-                    assert!(!spans.insert(id, &from, &end), "it is there");
+                    assert!(!spans.insert(id, &from, &end), "already inserted");
                     all.insert(id, (from, end));
                 }
                 checked(&spans.root);
-                let key = key(chance);
+                let key = key(rng);
                 let mut found = Vec::new();
                 spans.find(&key, |id| found.push(id));
                 found.sort_unstable();
@@ -255,12 +253,12 @@ mod tests {
                 assert_eq!(found, expected, "of {key:?}");
                 found_any += found.len();
             }
-            assert!(found_any > 100, "the stories are about something");
+            assert!(found_any > 100, "the test covers enough matches");
         }
     }
 
     #[test]
-    fn no_order_makes_it_deep() {
+    fn sorted_insertions_keep_the_tree_balanced() {
         let mut spans = Spans::default();
         let span = |number: u32| {
             let from = Bytes::copy_from_slice(&number.to_be_bytes());

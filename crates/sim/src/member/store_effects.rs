@@ -1,39 +1,17 @@
-//! The store driver of a member, as `etcd/src/run/store_loop.rs` has it on threads: its effects are carried out in the order
-//! that it gives them. The mutants change them on their way.
+//! Executes the effects of a simulated member's store driver in order. Mutants alter them first.
 
-use super::{Member, broken};
+use super::job::{Done, Job, request_id};
+use super::{Member, mutations};
 use crate::mutant::Mutant;
-use crate::world::Micros;
-use disk::{DiskFile as _, SimDisk, SimFile};
+use crate::time::Micros;
+use disk::{DiskFile as _, SimDisk};
 use member::core::{Apply, Input};
-use member::store_driver::{Effect, Sync};
+use member::store_driver::Effect;
 use member::{Fault, boot, limits};
-use prost::Message as _;
-use proto::etcdserverpb::InternalRaftRequest;
-use store::chain::Link;
 use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 
-/// What is staged is written so often, if it is not so much that it is written at once.
+/// The interval at which staged frames are written.
 const FLUSH_EVERY: Micros = limits::FLUSH_EVERY_MS * 1_000;
-/// Bytes that a sweep looks at after each sync.
-const SWEEP_BYTES: u64 = 1 << 20;
-
-/// Work for Store.
-pub enum Job {
-    /// From Core.
-    Apply(Apply),
-    /// This much of the revision log is durable.
-    Synced(Sync<SimFile>),
-}
-
-/// What the checkers want to know of one job.
-#[derive(Default)]
-pub struct Done {
-    /// The hash chain after each entry.
-    pub links: Vec<(u64, Link)>,
-    /// Requests that were applied: their ids, and the index of each.
-    pub requests: Vec<(u64, u64)>,
-}
 
 impl Member {
     /// Whether a sync waits for the disk.
@@ -41,17 +19,17 @@ impl Member {
         !self.syncs.is_empty()
     }
 
-    /// Syncs what Store has asked for first; it is told in its turn.
+    /// Performs the oldest pending sync and queues its completion for Store.
     pub fn work_sync(&mut self) -> Result<(), Fault> {
         let Some(sync) = self.syncs.pop_front() else { return Ok(()) };
-        if !self.breaks(Mutant::SyncsUnwritten) {
+        if !self.has_mutant(Mutant::SyncsUnwritten) {
             sync.0.sync().map_err(|source| store::Fault::disk(boot::dirs::STORE, source))?;
         }
         self.store_jobs.push_back(Job::Synced(sync));
         Ok(())
     }
 
-    /// Takes one job for the store. What follows from it is told by [`Member::next_effect`].
+    /// Runs one job of Store. [`Member::next_effect`] returns its effects.
     pub fn work_store(&mut self) -> Result<Done, Fault> {
         let mut done = Done::default();
         match self.store_jobs.pop_front() {
@@ -60,8 +38,8 @@ impl Member {
             Some(Job::Apply(Apply::Entries(mut entries))) => {
                 self.batches += 1;
                 self.tamper(&mut entries);
-                if self.spoils_next {
-                    self.spoils_next = !entries.iter_mut().any(broken::spoil);
+                if self.corrupts_next {
+                    self.corrupts_next = !entries.iter_mut().any(mutations::flip_bit);
                 }
                 self.store.apply(&entries, |applied, _| {
                     done.links.clone_from(&applied.links);
@@ -72,7 +50,7 @@ impl Member {
                 })?;
                 done.requests =
                     entries.iter().filter_map(|entry| Some((request_id(&entry.data)?, entry.index))).collect();
-                self.propose_anew(&entries);
+                self.repropose(&entries);
             }
             Some(Job::Apply(Apply::Restore(meta))) => {
                 match boot::install(&self.disk, self.store.store_mut(), &meta) {
@@ -80,7 +58,7 @@ impl Member {
                         self.store.replaced(meta.index);
                         done.links.push((meta.index, self.store.store().view().link()));
                     }
-                    // As on threads: the same again, a little later.
+                    // Retry the installation later.
                     Err(fault) if fault.is_full() => self.store_jobs.push_front(Job::Apply(Apply::Restore(meta))),
                     Err(fault) => return Err(fault),
                 }
@@ -89,52 +67,69 @@ impl Member {
         Ok(done)
     }
 
-    /// The next effect of the last job, as the mutants leave it.
+    /// Returns the next effect of the last job, after any mutation.
     pub fn next_effect(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
-        let Some(mut effect) = self.store.next_effect()? else { return Ok(None) };
+        let Some(mut effect) = self.next_reordered()? else { return Ok(None) };
         match &mut effect {
-            Effect::Publish(_, events) => self.break_events(events),
-            Effect::Answer(outcomes) if self.breaks(Mutant::DeniesEnds) => {
+            Effect::Publish(_, events) => self.mutate_events(events),
+            Effect::Answer(outcomes) if self.has_mutant(Mutant::DeniesEnds) => {
                 let ended = |reply: &Reply| matches!(reply, Reply::LeaseRevoke(_));
                 outcomes
                     .iter_mut()
                     .filter(|(_, outcome)| outcome.as_ref().is_ok_and(ended))
                     .for_each(|(_, outcome)| *outcome = Err(Refusal::LeaseNotFound));
             }
-            Effect::Applied(applied) if self.breaks(Mutant::ForgetsChanges) && self.is_even() => {
+            Effect::Applied(applied) if self.has_mutant(Mutant::ForgetsChanges) && self.is_even() => {
                 applied.changes.clear();
             }
-            Effect::Sync(sync) if self.breaks(Mutant::LogForgetsEarly) => effect = Effect::Forget(sync.1),
+            Effect::Sync(sync) if self.has_mutant(Mutant::LogForgetsEarly) => effect = Effect::Forget(sync.1),
             _ => {}
         }
         Ok(Some(effect))
     }
 
-    /// Carries out an effect. Answers are the world's to give.
-    pub fn carry_out(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
+    /// Returns the driver's next effect. Some mutants swap it with the one that follows.
+    fn next_reordered(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
+        if let Some(effect) = self.swapped.take() {
+            return Ok(Some(effect));
+        }
+        let effect = self.store.next_effect()?;
+        match (self.tuning.mutant, &effect) {
+            (Some(Mutant::AnswersBeforePublish), Some(Effect::Publish(..)))
+            | (Some(Mutant::AnswersBeforeLeases), Some(Effect::Leases(_)))
+            | (Some(Mutant::AppliedBeforeAnswers), Some(Effect::Answer(_))) => {
+                self.swapped = effect;
+                self.store.next_effect()
+            }
+            _ => Ok(effect),
+        }
+    }
+
+    /// Executes an effect. The world sends the responses.
+    pub fn execute(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
         match effect {
             Effect::Publish(view, events) => {
-                if self.breaks(Mutant::HubHearsLate) {
-                    if let Some((view, events)) = self.untold.replace((view.clone(), events)) {
-                        self.tell_hub(view, &events)?;
+                if self.has_mutant(Mutant::HubHearsLate) {
+                    if let Some((view, events)) = self.withheld_view.replace((view.clone(), events)) {
+                        self.notify_hub(view, &events)?;
                     }
                 } else {
-                    self.tell_hub(view.clone(), &events)?;
+                    self.notify_hub(view.clone(), &events)?;
                 }
-                self.show(view);
+                self.publish(view);
             }
             Effect::Replace(view) => {
-                if self.breaks(Mutant::SnapshotUnheard) {
+                if self.has_mutant(Mutant::SnapshotUnheard) {
                     self.hub.publish(view.clone(), &[])?;
                 } else {
                     self.hub.replaced(view.clone());
                 }
-                if !self.breaks(Mutant::RestoreUnpublished) {
-                    self.show(view);
+                if !self.has_mutant(Mutant::RestoreUnpublished) {
+                    self.publish(view);
                 }
             }
-            Effect::Leases(changes) if self.breaks(Mutant::LeasesHeardLate) => {
-                let before = std::mem::replace(&mut self.unheard, changes);
+            Effect::Leases(changes) if self.has_mutant(Mutant::LeasesHeardLate) => {
+                let before = std::mem::replace(&mut self.withheld_leases, changes);
                 before.into_iter().for_each(|change| self.leases.changed(change, now));
             }
             Effect::Leases(changes) => changes.into_iter().for_each(|change| self.leases.changed(change, now)),
@@ -143,7 +138,7 @@ impl Member {
             Effect::Forget(index) => self.core.step(Input::Synced(index)),
             Effect::Sync(sync) => {
                 self.syncs.push_back(sync);
-                self.store.store_mut().sweep(SWEEP_BYTES)?;
+                self.store.store_mut().sweep(limits::SWEEP_BYTES)?;
             }
             // Nothing here waits for changes of the members or alarms.
             Effect::Notify | Effect::Answer(_) => {}
@@ -151,8 +146,8 @@ impl Member {
         Ok(())
     }
 
-    /// As on threads while too much waits for Hub, it is told now and then no more than that there is a later moment.
-    fn tell_hub(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
+    /// Passes a View to Hub. A quarter of the Views go without events, which simulates an overflow of Hub's queue.
+    fn notify_hub(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
         if view.applied() / 16 % 4 == 3 {
             self.hub.refresh(view);
         } else {
@@ -161,17 +156,17 @@ impl Member {
         Ok(())
     }
 
-    /// What is done when all that followed from a job was carried out.
+    /// Finishes a job after all its effects were executed.
     pub fn end_store_job(&mut self, now: Micros) -> Result<(), Fault> {
-        self.flush_by_and_by(now)?;
+        self.flush_if_due(now)?;
         if self.store_jobs.is_empty() && self.core.owes_commits() {
             self.core.step(Input::TellCommits);
         }
         Ok(())
     }
 
-    /// Writes what is staged, if that has waited for long enough.
-    pub fn flush_by_and_by(&mut self, now: Micros) -> Result<(), Fault> {
+    /// Writes the staged frames if the flush interval has passed.
+    pub fn flush_if_due(&mut self, now: Micros) -> Result<(), Fault> {
         if now >= self.flushed + FLUSH_EVERY {
             self.flushed = now;
             self.store.store_mut().flush()?;
@@ -179,27 +174,22 @@ impl Member {
         Ok(())
     }
 
-    /// From here on all clients read this moment.
-    fn show(&mut self, view: View<SimDisk>) {
+    /// Publishes a View to clients.
+    fn publish(&mut self, view: View<SimDisk>) {
         let before = std::mem::replace(&mut self.before, view.clone());
-        self.published = if self.breaks(Mutant::PublishesLate) { before } else { view };
+        self.published = if self.has_mutant(Mutant::PublishesLate) { before } else { view };
     }
 
-    fn break_events(&self, events: &mut AppliedEvents) {
-        if self.breaks(Mutant::DropsEvents) {
+    fn mutate_events(&self, events: &mut AppliedEvents) {
+        if self.has_mutant(Mutant::DropsEvents) {
             events.retain(|change| change.revision % 20 != 0);
         }
-        if self.breaks(Mutant::DropsDeletions) {
+        if self.has_mutant(Mutant::DropsDeletions) {
             let deletes = |events: &store::Events| events.events.iter().all(|event| event.kind == EventKind::Delete);
             events.retain(|events| events.revision % 4 != 0 || !deletes(events));
         }
-        if self.breaks(Mutant::SwapsEvents) {
+        if self.has_mutant(Mutant::SwapsEvents) {
             events.reverse();
         }
     }
-}
-
-/// The id of a request in the log; none in what members or operators have put there.
-pub(super) fn request_id(data: &[u8]) -> Option<u64> {
-    InternalRaftRequest::decode(data).ok()?.header.map(|header| header.id)
 }

@@ -1,5 +1,4 @@
-//! Cores on desks: what a Core gives away stays in trays until the test moves
-//! it on.
+//! A test harness for Core. Its outputs stay in queues until the test processes them.
 
 #![allow(dead_code, reason = "each test file uses its own part")]
 
@@ -30,43 +29,43 @@ pub fn proposal(id: u64) -> Proposal {
     Proposal { id, data: Bytes::from(format!("proposal {id}")), only_in: None }
 }
 
-/// One Core and its trays.
-pub struct Desk {
+/// One Core and its output queues.
+pub struct Node {
     pub core: Core,
     /// For the log, not yet durable.
     pub appends: VecDeque<Append>,
     /// For the store, not yet applied.
     pub applies: VecDeque<Apply>,
-    /// Entries applied: index and words.
+    /// The applied entries: index and command.
     pub applied: Vec<(u64, String)>,
     pub reads: Vec<u64>,
     pub failed_reads: Vec<(u64, TurnedBack)>,
-    pub turned_back: Vec<(u64, TurnedBack)>,
-    /// Proposals that a later leader has overtaken, without those that have been applied here.
-    pub overtaken: Vec<u64>,
+    pub rejected: Vec<(u64, TurnedBack)>,
+    /// Superseded proposals, without those that this node has applied.
+    pub superseded: Vec<u64>,
     pub releases: Vec<u64>,
     pub sent: Vec<Message>,
-    pub strange: Vec<Strange>,
+    pub invalid_messages: Vec<Strange>,
     pub unwanted_snapshots: Vec<u64>,
-    /// Writes wait until the test says they are done.
+    /// Suspends writes to the log.
     pub hold_log: bool,
-    /// So does applying.
+    /// Suspends applying.
     pub hold_store: bool,
     durable: u64,
 }
 
-impl Desk {
-    /// A member of `voters` as it is before anything has happened.
-    pub fn new(id: u64, voters: &[u64]) -> Desk {
+impl Node {
+    /// Creates a member of `voters` with an empty log.
+    pub fn new(id: u64, voters: &[u64]) -> Node {
         let conf_state = ConfState { voters: voters.to_vec(), ..ConfState::default() };
-        Desk::restored(
+        Node::restored(
             id,
             Restored { snapshot: SnapshotMeta { conf_state, ..Default::default() }, ..Default::default() },
         )
     }
 
-    pub fn restored(id: u64, restored: Restored) -> Desk {
-        Desk {
+    pub fn restored(id: u64, restored: Restored) -> Node {
+        Node {
             durable: restored.snapshot.index + restored.entries.len() as u64,
             core: Core::new(config(id), restored),
             appends: VecDeque::new(),
@@ -74,11 +73,11 @@ impl Desk {
             applied: Vec::new(),
             reads: Vec::new(),
             failed_reads: Vec::new(),
-            turned_back: Vec::new(),
-            overtaken: Vec::new(),
+            rejected: Vec::new(),
+            superseded: Vec::new(),
             releases: Vec::new(),
             sent: Vec::new(),
-            strange: Vec::new(),
+            invalid_messages: Vec::new(),
             unwanted_snapshots: Vec::new(),
             hold_log: false,
             hold_store: false,
@@ -104,7 +103,7 @@ impl Desk {
         }
     }
 
-    /// Moves all on that is not held.
+    /// Processes all outputs that are not suspended.
     pub fn settle(&mut self) {
         loop {
             let mut outputs = Outputs::default();
@@ -116,15 +115,15 @@ impl Desk {
                 applies,
                 reads,
                 failed_reads,
-                turned_back,
-                overtaken,
+                rejected,
+                superseded,
                 release,
-                strange,
+                invalid_messages,
                 unwanted_snapshots,
             } = outputs;
             self.unwanted_snapshots.extend(unwanted_snapshots);
             self.sent.extend(messages);
-            self.strange.extend(strange);
+            self.invalid_messages.extend(invalid_messages);
             self.appends.extend(appends);
             for apply in &applies {
                 self.check_bounds(apply);
@@ -132,9 +131,9 @@ impl Desk {
             self.applies.extend(applies);
             self.reads.extend(reads);
             self.failed_reads.extend(failed_reads);
-            self.turned_back.extend(turned_back);
-            let is_applied = |id: &u64| self.applied.iter().any(|(_, words)| *words == format!("proposal {id}"));
-            self.overtaken.extend(overtaken.into_iter().filter(|id| !is_applied(id)));
+            self.rejected.extend(rejected);
+            let is_applied = |id: &u64| self.applied.iter().any(|(_, text)| *text == format!("proposal {id}"));
+            self.superseded.extend(superseded.into_iter().filter(|id| !is_applied(id)));
             self.releases.extend(release);
             let mut moved = false;
             if !self.hold_log {
@@ -149,14 +148,14 @@ impl Desk {
         }
     }
 
-    /// The promise of Core: never beyond min(commit, durable).
+    /// Asserts that Store receives no entry beyond min(commit, durable).
     fn check_bounds(&self, apply: &Apply) {
         let upto = match apply {
             Apply::Entries(entries) => entries.last().expect("no empty batch").index,
             Apply::Restore(meta) => meta.index,
         };
-        assert!(upto <= self.core.status().commit, "{upto} is handed on and not committed");
-        assert!(upto <= self.durable, "{upto} is handed on and durable is {}", self.durable);
+        assert!(upto <= self.core.status().commit, "{upto} is passed to Store but not committed");
+        assert!(upto <= self.durable, "{upto} is passed to Store but the durable index is {}", self.durable);
     }
 
     pub fn write_one(&mut self) -> bool {
@@ -173,14 +172,14 @@ impl Desk {
 
     pub fn apply_one(&mut self) -> bool {
         let Some(apply) = self.applies.pop_front() else { return false };
-        // The store refuses every change of the members: what is looked at here is whether it comes.
+        // This store rejects every membership change. The tests only check that the change arrives.
         let mut changes = Vec::new();
         let index = match apply {
             Apply::Entries(entries) => {
                 let refused = entries.iter().filter(|entry| entry.kind != store::EntryKind::Normal);
                 changes.extend(refused.map(|_| ConfChange::refused()));
-                let words = |entry: &store::Entry| (entry.index, String::from_utf8_lossy(&entry.data).into_owned());
-                self.applied.extend(entries.iter().map(words));
+                let text = |entry: &store::Entry| (entry.index, String::from_utf8_lossy(&entry.data).into_owned());
+                self.applied.extend(entries.iter().map(text));
                 entries.last().expect("no empty batch").index
             }
             Apply::Restore(meta) => meta.index,
@@ -197,33 +196,33 @@ impl Desk {
         self.core.status().term
     }
 
-    /// What was applied, without a leader's empty entries.
-    pub fn words(&self) -> Vec<&str> {
-        self.applied.iter().map(|(_, words)| words.as_str()).filter(|words| !words.is_empty()).collect()
+    /// The applied commands, without a leader's empty entries.
+    pub fn commands(&self) -> Vec<&str> {
+        self.applied.iter().map(|(_, text)| text.as_str()).filter(|text| !text.is_empty()).collect()
     }
 }
 
-/// Some desks and the messages between them.
-pub struct Office {
-    pub desks: BTreeMap<u64, Desk>,
-    /// Links that carry nothing.
+/// Several nodes and the network between them.
+pub struct Cluster {
+    pub nodes: BTreeMap<u64, Node>,
+    /// Directed links that drop all messages.
     pub cut: Vec<(u64, u64)>,
     /// Everything that was delivered.
     pub delivered: Vec<Message>,
 }
 
-impl Office {
-    pub fn new(count: u64) -> Office {
+impl Cluster {
+    pub fn new(count: u64) -> Cluster {
         let voters: Vec<u64> = (1..=count).collect();
-        let desks = voters.iter().map(|&id| (id, Desk::new(id, &voters))).collect();
-        Office { desks, cut: Vec::new(), delivered: Vec::new() }
+        let nodes = voters.iter().map(|&id| (id, Node::new(id, &voters))).collect();
+        Cluster { nodes, cut: Vec::new(), delivered: Vec::new() }
     }
 
     /// With member 1 as leader.
-    pub fn led(count: u64) -> Office {
-        let mut office = Office::new(count);
-        office.campaign(1);
-        office
+    pub fn with_leader(count: u64) -> Cluster {
+        let mut cluster = Cluster::new(count);
+        cluster.campaign(1);
+        cluster
     }
 
     pub fn campaign(&mut self, id: u64) {
@@ -232,12 +231,12 @@ impl Office {
         assert_eq!(self.at(id).role(), Role::Leader, "{id} campaigned");
     }
 
-    pub fn at(&mut self, id: u64) -> &mut Desk {
-        self.desks.get_mut(&id).expect("a desk")
+    pub fn at(&mut self, id: u64) -> &mut Node {
+        self.nodes.get_mut(&id).expect("the node exists")
     }
 
     pub fn isolate(&mut self, id: u64) {
-        for &other in self.desks.keys().filter(|&&other| other != id) {
+        for &other in self.nodes.keys().filter(|&&other| other != id) {
             self.cut.extend([(id, other), (other, id)]);
         }
     }
@@ -246,11 +245,11 @@ impl Office {
         self.cut.clear();
     }
 
-    /// Delivers until no message is on its way.
+    /// Delivers messages until none is in flight.
     pub fn deliver(&mut self) {
         for _ in 0..10_000 {
             let messages: Vec<Message> =
-                self.desks.values_mut().flat_map(|desk| std::mem::take(&mut desk.sent)).collect();
+                self.nodes.values_mut().flat_map(|node| std::mem::take(&mut node.sent)).collect();
             if messages.is_empty() {
                 return;
             }
@@ -262,28 +261,28 @@ impl Office {
                 self.at(message.to).step(Input::Message(message));
             }
         }
-        panic!("messages have no end");
+        panic!("the nodes keep sending messages");
     }
 
-    /// Another member comes to lead while `old` hears nothing.
+    /// Ticks all members except `old` until one of them is the leader.
     pub fn elect_another(&mut self, old: u64) {
         for _ in 0..60 {
-            for desk in self.desks.iter_mut().filter(|(id, _)| **id != old).map(|(_, desk)| desk) {
-                desk.step(Input::Tick);
+            for node in self.nodes.iter_mut().filter(|(id, _)| **id != old).map(|(_, node)| node) {
+                node.step(Input::Tick);
             }
             self.deliver();
-            if self.desks.iter().any(|(&id, desk)| id != old && desk.role() == Role::Leader) {
+            if self.nodes.iter().any(|(&id, node)| id != old && node.role() == Role::Leader) {
                 return;
             }
         }
-        panic!("nobody comes to lead");
+        panic!("no leader was elected");
     }
 
-    /// Ticks all desks and delivers after each tick.
+    /// Ticks all nodes and delivers after each tick.
     pub fn ticks(&mut self, count: u32) {
         for _ in 0..count {
-            for desk in self.desks.values_mut() {
-                desk.step(Input::Tick);
+            for node in self.nodes.values_mut() {
+                node.step(Input::Tick);
             }
             self.deliver();
         }

@@ -1,0 +1,68 @@
+//! The configuration of Core, and the tuning of raft for both production and the simulator.
+
+use super::Bounds;
+use crate::ids::MemberId;
+use crate::limits;
+use std::time::Duration;
+
+/// The configuration of Core.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// raft's own settings.
+    pub raft: raft::Config,
+    /// Applied entries that stay in memory for lagging members.
+    pub catch_up_entries: u64,
+    /// Ticks after which an unconfirmed read round is retried.
+    pub read_retry_ticks: u32,
+    /// Ticks that a proposal may wait for a leader.
+    pub hold_ticks: u32,
+    /// Bytes of unapplied entries beyond which no new entries are accepted. Entries that are already in the log can
+    /// exceed it.
+    pub backlog_bytes_max: u64,
+    /// Whether a membership change that waited for another one is delayed until it would leave a quorum of active
+    /// voters.
+    pub checks_changes: bool,
+    /// Limits on batches and queues.
+    pub bounds: Bounds,
+    /// A random number that differs at each start, so that read round numbers are not reused after a restart.
+    // RENAME: incarnation
+    pub birth: u64,
+}
+
+/// The intervals from which Core's timeouts are derived.
+#[derive(Clone, Copy, Debug)]
+pub struct Timing {
+    /// The heartbeat interval.
+    pub tick: Duration,
+    /// The election timeout, in ticks.
+    pub election_ticks: u32,
+    /// See [`limits::request_timeout`].
+    pub request_timeout: Duration,
+}
+
+impl Config {
+    /// Returns the production configuration. `seed` randomizes the election timeouts.
+    pub fn new(id: MemberId, seed: u64, incarnation: u64, timing: Timing, catch_up_entries: u64) -> Config {
+        let tick_ms = (timing.tick.as_millis() as u32).max(1);
+        let raft = raft::Config {
+            election_ticks: timing.election_ticks,
+            heartbeat_ticks: 1,
+            pre_vote: true,
+            check_quorum: true,
+            lazy_commits: true,
+            inflight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,
+            uncommitted_bytes_max: limits::UNCOMMITTED_BYTES_MAX,
+            ..raft::Config::new(id, seed)
+        };
+        Config {
+            raft,
+            catch_up_entries,
+            read_retry_ticks: (limits::READ_RETRY_MS / tick_ms).max(1),
+            hold_ticks: (timing.request_timeout.as_millis() as u32).div_ceil(tick_ms),
+            backlog_bytes_max: limits::APPLY_BACKLOG_BYTES_MAX,
+            checks_changes: true,
+            bounds: Bounds::default(),
+            birth: incarnation,
+        }
+    }
+}

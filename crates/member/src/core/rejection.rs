@@ -1,0 +1,24 @@
+//! The reasons for which Core rejects a request.
+
+/// Why this member currently rejects a read or a proposal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+// RENAME: Rejection
+pub enum TurnedBack {
+    /// There is no leader.
+    NoLeader,
+    /// A later term began without committing the proposal. It is safe to propose it again.
+    // RENAME: Superseded
+    Overtaken,
+    /// Too many entries are unapplied, or too many proposals are queued.
+    TooMany,
+    /// The request needs this member to be the leader.
+    NotLeader,
+    /// The read index is known, but Store did not reach it in time.
+    NotApplied,
+    /// No member has this id.
+    NoSuchMember,
+    /// The learner lacks too much of the log.
+    LearnerNotReady,
+    /// Too few voters have started to add another one.
+    TooFewStarted,
+}

@@ -1,0 +1,38 @@
+//! The state of a simulated client.
+
+use crate::time::{Micros, SECOND};
+use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
+
+/// A simulated client.
+#[derive(Debug, Default)]
+pub(super) struct Client {
+    /// The pending request.
+    pub open: Option<InFlight>,
+}
+
+/// A request in flight.
+#[derive(Debug)]
+pub(super) struct InFlight {
+    pub number: u64,
+    /// The request's id.
+    pub id: u64,
+    /// The write, kept for a retry.
+    pub write: Option<Box<InternalRaftRequest>>,
+    pub known_before: u64,
+    pub read: Option<RangeRequest>,
+    /// Set if the request is a renewal.
+    pub renewal: Option<Renewing>,
+}
+
+/// A renewal in flight.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Renewing {
+    pub lease: i64,
+    /// Whether the lease was revoked when the latest read round started.
+    pub had_ended: bool,
+    /// The start of that round, in simulated time and on the member's monotonic clock.
+    pub asked: (Micros, Micros),
+}
+
+/// The default request timeout of clients. The outcome of a timed-out request is unknown.
+pub(super) const TIMEOUT: Micros = 5 * SECOND;

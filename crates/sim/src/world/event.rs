@@ -1,0 +1,63 @@
+//! The events that drive a simulation.
+
+use crate::ledger::FaultId;
+use crate::member::Image;
+use raft::Message;
+use std::rc::Rc;
+
+/// A scheduled event. Events for a process start with its slot and incarnation.
+pub(super) enum Event {
+    Tick(usize, u32),
+    Log(usize, u32),
+    Store(usize, u32),
+    /// A sync of the revision log completes.
+    Sync(usize, u32),
+    Deliver(usize, Box<Message>, Option<Rc<Image>>),
+    /// The sender learns the number of the snapshot that a peer has stored, or `None` if the transfer failed.
+    SnapshotSent(usize, u32, u64, Option<u64>),
+    Restart(usize),
+    Request(usize),
+    Timeout(usize, u64),
+    Connect(usize),
+    /// A client requests progress or recreates a watch.
+    PollWatches(usize),
+    /// A stream has read a response of this many bytes.
+    Credit(usize, u32, u64, usize),
+    Fault,
+    /// A follow-up fault of this kind is injected.
+    FaultOf(usize),
+    /// The operator checks the membership.
+    Operate,
+    /// A member compares its hash chain with those of its peers.
+    Compare(usize, u32),
+    /// A link goes down or up, with this many changes left.
+    Flap(usize, usize, u32, FaultId),
+    /// A full disk has free space again.
+    SpaceFreed(usize, u32),
+}
+
+impl Event {
+    /// Returns the slot whose process handles this event.
+    pub fn slot(&self) -> Option<usize> {
+        match self {
+            Event::Tick(slot, _)
+            | Event::Log(slot, _)
+            | Event::Store(slot, _)
+            | Event::Sync(slot, _)
+            | Event::Deliver(slot, ..)
+            | Event::SnapshotSent(slot, ..)
+            | Event::Compare(slot, _)
+            | Event::Credit(slot, ..) => Some(*slot),
+            Event::Restart(_)
+            | Event::Request(_)
+            | Event::Timeout(..)
+            | Event::Connect(_)
+            | Event::PollWatches(_)
+            | Event::Fault
+            | Event::FaultOf(_)
+            | Event::Operate
+            | Event::Flap(..)
+            | Event::SpaceFreed(..) => None,
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Submits the proposals of the lease drivers and completes renewals.
+
+use super::World;
+use crate::check;
+use crate::faults::TICK_MAX;
+use crate::mutant::Mutant;
+use crate::time::{ELECTION_TICKS, ELECTION_TIMEOUT, Micros};
+use member::keeper::driver::Proposed;
+
+/// An election timeout on the slowest clock. A renewal with an older read round must not be confirmed.
+const PROOF_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MAX;
+
+impl World {
+    /// Submits the proposals of a member's lease driver.
+    pub(super) fn propose_for_leases(&mut self, slot: usize) {
+        let (now, leader) = (self.now, self.slots[slot].id);
+        let monotonic = self.slots[slot].monotonic(now);
+        let Some(member) = self.slots[slot].alive.as_mut() else { return };
+        if member.leases.needs_poll() {
+            member.leases.poll(monotonic);
+        }
+        while let Some((term, what, request)) = member.leases.next_proposal() {
+            let id = member.ids.next_id();
+            if let Proposed::Revocation(lease) = what {
+                check::revocations::proposed(&mut self.record.ends, now, (leader, term), lease, id);
+            }
+            let only_in = (!member.has_mutant(Mutant::DeposedExpires)).then_some(term);
+            member.leases.proposed(id, what, monotonic);
+            member.propose(id, request, only_in);
+        }
+    }
+
+    /// Renews a lease on a member that has confirmed its leadership.
+    pub(super) fn renew(&mut self, slot: usize, request: u64, lease: i64) {
+        let monotonic = self.slots[slot].monotonic(self.now);
+        let Some(member) = self.slots[slot].alive.as_mut() else { return };
+        member.leases.keep_alive(request, lease, monotonic);
+        // Any resulting outputs of Core are dispatched after its next input.
+        self.complete_renewals(slot);
+    }
+
+    /// Responds to completed renewals.
+    pub(super) fn complete_renewals(&mut self, slot: usize) {
+        self.propose_for_leases(slot);
+        let (now, monotonic) = (self.now, self.slots[slot].monotonic(self.now));
+        let Some(member) = self.slots[slot].alive.as_mut() else { return };
+        let (renewed, refused) =
+            (std::mem::take(&mut member.leases.renewed), std::mem::take(&mut member.leases.rejected));
+        let counts_old_proofs = member.has_mutant(Mutant::OldProofs);
+        for (request, lease, seconds) in renewed {
+            let had_ended = self.record.ended.contains(&lease);
+            let Some(renewing) = self.renewing(slot, request) else { continue };
+            if monotonic - renewing.asked.1 > ELECTION_TIMEOUT && !counts_old_proofs {
+                // The process may have been suspended since the read round (`docs/decisions/007-renewals.md`).
+                (renewing.had_ended, renewing.asked) = (had_ended, (now, monotonic));
+                let member = self.slots[slot].alive.as_mut().expect("the member is running");
+                member.confirm_leadership(request);
+                continue;
+            }
+            let Some(open) = self.close(slot, request) else { continue };
+            let renewing = open.renewal.expect("the request is a renewal");
+            let by_clock =
+                if self.slots[slot].was_frozen_since(renewing.asked.0) { 0 } else { now - PROOF_AGE_MAX.min(now) };
+            let since = renewing.asked.0.max(by_clock);
+            match seconds {
+                Some(ttl) => check::lease::renewed(&mut self.record, since, lease, ttl, renewing.had_ended),
+                None => check::lease::reported_expired(&self.record, now, lease),
+            }
+        }
+        for request in refused {
+            self.reject(slot, request);
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Tracks the membership changes that scenarios have requested.
+
+use std::collections::BTreeSet;
+
+/// The pending membership changes, and counts of the completed ones.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The slot and request id of each pending change.
+    pub open: BTreeSet<(usize, u64)>,
+    pub accepted: u64,
+    pub refused: u64,
+    /// For a mutant: whether the previous change was dropped.
+    has_dropped: bool,
+}
+
+impl Changes {
+    /// Records a response, if it belongs to a pending change.
+    pub fn answered(&mut self, slot: usize, id: u64, is_accepted: bool) {
+        if self.open.remove(&(slot, id)) {
+            *if is_accepted { &mut self.accepted } else { &mut self.refused } += 1;
+        }
+    }
+
+    /// Drops the pending changes of a member that has exited.
+    pub fn hang_up(&mut self, slot: usize) {
+        self.open.retain(|(asked, _)| *asked != slot);
+    }
+
+    /// For a mutant: whether to drop the next change. Every second concurrent change is dropped.
+    pub fn drops_next(&mut self) -> bool {
+        self.has_dropped = self.open.len() > 1 && !self.has_dropped;
+        self.has_dropped
+    }
+}
