@@ -1,12 +1,12 @@
-//! The endpoints of clients: with TLS and without, HTTP/2 (gRPC) and HTTP/1 on one port.
+//! Client listeners. One port serves HTTP/2 (gRPC) and HTTP/1, with or without TLS.
 //!
 //! ```text
 //!   accept ─▶ edge: task per connection ─▶ first ─┬─ HTTP/2 ─▶ grpc
 //!                                                 └─ HTTP/1 ─▶ pages ─▶ http
 //! ```
 //!
-//! Accepting never waits for a client. A client that does not say what it speaks is given up after a while, and sooner when
-//! many others come.
+//! The accept loop never waits for a client. A connection whose protocol is still unknown is closed after a timeout, or
+//! earlier if many new connections arrive.
 
 mod accept;
 pub(crate) mod first;
@@ -29,10 +29,10 @@ use tokio::sync::watch;
 
 pub use first::Speech;
 
-/// gRPC's room for a message beyond `--max-request-bytes`.
+/// The allowance for gRPC overhead on top of `--max-request-bytes`.
 const OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// Where clients connect, and how they may speak there.
+/// A listening socket and its TLS mode.
 #[derive(Debug)]
 pub struct Endpoint {
     /// A port or a unix socket.
@@ -41,7 +41,7 @@ pub struct Endpoint {
     pub speech: Speech,
 }
 
-/// What the gRPC edge allows a client of this member.
+/// The gRPC limits for clients of this member.
 pub(crate) fn limits(settings: &Settings) -> Limits {
     Limits {
         message_bytes_max: settings.max_request_bytes + OVERHEAD_BYTES,
@@ -52,7 +52,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
     }
 }
 
-/// Serves clients until `stopped` says true or its sender has gone.
+/// Serves clients until `stopped` is true or its sender is dropped.
 pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
     let limits = limits(handle.settings());
     until_ready(&handle, stopped.clone()).await;
@@ -65,12 +65,13 @@ pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped:
                 let client = stream.peer();
                 let serving = slow::serving(client, async move {
                     let limits = Limits { answers_http: stream.is_tls(), ..limits };
-                    let mut serving = pin!(grpc::serve_connection(stream, first, router, limits, until(stopped)));
-                    // What a client asks in one breath, Core hears as one.
+                    let mut serving =
+                        pin!(grpc::serve_connection(stream, first, router, limits, shutdown_signal(stopped)));
+                    // Requests that are read in one poll reach Core as one batch.
                     poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))).await;
                     Ok(())
                 });
-                // A client that breaks off or talks nonsense is no news.
+                // Disconnects and protocol errors are not logged.
                 let _ended = Line::new(tokio::runtime::Handle::current()).run(serving).await;
             } else {
                 pages::serve(pages::Prefixed { first, stream }, false, Listener::Client, handle, stopped).await;
@@ -94,20 +95,20 @@ pub async fn serve_http(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, sto
     .await;
 }
 
-/// A new cluster has no version for its first moment, and calls are refused without one. Clients wait that moment in
-/// the accept queue instead; not for ever, since an operator may need the port to see what is wrong.
+/// Waits for the cluster version. A new cluster briefly has none and rejects calls, so clients wait in the accept queue
+/// instead. The wait is bounded, because an operator may need the port for diagnosis.
 async fn until_ready(handle: &Handle, stopped: watch::Receiver<bool>) {
     let mut changes = handle.roster_changes();
     let is_ready = |handle: &Handle| handle.view().roster().cluster_version().is_some();
     let ready = async { while !is_ready(handle) && changes.changed().await.is_ok() {} };
     tokio::select! {
         _ = tokio::time::timeout(handle.settings().request_timeout, ready) => {}
-        () = until(stopped) => {}
+        () = shutdown_signal(stopped) => {}
     }
 }
 
 /// Resolves when the member stops.
-async fn until(mut stopped: watch::Receiver<bool>) {
-    // An error means that whoever would say so has gone, which is the same.
+async fn shutdown_signal(mut stopped: watch::Receiver<bool>) {
+    // An error means that the sender was dropped, which also signals shutdown.
     let _ = stopped.wait_for(|stopped| *stopped).await;
 }

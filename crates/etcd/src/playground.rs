@@ -1,14 +1,12 @@
-//! `etcd playground`: a whole cluster on this machine, for a newcomer.
+//! `etcd playground`: runs a local cluster for new users.
 //!
-//! Each member is a process of its own with flags as anyone would write them,
-//! so what is seen here is what runs in earnest.
+//! Each member is a separate process with ordinary flags, so it behaves as in production.
 
 use crate::ask;
 use crate::dial::Dialer;
 use clap::{Parser, builder::PossibleValuesParser, builder::TypedValueParser};
 use commands::Commands;
 use futures_util::future::select_all;
-use home::{Home, Made};
 use keys::Keys;
 use rustix::process::{Pid, Signal};
 use std::fs::File;
@@ -19,24 +17,25 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::Child;
 use tokio::signal::unix::SignalKind;
+use workspace::{Layout, Workspace};
 
 mod commands;
 mod greeting;
-mod home;
 mod keys;
+mod workspace;
 
 /// Ports between one member and the next.
 const PORT_STEP: u16 = 10;
 /// How long a cluster may take to elect its first leader.
-const START_PATIENCE: Duration = Duration::from_secs(30);
-/// Time between two looks for the first leader: nobody tells of it over HTTP.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// How long a member may take to stop in order.
-const STOP_PATIENCE: Duration = Duration::from_secs(15);
-/// How much of a log's end is searched for the reason why a member has ended.
-const LOG_END_BYTES: u64 = 64 << 10;
-/// Environment variable of the members: the process id of the playground with which they end.
-const ENDS_WITH: &str = "QUORATE_PLAYGROUND_PID";
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval at which members are polled for the first leader. HTTP offers no notification.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a member may take to shut down gracefully.
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+/// How much of a log's tail is searched for the reason of an exit.
+const LOG_TAIL_BYTES: u64 = 64 << 10;
+/// The environment variable that passes the playground's pid to its members.
+const PARENT_PID_VARIABLE: &str = "QUORATE_PLAYGROUND_PID";
 
 #[derive(Parser)]
 #[command(
@@ -46,7 +45,7 @@ const ENDS_WITH: &str = "QUORATE_PLAYGROUND_PID";
     disable_version_flag = true
 )]
 struct Arguments {
-    /// How many members
+    /// Number of members
     #[arg(long, default_value = "3", value_parser = PossibleValuesParser::new(["1", "3", "5", "7"]).map(|text| text.parse::<u16>().expect("one of these")))]
     members: u16,
     /// Where the members keep their data; kept for the next start
@@ -55,7 +54,7 @@ struct Arguments {
     /// Client port of the first member; its peer port is the next, other members follow in steps of ten
     #[arg(long, default_value_t = 2379)]
     base_port: u16,
-    /// Encrypt all connections; clients and members need certificates, which are made
+    /// Use mutual TLS on all connections, with generated certificates
     #[arg(long)]
     tls: bool,
 }
@@ -67,22 +66,22 @@ struct Member {
     peer_port: u16,
     data: PathBuf,
     log: PathBuf,
-    /// Where in the log this start begins, in bytes.
+    /// The byte offset in the log at which the current run starts.
     log_start: u64,
     child: Option<Child>,
 }
 
 impl Member {
-    /// The number of its process, 0 when there is none.
-    fn process(&self) -> u32 {
+    /// The pid, or 0 if the member is not running.
+    fn pid(&self) -> u32 {
         self.child.as_ref().and_then(Child::id).unwrap_or(0)
     }
 }
 
-/// Called first of all by every process of `etcd`: a member of a playground asks to be stopped when that ends,
-/// however it ends. An error says that it has ended already.
+/// Makes a playground member receive SIGTERM when the playground exits for any reason. Every `etcd` process calls this
+/// at startup. Fails if the playground has already exited.
 pub fn end_with_it() -> Result<(), String> {
-    let Ok(playground) = std::env::var(ENDS_WITH) else { return Ok(()) };
+    let Ok(playground) = std::env::var(PARENT_PID_VARIABLE) else { return Ok(()) };
     rustix::process::set_parent_process_death_signal(Some(Signal::TERM))
         .map_err(|error| format!("cannot ask to be stopped with the playground: {error}"))?;
     let parent = rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get());
@@ -98,9 +97,9 @@ pub fn main(arguments: Vec<String>) -> i32 {
     let arguments = match Arguments::try_parse_from(arguments) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // As a shell shows the end of who writes to nobody.
+            // A broken pipe gives the exit code that a shell reports for SIGPIPE.
             return match error.print() {
-                Err(unread) if unread.kind() == std::io::ErrorKind::BrokenPipe => 128 + 13,
+                Err(write_error) if write_error.kind() == std::io::ErrorKind::BrokenPipe => 128 + 13,
                 _ => error.exit_code(),
             };
         }
@@ -115,37 +114,37 @@ pub fn main(arguments: Vec<String>) -> i32 {
     }
 }
 
-/// Says something on stdout. Who has stopped reading is no reason to leave members behind.
-fn tell(text: &str) {
+/// Prints to stdout. Errors are ignored, so that a closed pipe does not prevent stopping the members.
+fn print(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 
-/// Says on stderr what is not as it should be.
+/// Prints a warning to stderr.
 fn warn(text: &str) {
     let _ = writeln!(std::io::stderr(), "playground: {text}");
 }
 
-/// Runs until all is stopped; the exit code. An error is why nothing was started.
+/// Runs until all members have stopped, and returns the exit code. An error means that nothing was started.
 async fn run(arguments: &Arguments) -> Result<i32, String> {
     let mut members = plan(arguments)?;
-    let made = Made { members: arguments.members, base_port: arguments.base_port, tls: arguments.tls };
-    // A start that is refused leaves nothing behind.
+    let layout = Layout { members: arguments.members, base_port: arguments.base_port, tls: arguments.tls };
+    // A failed start must not create the directory.
     if !arguments.data_dir.exists() {
         check_ports(&members)?;
     }
-    let home = Home::open(&arguments.data_dir, made)?;
+    let workspace = Workspace::open(&arguments.data_dir, layout)?;
     check_ports(&members)?;
     let mut signals = signals()?;
-    let mut again = listen_for(SignalKind::user_defined1())?;
-    let asked_to_stop = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
-    let keys = arguments.tls.then(|| home.keys().and_then(|place| Keys::open(&place))).transpose()?;
+    let mut restart = listen_for(SignalKind::user_defined1())?;
+    let stop_requested = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
+    let keys = arguments.tls.then(|| workspace.keys().and_then(|location| Keys::open(&location))).transpose()?;
     let dialer = keys.as_ref().map_or_else(Dialer::default, Keys::dialer);
-    let outcome = match Commands::of(&members, &home, keys) {
+    let outcome = match Commands::of(&members, &workspace, keys) {
         Err(reason) => Err(reason),
         Ok(commands) => tokio::select! {
-            _ = asked_to_stop => Ok(()),
-            ended = serve(&mut members, &commands, &home, &dialer, &mut again) => ended,
+            _ = stop_requested => Ok(()),
+            exit = serve(&mut members, &commands, &workspace, &dialer, &mut restart) => exit,
         },
     };
     let code = match outcome {
@@ -157,14 +156,14 @@ async fn run(arguments: &Arguments) -> Result<i32, String> {
     };
     let running = members.iter().filter(|member| member.child.is_some()).count();
     if running > 0 {
-        tell(&format!("\nstopping {} …\n", counted(running)));
+        print(&format!("\nstopping {} …\n", member_count(running)));
         stop(&mut members).await;
     }
-    tell(&format!("stopped; the data stays in {}\n", arguments.data_dir.display()));
+    print(&format!("stopped; the data stays in {}\n", arguments.data_dir.display()));
     Ok(code)
 }
 
-/// The signals that end a playground. One whose starter ignores hangups, as `nohup` does, ignores them too.
+/// The signals that stop the playground. SIGHUP stays ignored if it was ignored at startup, as under `nohup`.
 fn signals() -> Result<Vec<tokio::signal::unix::Signal>, String> {
     let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
     if !ignores_hangup() {
@@ -185,7 +184,7 @@ fn ignores_hangup() -> bool {
     mask & (1 << (Signal::HUP.as_raw() - 1)) != 0
 }
 
-fn counted(members: usize) -> String {
+fn member_count(members: usize) -> String {
     match members {
         1 => "1 member".to_owned(),
         more => format!("{more} members"),
@@ -222,50 +221,50 @@ fn check_ports(members: &[Member]) -> Result<(), String> {
     Ok(())
 }
 
-fn check_port(port: u16, name: &str, whose: &str) -> Result<(), String> {
+fn check_port(port: u16, name: &str, purpose: &str) -> Result<(), String> {
     match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
         Ok(_) => Ok(()),
         Err(error) => Err(format!(
-            "port {port}, where member {name} would listen for {whose}, cannot be used: {error}; \
+            "port {port}, where member {name} would listen for {purpose}, cannot be used: {error}; \
              choose other ports with --base-port, and a new directory for them with --data-dir"
         )),
     }
 }
 
-/// Starts the members, waits for a leader, greets, and goes on until no member is left. Those that have ended are started again
-/// when `again` says so.
+/// Starts the members, waits for a leader, prints the greeting, and runs until all members have exited. The signal
+/// `restart` restarts exited members.
 async fn serve(
     members: &mut [Member],
     commands: &Commands,
-    home: &Home,
+    workspace: &Workspace,
     dialer: &Dialer,
-    again: &mut tokio::signal::unix::Signal,
+    restart: &mut tokio::signal::unix::Signal,
 ) -> Result<(), String> {
-    let etcdctl = home.etcdctl()?;
+    let etcdctl = workspace.etcdctl()?;
     for member in &mut *members {
         commands.start(member)?;
     }
-    let leader = led(members, commands, home, dialer).await?;
-    home.remember()?;
-    tell(&greeting::text(members, &leader, commands, &etcdctl));
-    let me = std::process::id();
+    let leader = wait_for_leader(members, commands, workspace, dialer).await?;
+    workspace.save_layout()?;
+    print(&greeting::text(members, &leader, commands, &etcdctl));
+    let pid = std::process::id();
     let (count, quorum) = (members.len(), members.len() / 2 + 1);
     loop {
         tokio::select! {
-            ended = next_end(members) => {
-                let Some(ended) = ended else { break };
-                warn(&ended);
-                let so = match members.iter().filter(|member| member.child.is_some()).count() {
+            exit = next_exit(members) => {
+                let Some(exit) = exit else { break };
+                warn(&exit);
+                let summary = match members.iter().filter(|member| member.child.is_some()).count() {
                     0 => break,
                     up if up >= quorum => format!("{up} of {count} members still up, {quorum} needed: the cluster goes on"),
                     up => format!("{up} of {count} members still up, {quorum} needed: too few to go on"),
                 };
-                warn(&format!("{so}; kill -USR1 {me} starts again what has ended"));
+                warn(&format!("{summary}; kill -USR1 {pid} starts again what has ended"));
             }
-            _ = again.recv() => {
+            _ = restart.recv() => {
                 for member in members.iter_mut().filter(|member| member.child.is_none()) {
                     match commands.start(member) {
-                        Ok(()) => tell(&format!("member {} is started again, process {}\n", member.name, member.process())),
+                        Ok(()) => print(&format!("member {} is started again, process {}\n", member.name, member.pid())),
                         Err(reason) => warn(&reason),
                     }
                 }
@@ -275,29 +274,34 @@ async fn serve(
     Err("all members have ended".to_owned())
 }
 
-/// Waits for a leader; its name. On a first start every member is needed, and one that ends says what is wrong with all; later a
-/// majority is enough, because the others have the data.
-async fn led(members: &mut [Member], commands: &Commands, home: &Home, dialer: &Dialer) -> Result<String, String> {
+/// Waits for a leader and returns its name. On the first start, any exit is an error, because its cause is likely to
+/// affect all members. On later starts a quorum is enough, because it has the data.
+async fn wait_for_leader(
+    members: &mut [Member],
+    commands: &Commands,
+    workspace: &Workspace,
+    dialer: &Dialer,
+) -> Result<String, String> {
     let quorum = members.len() / 2 + 1;
-    let deadline = tokio::time::Instant::now() + START_PATIENCE;
+    let deadline = tokio::time::Instant::now() + START_TIMEOUT;
     loop {
         let up = members.iter().filter(|member| member.child.is_some());
         let (names, urls): (Vec<String>, Vec<String>) =
             up.map(|member| (member.name.clone(), commands.url(member.client_port))).unzip();
         tokio::select! {
-            ended = next_end(members) => {
-                let ended = ended.unwrap_or_default();
-                if !home.is_remembered() || urls.len() - 1 < quorum {
-                    return Err(ended);
+            exit = next_exit(members) => {
+                let exit = exit.unwrap_or_default();
+                if !workspace.has_saved_layout() || urls.len() - 1 < quorum {
+                    return Err(exit);
                 }
-                warn(&format!("{ended}; the others have the data, it goes on with them"));
+                warn(&format!("{exit}; the others have the data, it goes on with them"));
             }
             leader = tokio::time::timeout_at(deadline, first_leader(dialer, &urls)) => {
                 let Ok(leader) = leader else {
                     let logs: Vec<String> = members.iter().map(|member| member.log.display().to_string()).collect();
                     return Err(format!(
                         "no leader within {} s; the members' logs say why: {}",
-                        START_PATIENCE.as_secs(),
+                        START_TIMEOUT.as_secs(),
                         logs.join(", ")
                     ));
                 };
@@ -307,64 +311,64 @@ async fn led(members: &mut [Member], commands: &Commands, home: &Home, dialer: &
     }
 }
 
-/// Waits for the next member that ends, and says which and how. None when no member runs.
-async fn next_end(members: &mut [Member]) -> Option<String> {
+/// Waits for a member to exit, and describes the exit. Returns `None` if no member is running.
+async fn next_exit(members: &mut [Member]) -> Option<String> {
     let running: Vec<_> = members
         .iter_mut()
         .filter_map(|member| {
             let child = member.child.as_mut()?;
-            let place = (member.name.clone(), member.log.clone(), member.log_start);
-            Some((place, child))
+            let location = (member.name.clone(), member.log.clone(), member.log_start);
+            Some((location, child))
         })
-        .map(|(place, child)| Box::pin(async move { (child.wait().await, place) }))
+        .map(|(location, child)| Box::pin(async move { (child.wait().await, location) }))
         .collect();
     if running.is_empty() {
         return None;
     }
     let ((status, (name, log, log_start)), ..) = select_all(running).await;
     members.iter_mut().filter(|member| member.name == name).for_each(|member| member.child = None);
-    let how = status.map_or_else(|error| error.to_string(), how);
-    let said = last_error(&log, log_start).map_or_else(String::new, |line| format!("; its last error: {line}"));
-    Some(format!("member {name} ended with {how}{said} (log: {})", log.display()))
+    let describe_exit = status.map_or_else(|error| error.to_string(), describe_exit);
+    let detail = last_error(&log, log_start).map_or_else(String::new, |line| format!("; its last error: {line}"));
+    Some(format!("member {name} ended with {describe_exit}{detail} (log: {})", log.display()))
 }
 
 /// "signal 9 (SIGKILL)", "exit status 1".
-fn how(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     status.to_string().replacen(": ", " ", 1)
 }
 
-/// The last line of a log from `start` on that tells of an error: a record of that level, or plain words.
+/// The last error in a log after the offset `start`: a record of level error or above, or a plain-text line.
 fn last_error(log: &Path, start: u64) -> Option<String> {
     let mut file = File::open(log).ok()?;
     let length = file.metadata().ok()?.len();
-    let from = start.max(length.saturating_sub(LOG_END_BYTES));
+    let from = start.max(length.saturating_sub(LOG_TAIL_BYTES));
     file.seek(SeekFrom::Start(from)).ok()?;
     let mut end = Vec::new();
-    file.take(LOG_END_BYTES).read_to_end(&mut end).ok()?;
+    file.take(LOG_TAIL_BYTES).read_to_end(&mut end).ok()?;
     let end = String::from_utf8_lossy(&end);
-    // Begun in the middle, the first line is not whole.
+    // After a seek into the middle of the log, the first line is incomplete.
     let lines = end.lines().skip(usize::from(from > start));
-    lines.filter(|line| tells_of_error(line)).last().map(str::to_owned)
+    lines.filter(|line| is_error_line(line)).last().map(str::to_owned)
 }
 
-fn tells_of_error(line: &str) -> bool {
+fn is_error_line(line: &str) -> bool {
     match serde_json::from_str::<serde_json::Value>(line) {
         Ok(record) => matches!(record["level"].as_str(), Some("error" | "panic" | "fatal")),
         Err(_) => !line.trim().is_empty(),
     }
 }
 
-/// Asks until every member answers and one of them leads.
+/// Polls until every member is healthy and one is the leader.
 async fn first_leader(dialer: &Dialer, urls: &[String]) -> usize {
     loop {
         if let Some(leader) = leader(dialer, urls).await {
             return leader;
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Which member leads, once every member answers.
+/// The index of the leader, if every member is healthy.
 async fn leader(dialer: &Dialer, urls: &[String]) -> Option<usize> {
     let mut leader = None;
     for (number, url) in urls.iter().enumerate() {
@@ -383,7 +387,7 @@ async fn leader(dialer: &Dialer, urls: &[String]) -> Option<usize> {
 
 async fn stop(members: &mut [Member]) {
     members.iter().filter_map(|member| member.child.as_ref()?.id()).for_each(terminate);
-    let deadline = tokio::time::Instant::now() + STOP_PATIENCE;
+    let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
     for member in members {
         let Some(mut child) = member.child.take() else { continue };
         if tokio::time::timeout_at(deadline, child.wait()).await.is_err() {
@@ -393,7 +397,7 @@ async fn stop(members: &mut [Member]) {
     }
 }
 
-/// Asks a process of ours to stop.
+/// Sends SIGTERM to a child process.
 fn terminate(pid: u32) {
     let pid = Pid::from_raw(pid as i32).expect("a child has a positive process id");
     let _ = rustix::process::kill_process(pid, Signal::TERM);

@@ -1,7 +1,7 @@
-//! `--initial-cluster`: who the first members are, and whether this member is among them.
+//! `--initial-cluster`: parses the initial members and checks that this member is one of them.
 //!
-//! It is read only when the member has no data yet; with data, the roster in the store is the truth and the flag may say
-//! anything. That is why [`super::Config`] keeps the text, and boot asks for this.
+//! The flag is read only when the member has no data. Otherwise the membership in the store is authoritative.
+//! [`Config`] therefore keeps the raw text, and `boot` parses it on demand.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,12 @@ use crate::logging::{Level, Note};
 /// The members a new cluster starts with, or the ones a joining member expects to find.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitialCluster {
-    /// By name; each with at least one URL, sorted.
+    /// Peer URLs by member name. Each list is sorted and not empty.
     pub members: BTreeMap<String, Vec<Url>>,
 }
 
 impl InitialCluster {
-    /// Reads `name=url,name=url`; a repeated name adds a URL. A word without `=` counts as a name without a URL.
+    /// Parses `name=url,name=url`. A repeated name adds a URL. An item without `=` is a name with an empty URL.
     pub fn parse(text: &str) -> Result<InitialCluster, String> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for part in text.split(',').filter(|part| !part.is_empty()) {
@@ -29,7 +29,7 @@ impl InitialCluster {
         Ok(InitialCluster { members })
     }
 
-    /// Something to say about a cluster that works but should be larger or smaller, if so.
+    /// Returns a warning if the number of members is even.
     pub fn warning(&self) -> Option<Note> {
         let count = self.members.len();
         if count == 0 || !count.is_multiple_of(2) {
@@ -55,11 +55,11 @@ impl std::fmt::Display for InitialCluster {
     }
 }
 
-/// Turns `host:port` into an address, so that names and numbers of one place compare equal. None: cannot be resolved.
+/// Resolves `host:port`, so that a host name and its IP address compare equal. Returns `None` on failure.
 pub type Resolve<'a> = &'a dyn Fn(&str) -> Option<std::net::SocketAddr>;
 
 impl Config {
-    /// The members of a cluster to be started anew, with this member among them under the URLs it advertises.
+    /// Returns the members of a new cluster. This member must be listed with the URLs it advertises.
     pub fn new_cluster(&self, resolve: Resolve<'_>) -> Result<InitialCluster, String> {
         let cluster = self.join_cluster()?;
         self.check_advertised(&cluster, resolve)?;
@@ -78,16 +78,16 @@ impl Config {
         Ok(cluster)
     }
 
-    /// Whether these peer URLs are the ones that the flags advertise, or lead to the same places.
+    /// Whether these peer URLs equal the advertised ones, or resolve to the same addresses.
     pub fn is_advertised(&self, peer_urls: &[String], resolve: Resolve<'_>) -> bool {
         let Ok(mut urls) = peer_urls.iter().map(|url| Url::parse(url)).collect::<Result<Vec<Url>, _>>() else {
             return false;
         };
         urls.sort();
-        same_places(&self.initial_advertise_peer_urls, &urls, resolve).is_ok()
+        check_same_addresses(&self.initial_advertise_peer_urls, &urls, resolve).is_ok()
     }
 
-    /// A URL repeated under our own name is reported by the comparison with what we advertise, which says more.
+    /// Whether all duplicate URLs belong to this member. `check_advertised` reports those in more detail.
     fn has_only_own_duplicates(&self, cluster: &InitialCluster) -> bool {
         let mut once = cluster.clone();
         once.members.entry(self.name.clone()).or_default().dedup();
@@ -98,7 +98,7 @@ impl Config {
         let listed = &cluster.members[&self.name];
         let advertised = &self.initial_advertise_peer_urls;
         let show = |urls: &[Url]| urls.iter().map(Url::to_string).collect::<Vec<_>>();
-        let Err(difference) = same_places(advertised, listed, resolve) else {
+        let Err(difference) = check_same_addresses(advertised, listed, resolve) else {
             return Ok(());
         };
         let name = &self.name;
@@ -131,25 +131,25 @@ impl Config {
     }
 }
 
-/// Whether two sorted lists name the same places, by text or by what the names resolve to.
-fn same_places(left: &[Url], right: &[Url], resolve: Resolve<'_>) -> Result<(), String> {
+/// Checks that two sorted lists contain the same URLs after name resolution.
+fn check_same_addresses(left: &[Url], right: &[Url], resolve: Resolve<'_>) -> Result<(), String> {
     if left.len() != right.len() {
         let show = |urls: &[Url]| urls.iter().map(|url| format!("\"{url}\"")).collect::<Vec<_>>().join(" ");
         return Err(format!("len([{}]) != len([{}])", show(left), show(right)));
     }
-    let place = |url: &Url| match resolve(url.authority()) {
+    let resolved = |url: &Url| match resolve(url.authority()) {
         Some(address) if !url.is_unix() => format!("{}://{address}", url.scheme()),
         _ => url.to_string(),
     };
     let sorted = |urls: &[Url]| {
-        let mut places: Vec<(String, String)> = urls.iter().map(|url| (place(url), url.to_string())).collect();
-        places.sort();
-        places
+        let mut pairs: Vec<(String, String)> = urls.iter().map(|url| (resolved(url), url.to_string())).collect();
+        pairs.sort();
+        pairs
     };
-    for ((place, text), (other_place, other_text)) in sorted(left).into_iter().zip(sorted(right)) {
-        if place != other_place {
+    for ((resolved, text), (other_resolved, other_text)) in sorted(left).into_iter().zip(sorted(right)) {
+        if resolved != other_resolved {
             return Err(format!(
-                "\"{place}\"(resolved from \"{text}\") != \"{other_place}\"(resolved from \"{other_text}\")"
+                "\"{resolved}\"(resolved from \"{text}\") != \"{other_resolved}\"(resolved from \"{other_text}\")"
             ));
         }
     }

@@ -8,13 +8,13 @@ use crate::flags::{Value, Values, parse_duration};
 /// History that is kept; older revisions are compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// That of so long.
+    /// Keep the history of this period.
     Period(Duration),
-    /// So many revisions.
+    /// Keep this many revisions.
     Revisions(i64),
 }
 
-/// None: nothing is compacted by itself.
+/// Returns `None` if automatic compaction is disabled.
 pub(super) fn retention(values: &Values) -> Result<Option<Retention>, String> {
     let nanoseconds = nanoseconds(values)?;
     Ok(match (nanoseconds, is_by_revision(values)) {
@@ -24,8 +24,8 @@ pub(super) fn retention(values: &Values) -> Result<Option<Retention>, String> {
     })
 }
 
-/// As etcd shows it: also a number of revisions is a duration there.
-pub(super) fn shown(values: &Values) -> String {
+/// Formats the retention for the log. etcd prints it as a duration even if it is a number of revisions.
+pub(super) fn display(values: &Values) -> String {
     Value::Duration(nanoseconds(values).unwrap_or_default()).to_string()
 }
 

@@ -16,9 +16,9 @@ const GATES: [Gate; 9] = [
     alpha(LEASE_CHECKPOINT),
     alpha(LEASE_CHECKPOINT_PERSIST),
     alpha(SET_MEMBER_LOCAL_ADDR),
-    // Without effect: a renewal always proves first that the leader still leads.
+    // Without effect: a renewal always confirms leadership first.
     beta("FastLeaseKeepAlive"),
-    // Without effect: a revocation that is refused under load is proposed again until it is taken.
+    // Without effect: a revocation that is rejected under load is retried until it is accepted.
     alpha("PriorityRequest"),
 ];
 
@@ -40,21 +40,20 @@ const fn beta(name: &'static str) -> Gate {
     Gate { name, is_beta: true }
 }
 
-/// What the gates are set to.
+/// The values of the gates that have an effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gates {
-    /// A leader makes checkpoints of leases, so that they need not begin anew with the next one. They are always kept.
+    /// The leader checkpoints remaining TTLs, so that they survive a leader change. Checkpoints are always persisted.
     pub lease_checkpoint: bool,
     /// Connections to other members come from the address that this one advertises.
     pub set_member_local_addr: bool,
 }
 
 impl Gates {
-    /// Reads `Name=true,Other=false`. The former flags count where the gate itself is not named.
+    /// Parses `Name=true,Other=false`. The legacy flags apply if the corresponding gate is not named.
     ///
     /// # Errors
-    /// An unknown gate, a value that is no boolean, or etcd's refusal of `LeaseCheckpointPersist` without
-    /// `LeaseCheckpoint`.
+    /// An unknown gate, a value that is not a boolean, or `LeaseCheckpointPersist` without `LeaseCheckpoint`.
     pub fn read(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Result<Gates, String> {
         let given = pairs(text)?;
         let set = |gate: &Gate| is_set(gate, &given, checkpoint, persist);
@@ -67,30 +66,30 @@ impl Gates {
     }
 }
 
-/// Whether a gate is on: by its name, by its former flag, with its stage, or by itself.
+/// Whether a gate is enabled. In order of precedence: its name, its legacy flag, its stage, its default.
 fn is_set(gate: &Gate, given: &[(&str, bool)], checkpoint: Option<bool>, persist: Option<bool>) -> bool {
-    let former = match gate.name {
+    let legacy = match gate.name {
         LEASE_CHECKPOINT => checkpoint,
         LEASE_CHECKPOINT_PERSIST => persist,
         _ => None,
     };
     let stage = last(given, if gate.is_beta { "AllBeta" } else { "AllAlpha" });
-    last(given, gate.name).or(former).or(stage).unwrap_or(gate.is_beta)
+    last(given, gate.name).or(legacy).or(stage).unwrap_or(gate.is_beta)
 }
 
-/// What a gate was set to last.
+/// The last value given for a gate.
 fn last(given: &[(&str, bool)], name: &str) -> Option<bool> {
     given.iter().rev().find(|(given, _)| *given == name).map(|(_, value)| *value)
 }
 
-/// A gate for operators: its name, its stage, and whether it is on.
-pub type Shown = (&'static str, &'static str, bool);
+/// A gate's name, its stage, and whether it is enabled.
+pub type GateStatus = (&'static str, &'static str, bool);
 
-/// All gates, and those that stand for a whole stage.
+/// The status of every gate, including `AllAlpha` and `AllBeta`.
 ///
 /// # Errors
 /// As [`pairs`].
-pub fn all(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Result<Vec<Shown>, String> {
+pub fn all(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Result<Vec<GateStatus>, String> {
     let given = pairs(text)?;
     let stage = |is_beta| if is_beta { "BETA" } else { "ALPHA" };
     let gates = GATES.iter().map(|gate| (gate.name, stage(gate.is_beta), is_set(gate, &given, checkpoint, persist)));
@@ -99,10 +98,10 @@ pub fn all(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Resul
     Ok(gates.chain(stages).collect())
 }
 
-/// The gates that a text names, in its order, with what it sets them to.
+/// Parses the flag into names and values, in order.
 ///
 /// # Errors
-/// A gate that etcd does not have, or a value that is no boolean, in etcd's words.
+/// etcd's message for an unknown gate or a value that is not a boolean.
 pub fn pairs(text: &str) -> Result<Vec<(&str, bool)>, String> {
     let pair = |pair| -> Result<(&str, bool), String> {
         let (name, value) = str::split_once(pair, '=').ok_or_else(|| format!("missing bool value for {pair}"))?;
@@ -116,8 +115,8 @@ pub fn pairs(text: &str) -> Result<Vec<(&str, bool)>, String> {
     text.split(',').map(str::trim).filter(|pair| !pair.is_empty()).map(pair).collect()
 }
 
-/// What a text sets, each gate once and in the order of names, as etcd's log has it.
-pub fn shown(text: &str) -> String {
+/// Formats the flag as etcd logs it: deduplicated and sorted by name.
+pub fn display(text: &str) -> String {
     let given: BTreeMap<&str, bool> = pairs(text).unwrap_or_default().into_iter().collect();
     given.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }
@@ -135,16 +134,16 @@ mod tests {
         assert_eq!(read(""), Ok(false));
         assert_eq!(read("LeaseCheckpoint=true"), Ok(true));
         assert_eq!(read(" LeaseCheckpoint=T , LeaseCheckpointPersist=true"), Ok(true));
-        assert_eq!(read("LeaseCheckpoint=true,LeaseCheckpoint=false"), Ok(false), "the last one counts");
+        assert_eq!(read("LeaseCheckpoint=true,LeaseCheckpoint=false"), Ok(false), "the last value wins");
         assert_eq!(read("AllBeta=true,TxnModeWriteWithSharedBuffer=false,FastLeaseKeepAlive=false"), Ok(false));
-        let former = |text| Gates::read(text, Some(true), None).map(|gates| gates.lease_checkpoint);
-        assert_eq!((former(""), former("LeaseCheckpoint=false")), (Ok(true), Ok(false)));
+        let legacy = |text| Gates::read(text, Some(true), None).map(|gates| gates.lease_checkpoint);
+        assert_eq!((legacy(""), legacy("LeaseCheckpoint=false")), (Ok(true), Ok(false)));
     }
 
     #[test]
-    fn every_gate_is_shown_with_its_stage() {
-        let shown = all("LeaseCheckpoint=true,AllBeta=true", None, Some(true)).unwrap();
-        assert_eq!(shown.len(), GATES.len() + 2);
+    fn every_gate_is_listed_with_its_stage() {
+        let statuses = all("LeaseCheckpoint=true,AllBeta=true", None, Some(true)).unwrap();
+        assert_eq!(statuses.len(), GATES.len() + 2);
         for gate in [
             ("LeaseCheckpoint", "ALPHA", true),
             ("LeaseCheckpointPersist", "ALPHA", true),
@@ -153,7 +152,7 @@ mod tests {
             ("AllAlpha", "ALPHA", false),
             ("AllBeta", "BETA", true),
         ] {
-            assert!(shown.contains(&gate), "{gate:?} in {shown:?}");
+            assert!(statuses.contains(&gate), "{gate:?} in {statuses:?}");
         }
     }
 
@@ -164,22 +163,22 @@ mod tests {
     }
 
     #[test]
-    fn checks_that_are_always_made_can_be_asked_for() {
+    fn gates_for_always_enabled_checks_are_accepted() {
         for text in ["InitialCorruptCheck=true", "CompactHashCheck=true,InitialCorruptCheck=true"] {
             assert_eq!(read(text), Ok(false), "{text}");
         }
     }
 
     #[test]
-    fn what_cannot_be_is_refused_by_name() {
-        for (text, words) in [
+    fn invalid_gates_are_rejected_by_name() {
+        for (text, message) in [
             ("LeaseCheckpoints=true", "unrecognized feature gate: LeaseCheckpoints"),
             ("LeaseCheckpoint", "missing bool value for LeaseCheckpoint"),
             ("LeaseCheckpoint=yes", "invalid value of LeaseCheckpoint=yes"),
             ("LeaseCheckpointPersist=true", "requires enabling feature gate LeaseCheckpoint"),
         ] {
             let refused = read(text).expect_err(text);
-            assert!(refused.contains(words), "{text}: {refused}");
+            assert!(refused.contains(message), "{text}: {refused}");
         }
     }
 }

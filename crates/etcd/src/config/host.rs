@@ -1,34 +1,34 @@
-//! The address that others reach this machine at. A member that listens at all addresses, and was not told which one to
-//! advertise, advertises this one.
+//! Detects this machine's default IP address. A member advertises it if it listens on `0.0.0.0` and has no advertised
+//! URL configured.
 
 use super::{Url, urls};
 use crate::flags::{Read, Values};
 use crate::logging::{Level, Note};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The URLs of a flag. None given: where the machine is reached, in place of `localhost`.
+/// The advertised URLs of `flag`. If the flag is unset, the detected address replaces `localhost`.
 pub(super) fn advertised(values: &Values, flag: &str, listen_flag: &str, notes: &mut Vec<Note>) -> Vec<Url> {
     let given = urls(values, flag);
-    let (Some(host), Some(port)) = (values.host(), port_of_all(values, flag, listen_flag)) else { return given };
+    let (Some(host), Some(port)) = (values.host(), wildcard_port(values, flag, listen_flag)) else { return given };
     let Ok(url) = Url::parse(&format!("http://{host}:{port}")) else { return given };
     notes.push(Note::new(Level::Info, "detected default host for advertise").with("host", host.to_string()));
     vec![url]
 }
 
-/// Whether some flag leaves the address that others are told to the machine.
+/// Whether any advertised URL needs the detected address.
 pub(crate) fn is_needed(values: &Values) -> bool {
     let pairs = [("initial-advertise-peer-urls", "listen-peer-urls"), ("advertise-client-urls", "listen-client-urls")];
-    pairs.into_iter().any(|(flag, listen_flag)| port_of_all(values, flag, listen_flag).is_some())
+    pairs.into_iter().any(|(flag, listen_flag)| wildcard_port(values, flag, listen_flag).is_some())
 }
 
 /// The port, if the member listens at all addresses of the machine and no URL to advertise is given.
-fn port_of_all(values: &Values, flag: &str, listen_flag: &str) -> Option<String> {
+fn wildcard_port(values: &Values, flag: &str, listen_flag: &str) -> Option<String> {
     let listened = urls(values, listen_flag);
     let first = listened.first().filter(|url| url.host() == "0.0.0.0" && !values.is_given(flag))?;
     Some(first.port().to_owned())
 }
 
-/// What the kernel's tables say: an address of the interface that the default route leaves by.
+/// Looks up an address of the default route's interface in the kernel's routing tables.
 pub(crate) fn find(read: Read<'_>) -> Option<IpAddr> {
     let text = |path| read(path).ok().and_then(|content| String::from_utf8(content).ok());
     choose(&text("/proc/net/route")?, &text("/proc/net/fib_trie")?).map(IpAddr::V4)
@@ -40,15 +40,15 @@ fn choose(routes: &str, addresses: &str) -> Option<Ipv4Addr> {
     let networks: Vec<&Route> =
         routes.iter().filter(|route| route.interface == default.interface && route.mask != 0).collect();
     let own: Vec<Ipv4Addr> = local(addresses);
-    let is_near = |address: &&Ipv4Addr| {
+    let is_in_network = |address: &&Ipv4Addr| {
         let bits = u32::from_ne_bytes(address.octets());
         networks.iter().any(|route| bits & route.mask == route.destination)
     };
     // An interface with a single address has no network of its own.
-    own.iter().find(is_near).or_else(|| own.first()).copied()
+    own.iter().find(is_in_network).or_else(|| own.first()).copied()
 }
 
-/// A line of /proc/net/route. Addresses are as in memory.
+/// A line of /proc/net/route. Addresses are network-order bytes read as native integers.
 struct Route<'a> {
     interface: &'a str,
     destination: u32,
@@ -70,7 +70,7 @@ impl Route<'_> {
     }
 }
 
-/// Addresses of this machine but loopback, from /proc/net/fib_trie: each stands above a line that says what it is.
+/// The non-loopback local addresses in /proc/net/fib_trie. Each address is followed by a line with its type.
 fn local(tries: &str) -> Vec<Ipv4Addr> {
     let lines: Vec<&str> = tries.lines().map(str::trim).collect();
     let own = lines.windows(2).filter(|pair| pair[1] == "/32 host LOCAL");
@@ -91,7 +91,7 @@ mod tests {
         |-- 10.0.0.7\n        /32 host LOCAL\n     |-- 10.0.0.255\n        /32 link BROADCAST\n";
 
     #[test]
-    fn the_default_route_decides_which_address_is_the_machines() {
+    fn the_default_route_selects_the_address() {
         assert_eq!(choose(ROUTES, ADDRESSES), Some(Ipv4Addr::new(10, 0, 0, 7)));
         let single = ROUTES.replace("0000000A\t00000000", "01FEA9A9\t00000000");
         assert_eq!(choose(&single, ADDRESSES), Some(Ipv4Addr::new(192, 168, 1, 2)), "any but loopback");

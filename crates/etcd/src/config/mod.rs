@@ -1,8 +1,7 @@
-//! What a member is told before it starts: typed, checked, and then never changed.
+//! A member's configuration: typed, validated and immutable.
 //!
-//! [`Config::new`] takes the values of the flag table and refuses what cannot be run, with etcd's words where etcd has
-//! words. It reads nothing but its arguments. What can only be judged at boot (the data directory, whether the cluster is
-//! new, what names resolve to) is asked for later, by methods here and in [`cluster`].
+//! [`Config::new`] validates the flag values and uses etcd's error messages where they exist. It does no I/O. Checks
+//! that depend on the data directory or on name resolution run at startup, through methods here and in [`cluster`].
 
 pub mod cluster;
 mod compaction;
@@ -27,25 +26,25 @@ pub use url::Url;
 use crate::flags::{Value, Values};
 use crate::logging::{self, Level, Note};
 
-/// Flags that say which cluster a new member belongs to. With data they are not asked.
+/// Flags that define the cluster of a new member. They are ignored once the member has data.
 pub const FOR_FIRST_START: [&str; 3] = ["initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 /// The name a member has when none is given.
 pub const DEFAULT_NAME: &str = "default";
 /// The quota of the store when `--quota-backend-bytes` is 0.
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 * 1024 * 1024 * 1024;
-/// The longest election timeout taken.
+/// The maximum election timeout.
 pub const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 /// Progress notifications come at most this often.
 pub const WATCH_PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Clients are asked at most this often whether they are there.
+/// The minimum interval between keepalive pings to a client.
 const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// How often they are asked otherwise, and how long they may take to answer.
+/// The default keepalive interval and timeout.
 const KEEPALIVE_DEFAULT: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60), Duration::from_secs(20));
-/// Time between two checkpoints of a lease, where they are made. As with etcd there is no flag for it.
+/// The interval between lease checkpoints, if they are enabled. As in etcd, there is no flag for it.
 pub const LEASE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Shorter timeouts of connections between members are raised to this.
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// Requests above this size are taken when asked for, with a warning.
+/// A larger `--max-request-bytes` is accepted with a warning.
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
 
 /// Whether the cluster is to be started or exists already.
@@ -53,48 +52,48 @@ const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
 pub enum ClusterState {
     /// All members of `--initial-cluster` start it together.
     New,
-    /// It runs, and this member was added to it.
+    /// The cluster is running, and this member was added to it.
     Existing,
 }
 
-/// Everything a member is told.
+/// A member's configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// Human-readable name of this member.
     pub name: String,
-    /// Where it keeps its data.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// Where its write-ahead log is, if that is outside the data directory.
+    /// The directory of the write-ahead log, if it is outside the data directory.
     pub wal_dir: Option<PathBuf>,
-    /// Where it listens for members. Never empty.
+    /// Listen URLs for peers. Never empty.
     pub listen_peer_urls: Vec<Url>,
-    /// Where it listens for clients. Never empty.
+    /// Listen URLs for clients. Never empty.
     pub listen_client_urls: Vec<Url>,
-    /// Where it listens for clients besides.
+    /// Additional listen URLs for clients.
     pub listen_client_http_urls: Vec<Url>,
-    /// Where it answers `/metrics` and `/health` besides.
+    /// Additional listen URLs for `/metrics` and `/health`.
     pub listen_metrics_urls: Vec<Url>,
-    /// Measure how long each kind of call takes (`--metrics=extensive`). Any other word means basic, as with etcd.
+    /// Record latency per gRPC method (`--metrics=extensive`). Any other value means basic, as in etcd.
     pub metrics_extensive: bool,
     /// `--feature-gates`, as the metrics show them.
-    pub feature_gates: Vec<gates::Shown>,
-    /// Where other members reach it, at first.
+    pub feature_gates: Vec<gates::GateStatus>,
+    /// The peer URLs that are advertised at the first start.
     pub initial_advertise_peer_urls: Vec<Url>,
     /// The address that connections to other members come from. None: the system chooses.
     pub local_address: Option<IpAddr>,
-    /// Where clients reach it.
+    /// The advertised client URLs.
     pub advertise_client_urls: Vec<Url>,
     /// Text of `--initial-cluster`; see [`Config::new_cluster`] and [`Config::join_cluster`].
     pub initial_cluster: String,
-    /// New or existing; without meaning once there is data.
+    /// New or existing. Ignored once the member has data.
     pub initial_cluster_state: ClusterState,
-    /// Goes into the ids of a new cluster and its members.
+    /// An input to the ids of a new cluster and its members.
     pub initial_cluster_token: String,
-    /// Which flags that only count at a first start were given.
+    /// The flags of [`FOR_FIRST_START`] that were set.
     pub given_for_first_start: Vec<&'static str>,
     /// Time between a leader's heartbeats: one tick.
     pub heartbeat_interval: Duration,
-    /// Silence after which a follower asks for votes. At least five ticks.
+    /// Time without a leader's message after which a follower starts an election. At least five ticks.
     pub election_timeout: Duration,
     /// Applied entries between persisted snapshots.
     pub snapshot_count: u64,
@@ -102,31 +101,31 @@ pub struct Config {
     pub snapshot_catchup_entries: u64,
     /// Size at which the store refuses to grow. None: no bound.
     pub quota_bytes: Option<u64>,
-    /// Largest request taken.
+    /// The maximum request size.
     pub max_request_bytes: usize,
-    /// Most operations in one transaction.
+    /// The maximum number of operations in a transaction.
     pub max_txn_ops: usize,
-    /// Most learners that the cluster may have, as this member sees it. All members must have the same.
+    /// The maximum number of learners. All members must use the same value.
     pub max_learners: usize,
-    /// The history that is kept, if older history goes by itself.
+    /// The history that automatic compaction keeps, if it is enabled.
     pub retention: Option<Retention>,
-    /// Disarm this member's NOSPACE alarm when there is room again.
+    /// Disarm this member's NOSPACE alarm when space is available again.
     pub auto_disarm_nospace: bool,
-    /// As leader, make voters of learners that have caught up.
+    /// As leader, promote learners that have caught up.
     pub auto_promote_learners: bool,
-    /// Refuse changes of the members that put a majority at risk.
+    /// Reject membership changes that risk a loss of quorum.
     pub strict_reconfig_check: bool,
     /// Streams one client connection may have open.
     pub max_concurrent_streams: u32,
-    /// How often an idle client is asked whether it is there, and how long it may take to answer.
+    /// The interval and timeout of keepalive pings to idle clients.
     pub keepalive: (Duration, Duration),
     /// Let others listen on the same ports (`SO_REUSEPORT`).
     pub socket_reuse_port: bool,
     /// TLS.
     pub security: Security,
-    /// Origins whose scripts may read what clients are answered over HTTP. None: all.
+    /// Allowed origins of cross-origin requests. Empty allows all.
     pub cors: Vec<String>,
-    /// Host names that HTTP requests without TLS may ask for. None: all.
+    /// Allowed `Host` names of HTTP requests without TLS. Empty allows all.
     pub host_whitelist: Vec<String>,
     /// Serve the JSON gateway.
     pub enable_grpc_gateway: bool,
@@ -136,32 +135,32 @@ pub struct Config {
     pub warning_unary_request_duration: Duration,
     /// A request that takes longer to apply is logged.
     pub warning_apply_duration: Duration,
-    /// A connection between members on which nothing comes, or nothing can be sent, for so long is closed.
+    /// The read and write timeouts of peer connections.
     pub raft_timeouts: (Duration, Duration),
     /// Keep the memory of the process out of swap space.
     pub memory_mlock: bool,
-    /// Ask whether one would be elected before disturbing a leader.
+    /// Run raft's pre-vote phase before an election.
     pub pre_vote: bool,
     /// Shorten the first election when starting.
     pub initial_election_tick_advance: bool,
-    /// How often an idle watch is told where it stands.
+    /// The interval between progress notifications to an idle watch.
     pub watch_progress_notify_interval: Duration,
     /// Time between two checkpoints of a lease, if the gate `LeaseCheckpoint` is on.
     pub lease_checkpoint_interval: Option<Duration>,
-    /// Go on alone with the data of a cluster that has lost its majority.
+    /// Start a one-member cluster from the data of a cluster that has lost its quorum.
     pub force_new_cluster: bool,
     /// Do not wait for the disk. Loses data on power failure.
     pub unsafe_no_fsync: bool,
-    /// Level, format and place of the log.
+    /// Level, format and standard streams of the log.
     pub log: logging::Settings,
-    /// Files, and the journal, that the log goes to besides.
-    pub log_places: logging::outputs::Places,
-    /// What the flags say, for the log: see [`Config::start_record`].
+    /// Additional log outputs: files and the journal.
+    pub log_places: logging::outputs::Targets,
+    /// The fields of [`Config::start_record`].
     record: Vec<(&'static str, serde_json::Value)>,
 }
 
 impl Config {
-    /// Reads and checks the values. What is only worth a remark is added to `notes`.
+    /// Reads and validates the values. Warnings are added to `notes`.
     pub fn new(values: &Values, notes: &mut Vec<Note>) -> Result<Config, String> {
         let (log, log_places) = log::settings(values)?;
         let name = text(values, "name");
@@ -236,11 +235,11 @@ impl Config {
         };
         config.check()?;
         config.record = record::fields(&config, values);
-        config.remark(values, notes);
+        config.add_warnings(values, notes);
         Ok(config)
     }
 
-    /// What the values mean together, in etcd's order.
+    /// Validates combinations of values, in etcd's order.
     fn check(&self) -> Result<(), String> {
         for (flag, urls) in [
             ("listen-peer-urls", &self.listen_peer_urls),
@@ -296,7 +295,7 @@ impl Config {
         Ok(())
     }
 
-    fn remark(&self, values: &Values, notes: &mut Vec<Note>) {
+    fn add_warnings(&self, values: &Values, notes: &mut Vec<Note>) {
         if self.name == DEFAULT_NAME {
             let message = "it isn't recommended to use default name, please set a value for --name. Note that etcd might \
                            run into issue when multiple members have the same default name";
@@ -341,7 +340,7 @@ impl Config {
         u64::try_from(ticks).unwrap_or(u64::MAX)
     }
 
-    /// Says why the data directory cannot be used, naming it. A directory that is not there yet is fine.
+    /// Checks that the data directory is usable or does not exist yet.
     pub fn check_data_dir(&self) -> Result<(), String> {
         check_directory(&self.data_dir)
     }
@@ -377,7 +376,7 @@ fn data_dir(values: &Values, name: &str) -> String {
     if values.is_given("data-dir") && !given.is_empty() { given } else { format!("{name}.etcd") }
 }
 
-/// What was given, else this member alone under the URLs it advertises.
+/// The flag's value. Defaults to this member with its advertised URLs.
 fn initial_cluster(values: &Values, name: &str, advertised: &[Url]) -> String {
     if values.is_given("initial-cluster") {
         return text(values, "initial-cluster");
@@ -385,7 +384,7 @@ fn initial_cluster(values: &Values, name: &str, advertised: &[Url]) -> String {
     advertised.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
 }
 
-/// The first address that other machines can know, as with etcd.
+/// The first advertised IP address that is neither loopback nor a wildcard, as in etcd.
 fn local_address(advertised: &[Url]) -> Option<IpAddr> {
     let mut addresses = advertised.iter().filter_map(|url| url.host().parse::<IpAddr>().ok());
     addresses.find(|address| !address.is_loopback() && !address.is_unspecified())
@@ -398,7 +397,7 @@ fn quota(given: i64) -> Option<u64> {
     }
 }
 
-/// As with etcd the defaults count unless both are above 0, and a second is the shortest interval.
+/// As in etcd, the defaults apply unless both values are positive, and the minimum interval is one second.
 fn keepalive(values: &Values) -> (Duration, Duration) {
     let time = |name| match values.get(name) {
         Value::Duration(nanoseconds @ 1..) => Some(Duration::from_nanos(nanoseconds.unsigned_abs())),
@@ -418,7 +417,7 @@ fn host_whitelist(values: &Values) -> Vec<String> {
     }
 }
 
-/// A duration below 0 is none.
+/// A negative duration becomes zero.
 fn duration(values: &Values, name: &str) -> Duration {
     match values.get(name) {
         Value::Duration(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
@@ -434,11 +433,11 @@ fn progress_interval(values: &Values) -> Result<Duration, String> {
     Ok(interval.max(WATCH_PROGRESS_INTERVAL_MIN))
 }
 
-/// The gates, and what they were called before there were gates.
-fn gates(values: &Values) -> Result<(Gates, Vec<gates::Shown>), String> {
-    let former = |name| values.is_given(name).then(|| boolean(values, name));
-    let checkpoint = former("experimental-enable-lease-checkpoint");
-    let persist = former("experimental-enable-lease-checkpoint-persist");
+/// Reads the feature gates and the legacy flags that they replace.
+fn gates(values: &Values) -> Result<(Gates, Vec<gates::GateStatus>), String> {
+    let legacy = |name| values.is_given(name).then(|| boolean(values, name));
+    let checkpoint = legacy("experimental-enable-lease-checkpoint");
+    let persist = legacy("experimental-enable-lease-checkpoint-persist");
     let text = text(values, "feature-gates");
     Ok((Gates::read(&text, checkpoint, persist)?, gates::all(&text, checkpoint, persist)?))
 }
@@ -470,7 +469,7 @@ fn size(values: &Values, name: &str) -> Result<usize, String> {
     usize::try_from(uint(values, name)).map_err(|_| format!("--{name} is too large"))
 }
 
-/// The URLs given; empty text stands for the default.
+/// The URLs of a flag. An empty string selects the default.
 fn urls(values: &Values, name: &str) -> Vec<Url> {
     let default = || crate::flags::table::find(name).map(crate::flags::Flag::default_value);
     match (values.get(name), default()) {

@@ -1,4 +1,5 @@
-//! With what a member starts, as one record of the log: in etcd's names, since tools read it and wait for it.
+//! The log record that lists a member's configuration at startup. It uses etcd's names, because tools wait for it and
+//! parse it.
 
 use serde_json::{Value as Json, json};
 
@@ -7,8 +8,8 @@ use crate::flags::{Value, Values, table};
 use crate::logging::{Level, Note};
 use crate::version;
 
-/// Fields that only show what a flag has: their names, and the flags.
-const REST: [(&str, &str); 23] = [
+/// Fields that copy a flag's value: (field name, flag name).
+const COPIED_FIELDS: [(&str, &str); 23] = [
     ("max-request-bytes", "max-request-bytes"),
     ("max-concurrent-streams", "max-concurrent-streams"),
     ("pre-vote", "pre-vote"),
@@ -34,9 +35,9 @@ const REST: [(&str, &str); 23] = [
     ("max-learners", "max-learners"),
 ];
 
-/// The fields that the flags decide.
+/// The fields that depend on the flags.
 pub(super) fn fields(config: &Config, values: &Values) -> Vec<(&'static str, Json)> {
-    let flag = |name| shown(name, values);
+    let flag = |name| flag_json(name, values);
     let mut fields = vec![
         ("name", json!(config.name)),
         ("data-dir", json!(config.data_dir.display().to_string())),
@@ -65,7 +66,7 @@ pub(super) fn fields(config: &Config, values: &Values) -> Vec<(&'static str, Jso
         // Without a bound etcd has a negative number here.
         ("quota-backend-bytes", config.quota_bytes.map_or_else(|| flag("quota-backend-bytes"), |bytes| json!(bytes))),
     ];
-    fields.extend(REST.map(|(field, name)| (field, flag(name))));
+    fields.extend(COPIED_FIELDS.map(|(field, name)| (field, flag(name))));
     // Members are always compared.
     fields.push(("initial-corrupt-check", json!(true)));
     // The default is enforced, whatever was given.
@@ -73,18 +74,18 @@ pub(super) fn fields(config: &Config, values: &Values) -> Vec<(&'static str, Jso
     fields
 }
 
-fn shown(name: &str, values: &Values) -> Json {
+fn flag_json(name: &str, values: &Values) -> Json {
     match values.get(name) {
         Value::Bool(value) => json!(value),
         Value::Int(value) => json!(value),
         Value::Uint(value) => json!(value),
-        Value::List(words) if name != "discovery-endpoints" => json!(words),
-        _ if name == "feature-gates" => json!(gates::shown(&text(values, name))),
-        _ if name == "auto-compaction-retention" => json!(compaction::shown(values)),
+        Value::List(items) if name != "discovery-endpoints" => json!(items),
+        _ if name == "feature-gates" => json!(gates::display(&text(values, name))),
+        _ if name == "auto-compaction-retention" => json!(compaction::display(values)),
         value => {
             let text = value.to_string();
             let flag = table::find(name).filter(|_| !text.is_empty());
-            json!(flag.map_or("", |flag| flag.shown(&text)))
+            json!(flag.map_or("", |flag| flag.redact(&text)))
         }
     }
 }
@@ -94,7 +95,7 @@ fn urls(urls: &[Url]) -> Json {
 }
 
 impl Config {
-    /// The record with which a member starts. One that has data already is asked for no cluster.
+    /// The startup log record. The initial cluster and its token are blank for a member that already has data.
     pub fn start_record(&self, is_initialized: bool) -> Note {
         let banner = version::banner();
         let platform = banner.trim_end().rsplit([' ', '/']).take(2).collect::<Vec<_>>();
@@ -109,8 +110,8 @@ impl Config {
             .with("max-cpu-available", threads)
             .with("member-initialized", is_initialized);
         for (name, value) in &self.record {
-            let is_asked = !is_initialized || !matches!(*name, "initial-cluster" | "initial-cluster-token");
-            note = note.with(name, if is_asked { value.clone() } else { json!("") });
+            let applies = !is_initialized || !matches!(*name, "initial-cluster" | "initial-cluster-token");
+            note = note.with(name, if applies { value.clone() } else { json!("") });
         }
         note
     }

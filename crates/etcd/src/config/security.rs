@@ -1,18 +1,18 @@
-//! What the flags say of TLS. Reads no file: that is done when the member starts and TLS is used ([`crate::secure`]).
+//! TLS settings from the flags. The files are read later, at startup ([`crate::secure`]).
 
 use super::{boolean, text, uint};
 use crate::flags::{Value, Values};
 use std::path::PathBuf;
 use tls::Version;
 
-/// TLS of all connections.
+/// TLS settings for all connections.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Security {
-    /// With clients and with what reads metrics.
+    /// For clients and metrics scrapers.
     pub clients: Side,
     /// Between members.
     pub peers: Side,
-    /// Oldest and newest version.
+    /// The minimum and maximum version.
     pub versions: (Version, Version),
     /// The suites of TLS 1.2 that are used. Empty: all.
     pub cipher_suites: Vec<String>,
@@ -20,32 +20,32 @@ pub struct Security {
     pub generated_years: u64,
 }
 
-/// TLS with clients, or with members.
+/// TLS settings for either client or peer connections.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Side {
-    /// What its flags begin with: nothing or `peer-`.
+    /// The prefix of the flags: empty or `peer-`.
     pub prefix: &'static str,
-    /// The certificate that is shown to those who connect.
+    /// The certificate for incoming connections.
     pub certificate: Option<PathBuf>,
     /// Its key.
     pub key: Option<PathBuf>,
-    /// The certificate that is shown to those who are dialled, if it is another.
+    /// A separate certificate for outgoing connections.
     pub client_certificate: Option<PathBuf>,
     /// Its key.
     pub client_key: Option<PathBuf>,
-    /// Who signs the certificates of the other side.
+    /// The trusted CA certificates.
     pub authorities: Option<PathBuf>,
-    /// The other side has to have a certificate. `authorities` ask for that too.
+    /// Require a client certificate. Setting `authorities` implies this.
     pub needs_certificate: bool,
-    /// Certificates that are no longer valid.
+    /// The certificate revocation list.
     pub revoked: Option<PathBuf>,
-    /// Common names that are let in. Empty: all.
+    /// Allowed common names. Empty allows all.
     pub allowed_names: Vec<String>,
-    /// Host names that are let in. Empty: all.
+    /// Allowed host names. Empty allows all.
     pub allowed_hosts: Vec<String>,
     /// Generate a certificate if none is given.
     pub is_generated: bool,
-    /// Compare the names in the certificate of those who connect with the address that they come from.
+    /// Check the names in a client certificate against the connection's source address.
     pub checks_address: bool,
 }
 
@@ -62,15 +62,15 @@ impl Side {
 }
 
 impl Security {
-    /// Refuses what etcd does not start with, even where TLS is not used.
+    /// Rejects the same settings as etcd, even if TLS is not used.
     pub(super) fn new(values: &Values) -> Result<Security, String> {
-        let (least, most) = (text(values, "tls-min-version"), text(values, "tls-max-version"));
+        let (min, max) = (text(values, "tls-min-version"), text(values, "tls-max-version"));
         let version = |text: &str| if text == "TLS1.2" { Version::Tls12 } else { Version::Tls13 };
-        // No text stands for the newest.
-        let versions = (version(&least), version(&most));
+        // An empty string selects the newest version.
+        let versions = (version(&min), version(&max));
         if versions.0 > versions.1 {
             return Err(format!(
-                "min version ({least}) is greater than max version ({most}) (--tls-min-version, --tls-max-version)"
+                "min version ({min}) is greater than max version ({max}) (--tls-min-version, --tls-max-version)"
             ));
         }
         let cipher_suites = list(values, "cipher-suites");
@@ -113,7 +113,7 @@ impl Security {
             versions,
             cipher_suites,
             generated_years: match uint(values, "self-signed-cert-validity") {
-                // As in etcd's configuration file, where 0 is what a setting has that is left out.
+                // In etcd's configuration file, 0 means unset.
                 0 if values.is_from_file() => 1,
                 years => years,
             },
@@ -125,14 +125,14 @@ impl Security {
     }
 }
 
-/// Empty text stands for no file.
+/// Returns `None` for an empty string.
 fn path(values: &Values, name: &str) -> Option<PathBuf> {
     Some(text(values, name)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 fn list(values: &Values, name: &str) -> Vec<String> {
     match values.get(name) {
-        Value::List(words) => words.into_iter().filter(|word| !word.is_empty()).collect(),
+        Value::List(items) => items.into_iter().filter(|item| !item.is_empty()).collect(),
         _ => Vec::new(),
     }
 }
@@ -141,7 +141,7 @@ fn is_known(suite: &str) -> bool {
     suite.strip_prefix("TLS_").is_some_and(|name| CIPHER_SUITES.contains(&name))
 }
 
-/// The suites that etcd takes, without the `TLS_` before each name.
+/// The suites that etcd accepts, without the prefix `TLS_`.
 const CIPHER_SUITES: [&str; 27] = [
     "AES_128_GCM_SHA256",
     "AES_256_GCM_SHA384",

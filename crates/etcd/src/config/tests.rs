@@ -3,8 +3,8 @@ use crate::flags::{Action, Exit, parse};
 use std::net::SocketAddr;
 
 fn run(line: &str) -> Result<(Config, Vec<Note>), Exit> {
-    let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    match parse(&words, &[])? {
+    let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    match parse(&arguments, &[])? {
         Action::Run(config, notes) => Ok((*config, notes)),
         other => panic!("{line:?} should run, but: {other:?}"),
     }
@@ -14,9 +14,9 @@ fn config(line: &str) -> Config {
     run(line).unwrap().0
 }
 
-/// Knows only numbers and localhost, so that tests ask no network.
-fn resolve(place: &str) -> Option<SocketAddr> {
-    place.replace("localhost", "127.0.0.1").parse().ok()
+/// Resolves only IP addresses and localhost, so that tests need no network.
+fn resolve(address: &str) -> Option<SocketAddr> {
+    address.replace("localhost", "127.0.0.1").parse().ok()
 }
 
 fn new_cluster(line: &str) -> Result<InitialCluster, String> {
@@ -43,7 +43,7 @@ fn defaults_are_etcds() {
 }
 
 #[test]
-fn refusals_have_etcds_words() {
+fn errors_match_etcd() {
     let cases = [
         (
             "--listen-client-urls http://127.0.0.1:1",
@@ -89,7 +89,7 @@ fn refusals_have_etcds_words() {
 }
 
 #[test]
-fn quota_zero_is_the_default_and_below_is_none() {
+fn quota_zero_is_the_default_and_negative_is_unlimited() {
     assert_eq!(config("--quota-backend-bytes=-1").quota_bytes, None);
     assert_eq!(config("--quota-backend-bytes 8589934592").quota_bytes, Some(8 << 30));
 }
@@ -103,21 +103,21 @@ fn metrics_are_extensive_when_asked_for() {
 }
 
 #[test]
-fn advertised_urls_that_name_no_machine_are_said() {
-    let told = |line: &str| -> Vec<String> {
+fn wildcard_advertised_urls_cause_a_warning() {
+    let warnings = |line: &str| -> Vec<String> {
         let (_, notes) = run(line).unwrap();
         let notes = notes.into_iter().filter(|note| note.message.starts_with("advertised URL names no machine"));
         notes.map(|note| format!("{} {}", note.fields[0].1, note.fields[1].1).replace('"', "")).collect()
     };
-    assert!(told("--advertise-client-urls http://10.0.0.1:1,http://localhost:2").is_empty());
-    assert!(told("--listen-client-urls http://0.0.0.0:1 --advertise-client-urls http://10.0.0.1:1").is_empty());
-    assert_eq!(told("--advertise-client-urls http://0.0.0.0:1"), ["advertise-client-urls http://0.0.0.0:1"]);
+    assert!(warnings("--advertise-client-urls http://10.0.0.1:1,http://localhost:2").is_empty());
+    assert!(warnings("--listen-client-urls http://0.0.0.0:1 --advertise-client-urls http://10.0.0.1:1").is_empty());
+    assert_eq!(warnings("--advertise-client-urls http://0.0.0.0:1"), ["advertise-client-urls http://0.0.0.0:1"]);
     let peers = "--initial-advertise-peer-urls http://10.0.0.1:1,http://[::]:1";
-    assert_eq!(told(peers), ["initial-advertise-peer-urls http://[::]:1"]);
+    assert_eq!(warnings(peers), ["initial-advertise-peer-urls http://[::]:1"]);
 }
 
 #[test]
-fn connections_to_members_come_from_the_first_advertised_address_if_the_gate_says_so() {
+fn set_member_local_addr_selects_the_first_advertised_address() {
     let urls = "--initial-advertise-peer-urls http://127.0.0.1:1,http://m1.example:1,http://10.0.0.1:1";
     assert_eq!(config(urls).local_address, None);
     let local = config(&format!("{urls} --feature-gates=SetMemberLocalAddr=true")).local_address;
@@ -125,7 +125,7 @@ fn connections_to_members_come_from_the_first_advertised_address_if_the_gate_say
 }
 
 #[test]
-fn clients_are_asked_whether_they_are_there_as_etcd_asks_them() {
+fn keepalive_settings_match_etcd() {
     let seconds = |interval, timeout| (Duration::from_secs(interval), Duration::from_secs(timeout));
     assert_eq!(config("").keepalive, seconds(7200, 20));
     assert_eq!(config("--grpc-keepalive-interval=10s --grpc-keepalive-timeout=3s").keepalive, seconds(10, 3));
@@ -135,8 +135,8 @@ fn clients_are_asked_whether_they_are_there_as_etcd_asks_them() {
 
 #[test]
 fn progress_notifications_are_bounded() {
-    let asked = config("--watch-progress-notify-interval 1ms").watch_progress_notify_interval;
-    assert_eq!(asked, WATCH_PROGRESS_INTERVAL_MIN);
+    let interval = config("--watch-progress-notify-interval 1ms").watch_progress_notify_interval;
+    assert_eq!(interval, WATCH_PROGRESS_INTERVAL_MIN);
 }
 
 #[test]
@@ -149,13 +149,13 @@ fn a_cluster_reads_names_and_urls() {
 }
 
 #[test]
-fn the_same_place_under_two_names_is_the_same() {
+fn urls_that_resolve_to_the_same_address_are_equal() {
     let line = "--initial-advertise-peer-urls http://127.0.0.1:2380 --initial-cluster default=http://localhost:2380";
     assert_eq!(new_cluster(line).unwrap().members.len(), 1);
 }
 
 #[test]
-fn a_cluster_that_cannot_be_started_says_why() {
+fn an_invalid_initial_cluster_is_rejected_with_a_reason() {
     let cases = [
         (
             "--initial-cluster a=http://localhost:2380",
@@ -201,7 +201,7 @@ fn joining_does_not_compare_own_urls() {
 }
 
 #[test]
-fn an_even_cluster_is_remarked_on() {
+fn an_even_member_count_causes_a_warning() {
     let cluster = InitialCluster::parse("a=http://a:1,b=http://b:1").unwrap();
     let note = cluster.warning().unwrap();
     assert_eq!(note.level, Level::Warn);
@@ -209,19 +209,19 @@ fn an_even_cluster_is_remarked_on() {
 }
 
 #[test]
-fn remarks_on_what_works_but_should_not_be_so() {
+fn discouraged_settings_cause_warnings() {
     let (_, notes) = run("--unsafe-no-fsync --max-request-bytes 20000000").unwrap();
-    let said: Vec<_> = notes.iter().skip(1).map(|note| note.message.as_str()).collect();
-    assert!(said[0].starts_with("it isn't recommended to use default name"));
-    assert_eq!(said[1], "'data-dir' was empty; using default");
-    assert_eq!(said[2], "exceeded recommended request limit");
-    assert!(said[3].starts_with("fsync is off"));
+    let messages: Vec<_> = notes.iter().skip(1).map(|note| note.message.as_str()).collect();
+    assert!(messages[0].starts_with("it isn't recommended to use default name"));
+    assert_eq!(messages[1], "'data-dir' was empty; using default");
+    assert_eq!(messages[2], "exceeded recommended request limit");
+    assert!(messages[3].starts_with("fsync is off"));
     let (_, notes) = run("--name a --data-dir d").unwrap();
     assert_eq!(notes.len(), 1, "only the command line: {notes:?}");
 }
 
 #[test]
-fn a_data_directory_that_is_none_is_named() {
+fn a_data_directory_that_is_a_file_is_rejected() {
     let mut config = config("");
     config.data_dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
     let message = config.check_data_dir().unwrap_err();

@@ -1,4 +1,4 @@
-//! URLs as etcd takes them: a scheme, a host and a port, and nothing behind them.
+//! URLs as etcd accepts them: a scheme, a host and a port, without a path.
 
 use std::fmt;
 
@@ -13,11 +13,11 @@ pub struct Url {
 const SCHEMES: [&str; 4] = ["http", "https", "unix", "unixs"];
 
 impl Url {
-    /// Reads one URL. The reason of a refusal is in etcd's words.
+    /// Parses one URL. Errors use etcd's messages.
     pub fn parse(text: &str) -> Result<Url, String> {
         let text = text.trim();
         let scheme_wrong = || format!("URL scheme must be http, https, unix, or unixs: {text}");
-        // Go takes an absolute path without the slashes of a host too.
+        // Go also accepts `unix:/path`, without `//`.
         if let Some((scheme, path)) = text.split_once(':')
             && let Some(scheme) = SCHEMES.into_iter().find(|known| known.starts_with("unix") && *known == scheme)
             && path.starts_with('/')
@@ -41,9 +41,9 @@ impl Url {
             return Err(scheme_wrong());
         };
         if scheme.starts_with("unix") {
-            // What looks like a host is one for Go, and the beginning of the path for etcd.
+            // Go validates the first segment as a host, although etcd uses it as part of the path.
             let host = rest.split('/').next().unwrap_or_default();
-            check_letters(text, host)?;
+            check_host_characters(text, host)?;
             if let Some((_, port)) = host.rsplit_once(':') {
                 check_digits(text, port)?;
             }
@@ -93,12 +93,12 @@ impl Url {
         split_host_port(&self.authority).map_or("", |(_, port)| port)
     }
 
-    /// Whether both name one port, or one socket, whatever is spoken there.
+    /// Whether both URLs name the same port or socket, with or without TLS.
     pub fn is_beside(&self, other: &Url) -> bool {
         (self.is_unix(), &self.authority) == (other.is_unix(), &other.authority)
     }
 
-    /// Why one cannot listen on it, if so: a listener needs an address, not a domain name.
+    /// Checks that the URL can be bound: a listener needs an IP address or `localhost`, not a domain name.
     pub fn check_listen(&self) -> Result<(), String> {
         let host = self.host();
         if self.is_unix() || host == "localhost" || host.parse::<std::net::IpAddr>().is_ok() {
@@ -107,7 +107,7 @@ impl Url {
         Err(format!("expected IP in URL for binding ({self})"))
     }
 
-    /// Why it cannot be given to others, if so.
+    /// Checks that the URL can be advertised.
     pub fn check_advertise(&self) -> Result<(), String> {
         if self.is_unix() || !self.host().is_empty() {
             return Ok(());
@@ -122,7 +122,7 @@ impl fmt::Display for Url {
     }
 }
 
-/// Comma-separated URLs, sorted, each once.
+/// Parses comma-separated URLs, then sorts and deduplicates them.
 pub fn parse_list(text: &str) -> Result<Vec<Url>, String> {
     let mut urls = text.split(',').map(Url::parse).collect::<Result<Vec<_>, _>>()?;
     urls.sort();
@@ -130,7 +130,7 @@ pub fn parse_list(text: &str) -> Result<Vec<Url>, String> {
     Ok(urls)
 }
 
-fn check_letters(text: &str, authority: &str) -> Result<(), String> {
+fn check_host_characters(text: &str, authority: &str) -> Result<(), String> {
     let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
     match host.chars().find(|letter| *letter == ' ' || "\"<>\\^`{|}".contains(*letter)) {
         Some(letter) => Err(format!("parse {text:?}: invalid character \"{letter}\" in host name")),
@@ -146,7 +146,7 @@ fn check_digits(text: &str, port: &str) -> Result<(), String> {
 }
 
 fn check_authority(text: &str, authority: &str) -> Result<(), String> {
-    check_letters(text, authority)?;
+    check_host_characters(text, authority)?;
     let Some((_, port)) = split_host_port(authority) else {
         return Err(format!("URL address does not have the form \"host:port\": {text}"));
     };
@@ -157,7 +157,7 @@ fn check_authority(text: &str, authority: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Go's SplitHostPort: the last colon parts them, a host with colons must be in brackets.
+/// Go's SplitHostPort: splits at the last colon. A host with colons must be in brackets.
 fn split_host_port(authority: &str) -> Option<(&str, &str)> {
     if let Some(rest) = authority.strip_prefix('[') {
         let (host, port) = rest.split_once("]:")?;
@@ -167,7 +167,7 @@ fn split_host_port(authority: &str) -> Option<(&str, &str)> {
     (!host.contains(':')).then_some((host, port))
 }
 
-/// Each as it is written.
+/// Formats each URL.
 pub fn texts(urls: &[Url]) -> Vec<String> {
     urls.iter().map(Url::to_string).collect()
 }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_urls_are_refused_in_etcds_words() {
+    fn invalid_urls_are_rejected_with_etcds_messages() {
         let cases = [
             ("", "URL scheme must be http, https, unix, or unixs: "),
             ("ftp://1.2.3.4:5", "URL scheme must be http, https, unix, or unixs: ftp://1.2.3.4:5"),

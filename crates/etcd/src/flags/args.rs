@@ -1,4 +1,4 @@
-//! Go's flag syntax: from words to values. Knows only the table.
+//! Parses arguments with Go's flag syntax, using the flag table.
 
 use std::collections::BTreeMap;
 
@@ -6,50 +6,50 @@ use super::hint;
 use super::table::{self, OBSOLETE};
 use super::value::{Kind, Value};
 
-/// The command line, taken apart.
+/// The parsed command line.
 pub(super) struct Split {
-    /// The value of every flag that was given; of one that was given again mostly the last.
+    /// The value of every flag that was given. [`Kind::merge`] handles repeated flags.
     pub given: BTreeMap<&'static str, Value>,
     /// `--version` was given.
     pub version: bool,
-    /// The first word that is no flag, at which reading stopped.
+    /// The first positional argument. Parsing stops there.
     pub positional: Option<String>,
-    /// The switch right before that word.
+    /// The boolean flag directly before that argument.
     pub switch: Option<String>,
 }
 
-/// Why there is no command line to run.
+/// Why parsing stopped early.
 pub(super) enum Stop {
     /// `-h`, `--help`.
     Help,
-    /// The words to print before the usage, and those to print after it.
-    Wrong { message: String, hint: String },
+    /// A syntax error. `message` is printed before the usage, `hint` after it.
+    Invalid { message: String, hint: String },
 }
 
-/// Takes the words apart. Flags end at the first word that does not start with `-`, at `-` itself, and after `--`.
+/// Parses the arguments. Flags end at the first argument that does not start with `-`, at `-` itself, and after `--`.
 pub(super) fn split(arguments: &[String]) -> Result<Split, Stop> {
     let mut split = Split { given: BTreeMap::new(), version: false, positional: None, switch: None };
-    let mut words = arguments.iter();
-    while let Some(word) = words.next() {
-        if word == "--" {
+    let mut remaining = arguments.iter();
+    while let Some(argument) = remaining.next() {
+        if argument == "--" {
             split.switch = None;
-            split.positional = words.next().cloned();
+            split.positional = remaining.next().cloned();
             break;
         }
-        let Some(body) = word.strip_prefix('-').filter(|body| !body.is_empty()) else {
-            split.positional = Some(word.clone());
+        let Some(body) = argument.strip_prefix('-').filter(|body| !body.is_empty()) else {
+            split.positional = Some(argument.clone());
             break;
         };
         split.switch = None;
         let body = body.strip_prefix('-').unwrap_or(body);
         if body.is_empty() || body.starts_with(['-', '=']) {
-            return Err(wrong(format!("bad flag syntax: {word}"), String::new()));
+            return Err(invalid(format!("bad flag syntax: {argument}"), String::new()));
         }
         let (name, inline) = match body.split_once('=') {
             Some((name, text)) => (name, Some(text)),
             None => (body, None),
         };
-        read_flag(name, inline, &mut words, &mut split)?;
+        read_flag(name, inline, &mut remaining, &mut split)?;
     }
     Ok(split)
 }
@@ -57,7 +57,7 @@ pub(super) fn split(arguments: &[String]) -> Result<Split, Stop> {
 fn read_flag<'a>(
     name: &str,
     inline: Option<&'a str>,
-    words: &mut std::slice::Iter<'a, String>,
+    remaining: &mut std::slice::Iter<'a, String>,
     split: &mut Split,
 ) -> Result<(), Stop> {
     if matches!(name, "h" | "help") {
@@ -74,12 +74,12 @@ fn read_flag<'a>(
             }
             Err(reason) => {
                 let given = inline.unwrap_or("");
-                Err(wrong(format!("invalid boolean value {given:?} for -{name}: {reason}"), String::new()))
+                Err(invalid(format!("invalid boolean value {given:?} for -{name}: {reason}"), String::new()))
             }
         };
     }
     let Some(flag) = table::find(name) else {
-        return Err(wrong(format!("flag provided but not defined: -{name}"), hint::unknown(name)));
+        return Err(invalid(format!("flag provided but not defined: -{name}"), hint::unknown(name)));
     };
     let text = match (inline, flag.kind) {
         (Some(text), _) => text,
@@ -87,48 +87,49 @@ fn read_flag<'a>(
             split.switch = Some(format!("--{name}"));
             "true"
         }
-        (None, _) => match words.next() {
+        (None, _) => match remaining.next() {
             Some(text) => text.as_str(),
-            None => return Err(wrong(format!("flag needs an argument: -{name}"), hint::value(flag))),
+            None => return Err(invalid(format!("flag needs an argument: -{name}"), hint::value(flag))),
         },
     };
     match flag.kind.parse(text) {
         Ok(value) => {
             let value = match split.given.remove(flag.name) {
-                Some(before) => flag.kind.again(before, value),
+                Some(before) => flag.kind.merge(before, value),
                 None => value,
             };
             split.given.insert(flag.name, value);
             Ok(())
         }
         Err(reason) if flag.kind == Kind::Bool => {
-            Err(wrong(format!("invalid boolean value {text:?} for -{name}: {reason}"), hint::value(flag)))
+            Err(invalid(format!("invalid boolean value {text:?} for -{name}: {reason}"), hint::value(flag)))
         }
-        Err(reason) => Err(wrong(format!("invalid value {text:?} for flag -{name}: {reason}"), hint::value(flag))),
+        Err(reason) => Err(invalid(format!("invalid value {text:?} for flag -{name}: {reason}"), hint::value(flag))),
     }
 }
 
 /// The command line as it may be logged: without passwords.
-pub(super) fn shown(arguments: &[String]) -> Vec<String> {
+pub(super) fn redacted(arguments: &[String]) -> Vec<String> {
     let mut is_secret = false;
-    let shown = arguments.iter().map(|word| {
+    let redacted = arguments.iter().map(|argument| {
         if std::mem::take(&mut is_secret) {
             return "<hidden>".to_owned();
         }
-        let (name, value) = word.split_once('=').map_or((word.as_str(), None), |(name, value)| (name, Some(value)));
+        let (name, value) =
+            argument.split_once('=').map_or((argument.as_str(), None), |(name, value)| (name, Some(value)));
         let flag = if name.starts_with('-') { table::find(name.trim_start_matches('-')) } else { None };
         match (flag.filter(|flag| flag.is_secret()), value) {
             (Some(_), Some(_)) => format!("{name}=<hidden>"),
             (Some(_), None) => {
                 is_secret = true;
-                word.clone()
+                argument.clone()
             }
-            (None, _) => word.clone(),
+            (None, _) => argument.clone(),
         }
     });
-    shown.collect()
+    redacted.collect()
 }
 
-fn wrong(message: String, hint: String) -> Stop {
-    Stop::Wrong { message, hint }
+fn invalid(message: String, hint: String) -> Stop {
+    Stop::Invalid { message, hint }
 }

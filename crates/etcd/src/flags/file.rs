@@ -1,9 +1,9 @@
 //! The configuration file: its keys become values of the flag table, as arguments of the command line do.
 //!
-//! Etcd turns YAML into JSON and fills a Go structure. So keys may be in any letter case, keys that it does not know are
-//! ignored, and of a key that stands twice the last one counts, or the one in lower case. What etcd refuses although its
-//! meaning is clear is taken: a duration with its unit, a number in quotes, text without quotes that looks like a number,
-//! a list of URLs.
+//! etcd converts YAML to JSON and unmarshals it into a Go struct. Keys are therefore case-insensitive, and unknown keys
+//! are ignored. Among duplicate keys the lower-case one wins, then the last one. Some unambiguous values that etcd
+//! rejects are accepted: a duration with a unit, a quoted number, an unquoted string that looks like a number, a list
+//! of URLs.
 
 mod read;
 mod scalar;
@@ -29,40 +29,40 @@ const WITHOUT_FLAG: [&str; 6] = [
 /// Durations are nanoseconds when they have no unit. A shorter one was meant as seconds or milliseconds.
 const NANOSECONDS_PLAUSIBLE: i64 = 1_000_000;
 
-/// What a file says.
+/// The parsed configuration file.
 pub(super) struct Settings {
     path: String,
     /// For [`crate::config::Config`].
     pub values: Values,
-    /// What is only worth a remark.
+    /// Warnings for the log.
     pub notes: Vec<Note>,
     /// The key and the line of each flag that the file sets.
-    places: BTreeMap<&'static str, (String, usize)>,
+    locations: BTreeMap<&'static str, (String, usize)>,
 }
 
 impl Settings {
     /// Reads the content of a file.
     ///
     /// # Errors
-    /// The file, the line, the key, and what to do.
+    /// A message with the file, the line, the key and a suggested fix.
     pub fn new(path: &str, content: &[u8]) -> Result<Settings, String> {
         let values = Values { given: BTreeMap::new(), is_from_file: true, host: None };
-        let mut settings = Settings { path: path.to_owned(), values, notes: Vec::new(), places: BTreeMap::new() };
+        let mut settings = Settings { path: path.to_owned(), values, notes: Vec::new(), locations: BTreeMap::new() };
         let at = |(line, reason): (usize, String)| format!("{path}:{line}: {reason}");
         let text = read::decode(content).map_err(at)?;
-        let document = yaml::parse(&text).map_err(|(line, reason)| at(explained(&text, line, &reason)))?;
+        let document = yaml::parse(&text).map_err(|(line, reason)| at(explain(&text, line, &reason)))?;
         settings.fill(&document, &text).map_err(at)?;
         Ok(settings)
     }
 
     fn fill(&mut self, document: &Document, text: &str) -> Result<(), yaml::Problem> {
         if let Some(line) = document.next {
-            self.remark("only the part of the configuration file before the second --- is read", line, "---", "");
+            self.warn("only the part of the configuration file before the second --- is read", line, "---", "");
         }
         match document.root.as_deref() {
-            None => self.say_empty(),
+            None => self.warn_empty(),
             Some(Node { value: Tree::Scalar { text, is_quoted: false }, .. }) if scalar::is_null(text) => {
-                self.say_empty();
+                self.warn_empty();
             }
             Some(Node { value: Tree::Map(entries), .. }) => self.section("", entries)?,
             Some(node) => return Err((node.line, no_keys(text))),
@@ -70,21 +70,21 @@ impl Settings {
         Ok(())
     }
 
-    fn say_empty(&mut self) {
+    fn warn_empty(&mut self) {
         let note = Note::new(Level::Warn, "the configuration file is empty: every setting has its default");
         self.notes.push(note.with("path", self.path.as_str()));
     }
 
-    /// Reads the keys of a section, whose name ends in a dot, or those outside of sections.
+    /// Reads the keys of a section. `section` ends with a dot, or is empty for the top level.
     fn section(&mut self, section: &str, entries: &[Entry]) -> Result<(), yaml::Problem> {
         for (number, entry) in entries.iter().enumerate() {
             let key = format!("{section}{}", entry.key);
             let same = entries.iter().enumerate().filter(|(_, other)| other.key.eq_ignore_ascii_case(&entry.key));
-            if let Some((counts, other)) = same.max_by_key(|(number, other)| (other.key.as_str(), *number))
-                && counts != number
+            if let Some((winner, other)) = same.max_by_key(|(number, other)| (other.key.as_str(), *number))
+                && winner != number
             {
                 let advice = format!("the one in line {} counts", other.line);
-                self.remark("the key stands twice in the configuration file", entry.line, &key, &advice);
+                self.warn("the key stands twice in the configuration file", entry.line, &key, &advice);
                 continue;
             }
             let inner = format!("{}.", key.to_ascii_lowercase());
@@ -92,13 +92,13 @@ impl Settings {
                 match &entry.node.value {
                     Tree::Map(entries) => self.section(&inner, entries)?,
                     Tree::Scalar { text, .. } if scalar::is_null(text) => {}
-                    _ => return Err((entry.line, format!("{key}: it is a section; {}", its_keys(&inner)))),
+                    _ => return Err((entry.line, format!("{key}: it is a section; {}", section_hint(&inner)))),
                 }
                 continue;
             }
             match FLAGS.iter().find(|flag| keys(flag).any(|known| known.eq_ignore_ascii_case(&key))) {
                 Some(flag) => self.set(flag, key, entry)?,
-                None => self.say_unknown(&key, entry),
+                None => self.warn_unknown(&key, entry),
             }
         }
         Ok(())
@@ -108,8 +108,8 @@ impl Settings {
         let value = value(flag, &entry.node);
         let value = value.map_err(|reason| (entry.line, format!("{key}: {reason}{}", hint::in_file(flag))))?;
         let Some(value) = value else { return Ok(()) };
-        let is_former = keys(flag).next().is_some_and(|own| !own.eq_ignore_ascii_case(&key));
-        if is_former && self.places.contains_key(flag.name) {
+        let is_alias = keys(flag).next().is_some_and(|own| !own.eq_ignore_ascii_case(&key));
+        if is_alias && self.locations.contains_key(flag.name) {
             return Ok(());
         }
         if let (Value::Duration(nanoseconds @ 1..NANOSECONDS_PLAUSIBLE), Tree::Scalar { text, .. }) =
@@ -117,33 +117,33 @@ impl Settings {
             && scalar::integer(text).is_some()
         {
             let advice = format!("it is {value}; write the unit, such as {nanoseconds}s or {nanoseconds}ms");
-            self.remark("a duration without a unit is in nanoseconds", entry.line, &key, &advice);
+            self.warn("a duration without a unit is in nanoseconds", entry.line, &key, &advice);
         }
-        self.places.insert(flag.name, (key, entry.line));
+        self.locations.insert(flag.name, (key, entry.line));
         self.values.given.insert(flag.name, value);
         Ok(())
     }
 
-    fn say_unknown(&mut self, key: &str, entry: &Entry) {
+    fn warn_unknown(&mut self, key: &str, entry: &Entry) {
         let is_empty = matches!(&entry.node.value, Tree::Scalar { text, .. } if scalar::is_null(text));
         if !is_empty && WITHOUT_FLAG.iter().all(|known| !known.eq_ignore_ascii_case(key)) {
-            self.remark("unknown key in the configuration file is ignored", entry.line, key, &hint::unknown_key(key));
+            self.warn("unknown key in the configuration file is ignored", entry.line, key, &hint::unknown_key(key));
         }
     }
 
-    fn remark(&mut self, message: &str, line: usize, key: &str, advice: &str) {
-        let place = format!("{}:{line}", self.path);
-        let note = Note::new(Level::Warn, message).with("key", key).with("place", place);
+    fn warn(&mut self, message: &str, line: usize, key: &str, advice: &str) {
+        let location = format!("{}:{line}", self.path);
+        let note = Note::new(Level::Warn, message).with("key", key).with("place", location);
         self.notes.push(if advice.is_empty() { note } else { note.with("advice", advice) });
     }
 
-    /// Puts the file before a reason that names flags, and behind it where the file sets them.
+    /// Adds the file's path to an error, and the lines of the flags that the error mentions.
     pub fn locate(&self, reason: &str) -> String {
-        let places = self.places.iter().filter(|(flag, _)| names(reason, flag));
-        let places: Vec<String> = places.map(|(_, (key, line))| format!("{key} in line {line}")).collect();
-        match places.as_slice() {
+        let locations = self.locations.iter().filter(|(flag, _)| mentions_flag(reason, flag));
+        let locations: Vec<String> = locations.map(|(_, (key, line))| format!("{key} in line {line}")).collect();
+        match locations.as_slice() {
             [] => format!("{}: {reason}", self.path),
-            places => format!("{}: {reason} ({})", self.path, places.join(", ")),
+            locations => format!("{}: {reason} ({})", self.path, locations.join(", ")),
         }
     }
 }
@@ -158,19 +158,19 @@ pub(super) fn keys(flag: &Flag) -> impl Iterator<Item = &'static str> {
     key.into_iter().chain(aliases.iter().copied())
 }
 
-/// Whether a text has `--flag`, and not only the beginning of a longer name.
-fn names(text: &str, flag: &str) -> bool {
+/// Whether `text` contains `--flag` as a whole name, not as a prefix of a longer one.
+fn mentions_flag(text: &str, flag: &str) -> bool {
     let flag = format!("--{flag}");
     let ends = |rest: &str| !rest.starts_with(|letter: char| letter == '-' || letter.is_ascii_alphanumeric());
     text.match_indices(&flag).any(|(at, _)| ends(&text[at + flag.len()..]))
 }
 
-fn its_keys(section: &str) -> String {
+fn section_hint(section: &str) -> String {
     let keys = FLAGS.iter().flat_map(keys).filter_map(|key| key.strip_prefix(section));
     format!("write its keys below it, indented: {}", keys.collect::<Vec<_>>().join(", "))
 }
 
-/// What a flag is set to. None: nothing is said, so its default counts.
+/// Converts a node to the flag's value. `None` selects the default.
 fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
     let text = match &node.value {
         Tree::Scalar { text, is_quoted: false } if scalar::is_null(text) => return Ok(None),
@@ -178,10 +178,10 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
         Tree::List(nodes) => return list(flag, nodes).map(Some),
         Tree::Map(_) => return Err("it takes one value, not keys with values".to_owned()),
     };
-    // Text may have spaces at its ends; numbers and words may not.
+    // Only free text keeps its surrounding whitespace.
     let text = if flag.kind == Kind::Text { text } else { text.trim() };
-    let wrong = |reason: String| {
-        let shown = flag.shown(text);
+    let invalid = |reason: String| {
+        let shown = flag.redact(text);
         match reason.strip_prefix("invalid value ") {
             Some(expected) => format!("invalid value {shown:?} {expected}"),
             None if reason == "parse error" => format!("invalid value {shown:?}"),
@@ -190,7 +190,7 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
     };
     let number = || scalar::integer(text).map_or_else(|| text.to_owned(), |number| number.to_string());
     let value = match flag.kind {
-        // Etcd checks these words only on its command line.
+        // etcd validates these values only on the command line.
         Kind::SomeOf(_) => Ok(Value::Text(text.to_owned())),
         Kind::OneOf(_) if text.is_empty() => return Ok(None),
         Kind::OneOf(words) => {
@@ -207,10 +207,10 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
         },
         _ => flag.kind.parse(text),
     };
-    value.map(Some).map_err(wrong)
+    value.map(Some).map_err(invalid)
 }
 
-/// Several values, of a flag that takes them with commas between them.
+/// Converts a YAML list, for a flag that accepts comma-separated values.
 fn list(flag: &Flag, nodes: &[std::rc::Rc<Node>]) -> Result<Value, String> {
     if !matches!(flag.kind, Kind::List | Kind::Urls | Kind::Origins | Kind::Gates) {
         return Err("it takes one value, not a list".to_owned());
@@ -226,8 +226,8 @@ fn list(flag: &Flag, nodes: &[std::rc::Rc<Node>]) -> Result<Value, String> {
     }
 }
 
-/// Why a text is no YAML: the usual mistakes in words that say what to do.
-fn explained(text: &str, line: usize, reason: &str) -> yaml::Problem {
+/// Explains a YAML syntax error, with specific advice for common mistakes.
+fn explain(text: &str, line: usize, reason: &str) -> yaml::Problem {
     let lines: Vec<&str> = text.lines().collect();
     if let Some(at) = lines.iter().position(|line| line.trim_start().starts_with("//")) {
         return (at + 1, "a comment begins with #, not with //".to_owned());
@@ -243,7 +243,7 @@ fn explained(text: &str, line: usize, reason: &str) -> yaml::Problem {
     if let Some((at, _)) = near().find(|(_, line)| line.contains('\u{A0}')) {
         return (at, "the line has a no-break space (U+00A0); type an ordinary space in its place".to_owned());
     }
-    // A line without a key is taken for a part of its neighbours, and noticed only behind them.
+    // The parser treats a line without a key as a continuation, and reports the error on a later line.
     let has_key = |line: &str| line.contains(": ") || line.ends_with([':', '[', '{', ',', '|', '>', '\'', '"']);
     let before = lines.iter().enumerate().take(line.saturating_sub(1)).rev().map(|(at, line)| (at + 1, line.trim()));
     let mut before = before.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
@@ -253,7 +253,7 @@ fn explained(text: &str, line: usize, reason: &str) -> yaml::Problem {
     (line, format!("this is not YAML: {reason}; {advice}"))
 }
 
-/// Why a file has no keys.
+/// The error message for a file without keys.
 fn no_keys(text: &str) -> String {
     let is_variable = |line: &str| line.trim_start().starts_with("ETCD_") && line.contains('=');
     if text.lines().any(is_variable) {

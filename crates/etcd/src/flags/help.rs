@@ -1,4 +1,4 @@
-//! What `--help` says. The flag part is read from the table.
+//! The output of `--help`. The list of flags is generated from the table.
 
 use super::table::{FLAGS, Flag, Group, Status};
 
@@ -46,7 +46,7 @@ pub(super) fn flags() -> String {
 fn line(flag: &Flag) -> String {
     match flag.status {
         Status::Works => flag.doc.to_owned(),
-        Status::Later => format!("{} (not supported yet)", flag.doc),
+        Status::Unsupported => format!("{} (not supported yet)", flag.doc),
         Status::Always(what) => format!("{} (accepted, no effect: {what})", flag.doc),
         Status::Ignored(reason) => format!("{} (accepted, no effect: {reason})", flag.doc),
     }

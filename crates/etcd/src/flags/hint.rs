@@ -1,11 +1,11 @@
-//! A last line below the usage, for who mistyped: etcd's own words say what is wrong, this says what would be right.
+//! Hints for mistyped flags and keys. etcd's error states the problem, and the hint suggests a fix.
 
 use super::file::keys;
 use super::table::{FLAGS, Flag};
 use super::value::Kind;
 
-/// Flags that etcd had and has no more.
-const GONE: [&str; 12] = [
+/// Flags that were removed from etcd.
+const REMOVED: [&str; 12] = [
     "debug",
     "discovery",
     "discovery-proxy",
@@ -19,42 +19,42 @@ const GONE: [&str; 12] = [
     "proxy-refresh-interval",
     "proxy-write-timeout",
 ];
-/// Letters that may be wrong, missing or too many in what is taken for another flag.
+/// The maximum edit distance of a suggestion.
 const TYPOS_MAX: usize = 2;
 
-/// Of a flag that there is not.
+/// The hint for an unknown flag.
 pub(super) fn unknown(name: &str) -> String {
-    if GONE.contains(&name) {
+    if REMOVED.contains(&name) {
         return format!("--{name}: etcd had this flag and has it no more; leave it out");
     }
     let names = FLAGS.iter().flat_map(Flag::names);
-    let close = names.map(|known| (distance(name, known), known)).filter(|(far, _)| *far <= TYPOS_MAX).min();
+    let close = names.map(|known| (distance(name, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX).min();
     match close {
         Some((_, known)) => format!("--{name}: did you mean --{known}?"),
         None => "etcd --help lists all flags".to_owned(),
     }
 }
 
-/// Of a key that no flag has in the configuration file.
+/// The hint for an unknown key in the configuration file.
 pub(super) fn unknown_key(key: &str) -> String {
     let typed = key.to_ascii_lowercase().replace('_', "-");
-    if GONE.contains(&typed.as_str()) {
+    if REMOVED.contains(&typed.as_str()) {
         return "etcd had this setting and has it no more; leave it out".to_owned();
     }
     let name = typed.rsplit('.').next().unwrap_or_default();
-    // A flag's name, where the file has another one, or the right name in a wrong place.
+    // Detects a flag name whose key in the file differs, and a key in the wrong section.
     let moved = |flag: &&Flag| flag.name == name || keys(flag).any(|known| known.rsplit('.').next() == Some(name));
     if let Some(known) = FLAGS.iter().find(moved).and_then(|flag| keys(flag).next()) {
         return format!("did you mean {known}?");
     }
     let close = FLAGS.iter().flat_map(keys).map(|known| (distance(&typed, known), known));
-    match close.filter(|(far, _)| *far <= TYPOS_MAX).min() {
+    match close.filter(|(edits, _)| *edits <= TYPOS_MAX).min() {
         Some((_, known)) => format!("did you mean {known}?"),
         None => String::new(),
     }
 }
 
-/// Of a flag whose value is missing or cannot be read.
+/// The hint for a missing or invalid flag value.
 pub(super) fn value(flag: &Flag) -> String {
     let takes = match flag.kind {
         Kind::Bool => format!(" takes true or false, behind = (--{}=false)", flag.name),
@@ -63,7 +63,7 @@ pub(super) fn value(flag: &Flag) -> String {
     format!("--{}{takes}: {}", flag.name, flag.doc)
 }
 
-/// The same of its key in the configuration file.
+/// The hint for an invalid value in the configuration file.
 pub(super) fn in_file(flag: &Flag) -> String {
     match takes(flag.kind) {
         "" => format!(". {}", flag.doc),
@@ -83,12 +83,12 @@ fn takes(kind: Kind) -> &'static str {
     }
 }
 
-/// Of a word behind a switch, which takes its value behind `=` only.
+/// The hint for a positional argument after a boolean flag, whose value must follow `=`.
 pub(super) fn switch(before: &str, word: &str) -> String {
     format!("a switch takes its value behind =, as in {before}={word}")
 }
 
-/// How many letters must be changed, left out or put in to make one of the other.
+/// The Levenshtein distance.
 fn distance(one: &str, other: &str) -> usize {
     let other: Vec<char> = other.chars().collect();
     let mut row: Vec<usize> = (0..=other.len()).collect();
@@ -108,15 +108,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn letters_are_counted() {
-        for (one, other, far) in [("", "", 0), ("a", "", 1), ("name", "nane", 1), ("urls", "url", 1), ("abc", "acb", 2)]
+    fn edit_distance() {
+        for (one, other, edits) in
+            [("", "", 0), ("a", "", 1), ("name", "nane", 1), ("urls", "url", 1), ("abc", "acb", 2)]
         {
-            assert_eq!((distance(one, other), distance(other, one)), (far, far), "{one} {other}");
+            assert_eq!((distance(one, other), distance(other, one)), (edits, edits), "{one} {other}");
         }
     }
 
     #[test]
-    fn the_flag_that_was_meant_is_found() {
+    fn the_closest_flag_is_suggested() {
         for (typed, meant) in [
             ("listen-client-url", "listen-client-urls"),
             ("advertise-clients-urls", "advertise-client-urls"),
@@ -127,8 +128,8 @@ mod tests {
         }
         assert_eq!(unknown("nothing-like-it"), "etcd --help lists all flags");
         assert!(unknown("enable-v2").contains("has it no more"));
-        for name in GONE {
-            assert!(FLAGS.iter().all(|flag| flag.names().all(|known| known != name)), "--{name} is there");
+        for name in REMOVED {
+            assert!(FLAGS.iter().all(|flag| flag.names().all(|known| known != name)), "--{name} still exists");
         }
     }
 }

@@ -1,15 +1,15 @@
 //! The command line, the environment and the configuration file, from one table.
 //!
-//! [`table::FLAGS`] holds one row per flag: name, kind, default, help group and line, key in the configuration file, and
-//! whether it works, is not supported yet or has no effect here. Parsing, help, environment names and the refusal of what
-//! we do not do yet are all read from that table, so a flag exists in exactly one place.
+//! [`table::FLAGS`] has one row per flag: name, kind, default, help group and text, key in the configuration file, and
+//! support status. Parsing, help, environment variable names and the rejection of unsupported flags all use this table,
+//! so each flag is declared once.
 //!
-//! The syntax is that of Go's `flag` package, which etcd uses: `-x v`, `--x v`, `-x=v`, `--x=v`, and a boolean takes its
-//! value only after `=`. The rules fit in one small function ([`args::split`]); a general argument parser would need a
-//! translating pass that knows the same table, and would then answer with words other than etcd's.
+//! The syntax is that of Go's `flag` package, which etcd uses: `-x v`, `--x v`, `-x=v`, `--x=v`. A boolean takes its
+//! value only after `=`. The rules fit in one small function ([`args::split`]). A general argument parser would need a
+//! translation pass over the same table, and its error messages would differ from etcd's.
 //!
-//! [`parse_with`] is pure: arguments, environment and a way to read a file in, a decision out. It never reads the process,
-//! never prints, never exits.
+//! [`parse_with`] is pure. It takes the arguments, the environment and a file reader, and returns an action. It never
+//! reads process state, prints or exits.
 
 mod args;
 pub mod file;
@@ -29,8 +29,8 @@ pub(crate) use value::{parse_bool, parse_duration};
 use crate::config::{Config, host};
 use crate::logging::{Level, Note};
 
-/// Flags that etcd also reads beside a configuration file.
-const BESIDE_FILE: [&str; 2] = ["raft-read-timeout", "raft-write-timeout"];
+/// Flags that etcd reads even when a configuration file is given.
+const READ_WITH_FILE: [&str; 2] = ["raft-read-timeout", "raft-write-timeout"];
 
 /// What the process was asked to do.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,48 +48,49 @@ pub enum Action {
     Version(String),
 }
 
-/// The process must end before it started.
+/// A startup error that makes the process exit.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Exit {
-    /// 2: the command line cannot be parsed. 1: what it says cannot be run.
+    /// The exit code: 2 for a syntax error, 1 for an invalid configuration.
     pub code: i32,
     /// The reason in one sentence.
     pub message: String,
     /// Plain text for stderr (code 2), else empty.
     pub text: String,
-    /// Records for the log (code 1), the last one says why. They are written as JSON, since no format was agreed on.
+    /// Log records (code 1). The last one has the reason. They are written as JSON, because logging is not configured
+    /// yet.
     pub notes: Vec<Note>,
 }
 
 impl Exit {
-    /// Writes the reason where etcd writes it, plain on stderr or as log records, and after records once more as a
-    /// plain line, as every other refusal to start has one.
+    /// Writes the error as etcd does: as plain text on stderr, or as log records. Records are followed by one plain
+    /// line, like every other startup error.
     pub fn report(&self) {
         for note in &self.notes {
             crate::logging::emit(note);
         }
         let mut out = std::io::stderr().lock();
-        // Without a reader the exit code has to do.
+        // If stderr is closed, only the exit code reports the error.
         let _ = match self.text.as_str() {
             "" => writeln!(out, "etcd: {}", self.message),
             text => write!(out, "{text}"),
         };
     }
 
-    /// Etcd's words, the usage, and last, where it is seen, what would be right.
+    /// A syntax error: etcd's message, the usage, and then the hint, which is easiest to see at the end.
     fn syntax(message: String, hint: &str) -> Self {
         let last = if hint.is_empty() { String::new() } else { format!("{hint}\n") };
         let text = format!("{message}\n{}\n{last}", help::USAGE);
         Exit { code: 2, message, text, notes: Vec::new() }
     }
 
-    /// Reports, and ends the process.
+    /// Reports the error and exits.
     pub fn end(&self) -> ! {
         self.report();
         std::process::exit(self.code)
     }
 
-    /// What the command line says cannot be run.
+    /// An invalid configuration.
     pub fn refused(mut notes: Vec<Note>, message: String) -> Self {
         notes.push(Note::new(Level::Warn, "failed to verify flags").with("error", message.as_str()));
         Exit { code: 1, message, text: String::new(), notes }
@@ -105,12 +106,12 @@ pub struct Values {
 }
 
 impl Values {
-    /// The address that others reach this machine at, if the flags leave that to the machine and it is known.
+    /// This machine's default address, if it is needed and was detected.
     pub fn host(&self) -> Option<IpAddr> {
         self.host
     }
 
-    /// Whether they are from a configuration file, where etcd has some other defaults.
+    /// Whether the values come from a configuration file, for which some of etcd's defaults differ.
     pub fn is_from_file(&self) -> bool {
         self.is_from_file
     }
@@ -134,16 +135,16 @@ impl Values {
 /// The content of the file with this path, or why it cannot be read.
 pub type Read<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
-/// As [`parse_with`], where there is no configuration file.
+/// Like [`parse_with`], without access to files.
 pub fn parse(arguments: &[String], environment: &[(String, String)]) -> Result<Action, Exit> {
     parse_with(arguments, environment, &|_| Err("no files are read here".to_owned()))
 }
 
-/// Reads the command line (without the program's name), and the configuration file that it or the environment names, else
-/// the environment.
+/// Parses the command line (without the program name). Then reads the configuration file if a flag or variable names
+/// one, and the environment otherwise.
 ///
-/// Order of doubts, as etcd has it: syntax and values of flags (exit 2), help, positional arguments, version, environment
-/// or file, then what the values mean together (exit 1).
+/// Checks run in etcd's order: flag syntax and values (exit 2), help, positional arguments, version, environment or
+/// file, combinations of values (exit 1).
 pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: Read<'_>) -> Result<Action, Exit> {
     if let Some(first) = arguments.first()
         && matches!(first.as_str(), "gateway" | "grpc-proxy")
@@ -155,9 +156,9 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
         Err(args::Stop::Help) => {
             return Ok(Action::Help { usage: format!("{}\n", help::USAGE), flags: help::flags() });
         }
-        Err(args::Stop::Wrong { message, hint }) => return Err(Exit::syntax(message, &hint)),
+        Err(args::Stop::Invalid { message, hint }) => return Err(Exit::syntax(message, &hint)),
     };
-    let mut notes = vec![Note::new(Level::Info, "Running: ").with("args", args::shown(arguments))];
+    let mut notes = vec![Note::new(Level::Info, "Running: ").with("args", args::redacted(arguments))];
     if let Some(word) = split.positional {
         let switch = split.switch.map_or_else(String::new, |switch| format!(" ({})", hint::switch(&switch, &word)));
         return Err(Exit::refused(notes, format!("{word:?} is not a valid flag{switch}")));
@@ -166,7 +167,7 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
         return Ok(Action::Version(crate::version::banner()));
     }
     if let Some(path) = config_file(&split.given, environment) {
-        let mut before = ignored_beside_file(&path, &split.given, environment);
+        let mut before = ignored_with_file(&path, &split.given, environment);
         before.append(&mut notes);
         return from_file(&path, read, split.given, before);
     }
@@ -179,7 +180,7 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
     }
 }
 
-/// What the values mean together, wherever they are from.
+/// Builds and validates the configuration from values of any source.
 fn configure(mut values: Values, read: Read<'_>, notes: &mut Vec<Note>) -> Result<Config, String> {
     check_supported(&values, notes)?;
     if host::is_needed(&values) {
@@ -188,14 +189,14 @@ fn configure(mut values: Values, read: Read<'_>, notes: &mut Vec<Note>) -> Resul
     Config::new(&values, notes)
 }
 
-/// The path of the configuration file. Empty text is none.
+/// The path of the configuration file. An empty string means unset.
 fn config_file(given: &BTreeMap<&'static str, Value>, environment: &[(String, String)]) -> Option<String> {
     let flag = given.get("config-file").map(Value::to_string).filter(|path| !path.is_empty());
     let variable = || environment.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE").map(|(_, path)| path.clone());
     flag.or_else(variable).filter(|path| !path.is_empty())
 }
 
-/// Reads the configuration file; the environment and nearly all flags do not count beside it.
+/// Reads the configuration file. The environment and nearly all flags are ignored.
 fn from_file(
     path: &str,
     read: Read<'_>,
@@ -207,7 +208,7 @@ fn from_file(
         Ok(settings) => settings,
         Err(message) => return Err(Exit::refused(notes, message)),
     };
-    for name in BESIDE_FILE {
+    for name in READ_WITH_FILE {
         if let Some(value) = given.remove(name) {
             settings.values.given.entry(name).or_insert(value);
         }
@@ -219,16 +220,12 @@ fn from_file(
     }
 }
 
-/// Says that the file counts, and which flags and variables therefore do not.
-fn ignored_beside_file(
-    path: &str,
-    given: &BTreeMap<&'static str, Value>,
-    environment: &[(String, String)],
-) -> Vec<Note> {
+/// Log records that name the file and the ignored flags and variables.
+fn ignored_with_file(path: &str, given: &BTreeMap<&'static str, Value>, environment: &[(String, String)]) -> Vec<Note> {
     let message = "loaded server configuration, other configuration command line flags and environment variables will be \
                    ignored if provided";
     let mut notes = vec![Note::new(Level::Info, message).with("path", path)];
-    let flags = given.keys().filter(|name| **name != "config-file" && !BESIDE_FILE.contains(name));
+    let flags = given.keys().filter(|name| **name != "config-file" && !READ_WITH_FILE.contains(name));
     let mut ignored: Vec<String> = flags.map(|name| format!("--{name}")).collect();
     let variables = environment.iter().filter(|(name, text)| !text.is_empty() && name != "ETCD_CONFIG_FILE");
     let known = variables.filter(|(name, _)| FLAGS.iter().any(|flag| flag.has_variable(name)));
@@ -240,14 +237,15 @@ fn ignored_beside_file(
     notes
 }
 
-/// Sets flags from `ETCD_*`. A variable next to its own flag is fatal, an unknown one a warning, an empty one nothing.
+/// Sets flags from `ETCD_*`. A variable whose flag is also given is fatal. An unknown one causes a warning. An empty
+/// one is ignored.
 fn read_environment(environment: &[(String, String)], values: &mut Values) -> Result<Vec<Note>, Exit> {
     const PREFIX: &str = "ETCD_";
-    /// Read elsewhere or without meaning here, and never worth a warning.
+    /// Variables that are read elsewhere or have no meaning here. They cause no warning.
     const SILENT: [&str; 2] = ["ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"];
 
     let mut notes = Vec::new();
-    let mut wrong = None;
+    let mut first_error = None;
     let from_command_line = values.given.clone();
     for (variable, text) in environment {
         if !variable.starts_with(PREFIX) || SILENT.contains(&variable.as_str()) {
@@ -260,7 +258,7 @@ fn read_environment(environment: &[(String, String)], values: &mut Values) -> Re
         }
         let Some(flag) = FLAGS.iter().find(|flag| flag.has_variable(variable)) else {
             let note = Note::new(Level::Warn, "unrecognized environment variable");
-            // Charts give passwords to their own scripts this way.
+            // Helm charts pass passwords to their scripts in such variables.
             let is_secret =
                 ["PASSWORD", "SECRET", "TOKEN", "CREDENTIAL", "_KEY"].iter().any(|word| variable.contains(word));
             let text = if is_secret { "<hidden>" } else { text };
@@ -280,26 +278,27 @@ fn read_environment(environment: &[(String, String)], values: &mut Values) -> Re
             Ok(value) => {
                 values.given.insert(flag.name, value);
                 let note = Note::new(Level::Info, "recognized and used environment variable");
-                notes.push(note.with("variable-name", variable.as_str()).with("variable-value", flag.shown(text)));
+                notes.push(note.with("variable-name", variable.as_str()).with("variable-value", flag.redact(text)));
             }
-            Err(reason) => wrong = wrong.or(Some(format!("invalid value {text:?} for {variable}: {reason}"))),
+            Err(reason) => {
+                first_error = first_error.or(Some(format!("invalid value {text:?} for {variable}: {reason}")))
+            }
         }
     }
-    match wrong {
+    match first_error {
         None => Ok(notes),
         Some(message) => Err(Exit::refused(notes, message)),
     }
 }
 
-/// Refuses what would change the member's behaviour and is not built yet; says so of what has no effect here, and of what
-/// will go.
+/// Rejects unsupported flags, and warns about ignored and deprecated ones.
 fn check_supported(values: &Values, notes: &mut Vec<Note>) -> Result<(), String> {
     for flag in FLAGS {
         let Some(value) = values.given.get(flag.name) else { continue };
         if !flag.deprecated.is_empty() {
             notes.push(Note::new(Level::Warn, flag.deprecated));
         }
-        if !flag.is_met_by(value) {
+        if !flag.supports(value) {
             return Err(format!("--{} is not supported yet", flag.name));
         }
         if let Status::Ignored(reason) = flag.status
@@ -307,7 +306,7 @@ fn check_supported(values: &Values, notes: &mut Vec<Note>) -> Result<(), String>
         {
             let note = Note::new(Level::Warn, "flag has no effect");
             let value = value.to_string();
-            notes.push(note.with("flag", flag.name).with("value", flag.shown(&value)).with("reason", reason));
+            notes.push(note.with("flag", flag.name).with("value", flag.redact(&value)).with("reason", reason));
         }
     }
     Ok(())

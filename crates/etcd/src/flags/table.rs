@@ -11,17 +11,17 @@ pub struct Flag {
     pub name: &'static str,
     /// Names that mean the same: those of etcd 3.5 and 3.6.
     pub aliases: &'static [&'static str],
-    /// How its text is read.
+    /// The type of its value.
     pub kind: Kind,
-    /// The text it has when not given.
+    /// The default value, as text.
     pub default: &'static str,
     /// Where help lists it.
     pub group: Group,
     /// Its name in the configuration file.
     pub key: Key,
-    /// What giving it does.
+    /// The support status.
     pub status: Status,
-    /// What etcd's log says to who gives a flag that will go. Empty: it stays.
+    /// etcd's deprecation warning. Empty if the flag is not deprecated.
     pub deprecated: &'static str,
     /// One line of help.
     pub doc: &'static str,
@@ -29,7 +29,7 @@ pub struct Flag {
 
 /// Where help lists a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the titles say it")]
+#[allow(missing_docs, reason = "see `Group::title`")]
 pub enum Group {
     Member,
     Clustering,
@@ -73,16 +73,16 @@ pub enum Key {
     Absent,
 }
 
-/// What giving a flag does.
+/// The support status of a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
-    /// It does what etcd's does.
+    /// Behaves as in etcd.
     Works,
-    /// It is not built yet: a value other than its default is refused.
-    Later,
-    /// What it asks for is always done. Any value is taken.
+    /// Not implemented yet. Only the default value is accepted.
+    Unsupported,
+    /// The feature is always enabled. Any value is accepted.
     Always(&'static str),
-    /// Any value is taken, nothing changes, and the log says why.
+    /// Any value is accepted and has no effect. The reason is logged.
     Ignored(&'static str),
 }
 
@@ -94,9 +94,9 @@ impl Flag {
         value.unwrap_or(Value::Text(String::new()))
     }
 
-    /// Whether this value asks for nothing that is not there.
-    pub fn is_met_by(&self, value: &Value) -> bool {
-        self.status != Status::Later || *value == self.default_value()
+    /// Whether this value is supported.
+    pub fn supports(&self, value: &Value) -> bool {
+        self.status != Status::Unsupported || *value == self.default_value()
     }
 
     /// Whether this environment variable stands for this flag.
@@ -109,13 +109,13 @@ impl Flag {
         std::iter::once(self.name).chain(self.aliases.iter().copied())
     }
 
-    /// Whether its value is a password, or can have one.
+    /// Whether its value may contain a password.
     pub fn is_secret(&self) -> bool {
         matches!(self.name, "discovery-password" | "discovery-user")
     }
 
-    /// The text as it may be logged.
-    pub fn shown<'a>(&self, text: &'a str) -> &'a str {
+    /// Hides the value if the flag is secret.
+    pub fn redact<'a>(&self, text: &'a str) -> &'a str {
         if self.is_secret() { "<hidden>" } else { text }
     }
 
@@ -129,8 +129,8 @@ impl Flag {
         self
     }
 
-    const fn deprecated(mut self, words: &'static str) -> Self {
-        self.deprecated = words;
+    const fn deprecated(mut self, message: &'static str) -> Self {
+        self.deprecated = message;
         self
     }
 
@@ -150,7 +150,7 @@ pub fn find(name: &str) -> Option<&'static Flag> {
     FLAGS.iter().find(|flag| flag.names().any(|known| known == name))
 }
 
-/// Words of etcd 0.x and of Go's test runner, which etcd still takes (without a value) and ignores.
+/// Flags of etcd 0.x and of Go's test runner, which etcd still accepts (without a value) and ignores.
 pub(super) const OBSOLETE: [&str; 15] = [
     "cluster-active-size",
     "cluster-remove-delay",
@@ -184,8 +184,8 @@ const fn works(group: Group, name: &'static str, kind: Kind, default: &'static s
     row(Status::Works, group, name, kind, default, doc)
 }
 
-const fn later(group: Group, name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Flag {
-    row(Status::Later, group, name, kind, default, doc)
+const fn unsupported(group: Group, name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Flag {
+    row(Status::Unsupported, group, name, kind, default, doc)
 }
 
 const fn always(
@@ -217,7 +217,7 @@ const NO_V2: &str = "there is no v2 store";
 const NO_AUTH: &str = "there is no authentication yet";
 const COMPARED: &str = "members are always compared";
 const WITH_DISCOVERY: &str = "it only counts with --discovery-endpoints";
-const TO_ITSELF: &str = "a member does not connect to its own client port";
+const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";
 const WITH_TRACING: &str = "it only counts with --enable-distributed-tracing";
 
 /// Every flag, in the order of help.
@@ -263,8 +263,8 @@ pub const FLAGS: &[Flag] = &[
     works(Clustering, "initial-cluster-state", OneOf(&["new", "existing"]), "new", "Initial cluster state ('new' when bootstrapping a new cluster or 'existing' when adding new members to an existing cluster). Ignored once the member has data."),
     works(Clustering, "initial-cluster-token", Text, "etcd-cluster", "Initial cluster token for the etcd cluster during bootstrap. Specifying this can protect you from unintended cross-cluster interaction when running multiple clusters."),
     works(Clustering, "advertise-client-urls", Urls, "http://localhost:2379", "List of this member's client URLs to advertise to the public. They should be accessible to machines that talk to the cluster."),
-    later(Clustering, "discovery-token", Text, "", "V3 discovery: discovery token for the etcd cluster to be bootstrapped.").key("discovery-config.token"),
-    later(Clustering, "discovery-endpoints", List, "", "V3 discovery: list of gRPC endpoints of the discovery service.").key("discovery-config.client.endpoints"),
+    unsupported(Clustering, "discovery-token", Text, "", "V3 discovery: discovery token for the etcd cluster to be bootstrapped.").key("discovery-config.token"),
+    unsupported(Clustering, "discovery-endpoints", List, "", "V3 discovery: list of gRPC endpoints of the discovery service.").key("discovery-config.client.endpoints"),
     ignored(WITH_DISCOVERY, Clustering, "discovery-dial-timeout", Duration, "2s", "V3 discovery: dial timeout for client connections.").key("discovery-config.client.dial-timeout"),
     ignored(WITH_DISCOVERY, Clustering, "discovery-request-timeout", Duration, "5s", "V3 discovery: timeout for discovery requests (excluding dial timeout).").key("discovery-config.client.request-timeout"),
     ignored(WITH_DISCOVERY, Clustering, "discovery-keepalive-time", Duration, "2s", "V3 discovery: keepalive time for client connections.").key("discovery-config.client.keepalive-time"),
@@ -277,8 +277,8 @@ pub const FLAGS: &[Flag] = &[
     ignored(WITH_DISCOVERY, Clustering, "discovery-user", Text, "", "V3 discovery: username[:password] for authentication.").key("discovery-config.client.auth.username"),
     ignored(WITH_DISCOVERY, Clustering, "discovery-password", Text, "", "V3 discovery: password for authentication (if this option is used, --discovery-user should not include a password).").key("discovery-config.client.auth.password"),
     ignored(WITH_DISCOVERY, Clustering, "discovery-fallback", OneOf(&["exit", "proxy"]), "exit", "Expected behavior ('exit') when discovery services fails.").flag_only(),
-    later(Clustering, "discovery-srv", Text, "", "DNS srv domain used to bootstrap the cluster."),
-    later(Clustering, "discovery-srv-name", Text, "", "Suffix to the dns srv name queried when bootstrapping."),
+    unsupported(Clustering, "discovery-srv", Text, "", "DNS srv domain used to bootstrap the cluster."),
+    unsupported(Clustering, "discovery-srv-name", Text, "", "Suffix to the dns srv name queried when bootstrapping."),
     works(Clustering, "strict-reconfig-check", Bool, "true", "Reject reconfiguration requests that would cause quorum loss."),
     works(Clustering, "pre-vote", Bool, "true", "Enable to run an additional Raft election phase."),
     works(Clustering, "auto-compaction-retention", Text, "0", "Auto compaction retention length. 0 means disable auto compaction."),
@@ -288,8 +288,8 @@ pub const FLAGS: &[Flag] = &[
 
     works(Security, "cert-file", Text, "", "Path to the client server TLS cert file.").key("client-transport-security.cert-file"),
     works(Security, "key-file", Text, "", "Path to the client server TLS key file.").key("client-transport-security.key-file"),
-    ignored(TO_ITSELF, Security, "client-cert-file", Text, "", "Path to an explicit peer client TLS cert file otherwise cert file will be used when client auth is required.").key("client-transport-security.client-cert-file"),
-    ignored(TO_ITSELF, Security, "client-key-file", Text, "", "Path to an explicit peer client TLS key file otherwise key file will be used when client auth is required.").key("client-transport-security.client-key-file"),
+    ignored(NO_SELF_CONNECTION, Security, "client-cert-file", Text, "", "Path to an explicit peer client TLS cert file otherwise cert file will be used when client auth is required.").key("client-transport-security.client-cert-file"),
+    ignored(NO_SELF_CONNECTION, Security, "client-key-file", Text, "", "Path to an explicit peer client TLS key file otherwise key file will be used when client auth is required.").key("client-transport-security.client-key-file"),
     works(Security, "client-cert-auth", Bool, "false", "Enable client cert authentication.").key("client-transport-security.client-cert-auth"),
     works(Security, "client-crl-file", Text, "", "Path to the client certificate revocation list file."),
     works(Security, "client-cert-allowed-cn", List, "", "Comma-separated list of allowed CNs for client cert authentication. etcd has it only in its configuration file.").key("client-transport-security.allowed-cn"),
@@ -334,7 +334,7 @@ pub const FLAGS: &[Flag] = &[
     works(Logging, "enable-log-rotation", Bool, "false", "Enable log rotation of a single log-outputs file target."),
     works(Logging, "log-rotation-config-json", Text, "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}", "Configures log rotation if enabled with a JSON logger config."),
 
-    later(Tracing, "enable-distributed-tracing", Bool, "false", "Enable distributed tracing.")
+    unsupported(Tracing, "enable-distributed-tracing", Bool, "false", "Enable distributed tracing.")
         .alias(&["experimental-enable-distributed-tracing"]),
     ignored(WITH_TRACING, Tracing, "distributed-tracing-address", Text, "localhost:4317", "Distributed tracing collector address.")
         .alias(&["experimental-distributed-tracing-address"]),

@@ -1,12 +1,12 @@
 use super::*;
 use serde_json::json;
 
-fn words(line: &str) -> Vec<String> {
+fn arguments(line: &str) -> Vec<String> {
     line.split_whitespace().map(str::to_owned).collect()
 }
 
 fn run(line: &str) -> Result<Action, Exit> {
-    parse(&words(line), &[])
+    parse(&arguments(line), &[])
 }
 
 fn config(line: &str) -> Config {
@@ -28,14 +28,14 @@ fn environment(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_table_is_sound() {
+fn the_table_is_consistent() {
     let mut names: Vec<&str> = FLAGS.iter().flat_map(Flag::names).collect();
     let count = names.len();
     names.sort_unstable();
     names.dedup();
-    assert_eq!(names.len(), count, "a name stands twice in the table");
+    assert_eq!(names.len(), count, "duplicate name in the table");
     for flag in FLAGS {
-        // A default that is no value of its kind stops here.
+        // Panics if the default is invalid for the flag's kind.
         let default = flag.default_value();
         assert_eq!(flag.kind.parse(flag.default), Ok(default), "--{}", flag.name);
         assert!(!flag.doc.is_empty() && flag.doc.is_ascii(), "--{}", flag.name);
@@ -53,11 +53,11 @@ fn go_syntax_one_or_two_dashes_and_equals() {
     assert!(config("--pre-vote").pre_vote);
     assert!(!config("--pre-vote=F --name x").pre_vote);
     assert_eq!(config("--max-txn-ops=0x10").max_txn_ops, 16);
-    assert_eq!(config("--force=anything -v --name x").name, "x", "obsolete words are taken and ignored");
+    assert_eq!(config("--force=anything -v --name x").name, "x", "obsolete flags are ignored");
 }
 
 #[test]
-fn what_cannot_be_parsed_ends_with_2_and_the_usage() {
+fn syntax_errors_exit_with_2_and_print_the_usage() {
     let cases = [
         ("--nope", "flag provided but not defined: -nope"),
         ("-name", "flag needs an argument: -name"),
@@ -109,7 +109,7 @@ fn what_cannot_be_parsed_ends_with_2_and_the_usage() {
 }
 
 #[test]
-fn a_stray_word_ends_with_1() {
+fn a_positional_argument_exits_with_1() {
     for line in ["foo", "--pre-vote --name x foo", "--data-dir d foo bar", "-- foo", "--pre-vote -- foo"] {
         let exit = exit(line);
         assert_eq!((exit.code, exit.message.as_str()), (1, "\"foo\" is not a valid flag"), "{line}");
@@ -121,7 +121,7 @@ fn a_stray_word_ends_with_1() {
 }
 
 #[test]
-fn who_mistyped_is_told_what_would_be_right_behind_the_usage() {
+fn a_hint_follows_the_usage() {
     for (line, hint) in [
         ("--listen-client-url http://a:1", "--listen-client-url: did you mean --listen-client-urls?"),
         ("--enable-v2=false", "--enable-v2: etcd had this flag and has it no more; leave it out"),
@@ -151,18 +151,18 @@ fn help_and_version() {
     }
     let Ok(Action::Version(text)) = run("--name x --version") else { panic!("--version") };
     assert!(text.starts_with("etcd Version: 3.7.1\nGit SHA: "));
-    assert_eq!(exit("--version foo").code, 1, "a stray word is found first, as in etcd");
+    assert_eq!(exit("--version foo").code, 1, "positional arguments are checked first, as in etcd");
 }
 
 #[test]
-fn environment_sets_flags_and_says_so() {
+fn environment_variables_set_flags_and_are_logged() {
     let given = environment(&[("ETCD_NAME", "n1"), ("ETCD_DATA_DIR", ""), ("PATH", "/bin"), ("ETCD_FOO", "1")]);
-    let Ok(Action::Run(config, notes)) = parse(&words("--pre-vote=false"), &given) else { panic!("should run") };
+    let Ok(Action::Run(config, notes)) = parse(&arguments("--pre-vote=false"), &given) else { panic!("should run") };
     assert_eq!(config.name, "n1");
-    assert_eq!(config.data_dir.to_str(), Some("n1.etcd"), "an empty variable is no value");
-    let said: Vec<_> = notes.iter().map(|note| (note.level, note.message.as_str())).collect();
+    assert_eq!(config.data_dir.to_str(), Some("n1.etcd"), "an empty variable is ignored");
+    let logged: Vec<_> = notes.iter().map(|note| (note.level, note.message.as_str())).collect();
     assert_eq!(
-        said[..3],
+        logged[..3],
         [
             (Level::Info, "recognized and used environment variable"),
             (Level::Warn, "unrecognized environment variable"),
@@ -174,7 +174,7 @@ fn environment_sets_flags_and_says_so() {
 }
 
 #[test]
-fn former_names_work_in_both_places() {
+fn aliases_work_as_flags_and_variables() {
     let interval = std::time::Duration::from_secs(5);
     assert_eq!(config("--experimental-watch-progress-notify-interval 5s").watch_progress_notify_interval, interval);
     let given = environment(&[("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s")]);
@@ -183,8 +183,8 @@ fn former_names_work_in_both_places() {
 }
 
 #[test]
-fn a_variable_next_to_its_flag_is_fatal() {
-    let exit = parse(&words("--name y"), &environment(&[("ETCD_NAME", "x")])).unwrap_err();
+fn setting_both_a_flag_and_its_variable_is_fatal() {
+    let exit = parse(&arguments("--name y"), &environment(&[("ETCD_NAME", "x")])).unwrap_err();
     assert_eq!(exit.code, 1);
     let last = exit.notes.last().unwrap();
     assert_eq!(last.level, Level::Fatal);
@@ -193,14 +193,14 @@ fn a_variable_next_to_its_flag_is_fatal() {
 }
 
 #[test]
-fn a_bad_variable_names_itself() {
+fn an_invalid_variable_is_named_in_the_error() {
     let exit = parse(&[], &environment(&[("ETCD_HEARTBEAT_INTERVAL", "x"), ("ETCD_VERSION", "1")])).unwrap_err();
     assert_eq!((exit.code, exit.message.as_str()), (1, "invalid value \"x\" for ETCD_HEARTBEAT_INTERVAL: parse error"));
     assert_eq!(exit.notes[0].message, "cannot set special environment variable");
 }
 
 #[test]
-fn what_is_not_built_yet_is_refused_unless_it_is_the_default() {
+fn unsupported_flags_accept_only_their_default() {
     for line in ["--discovery-token /x", "--discovery-srv=example.com"] {
         let exit = exit(line);
         let name = line.split([' ', '=']).next().unwrap();
@@ -212,7 +212,7 @@ fn what_is_not_built_yet_is_refused_unless_it_is_the_default() {
 }
 
 #[test]
-fn a_value_that_asks_for_what_is_there_is_taken_without_a_word() {
+fn values_that_match_the_behaviour_cause_no_warning() {
     for line in [
         "--enable-grpc-gateway=false",
         "--auto-compaction-retention=",
@@ -233,11 +233,11 @@ fn gates_that_are_given_again_are_merged() {
     let both = "--feature-gates=LeaseCheckpoint=true --feature-gates=LeaseCheckpointPersist=true";
     assert!(config(both).lease_checkpoint_interval.is_some());
     let none = "--feature-gates=LeaseCheckpoint=true --feature-gates=LeaseCheckpoint=false";
-    assert_eq!(config(none).lease_checkpoint_interval, None, "the last one counts");
+    assert_eq!(config(none).lease_checkpoint_interval, None, "the last value wins");
 }
 
 #[test]
-fn levels_of_the_log_are_read_as_etcds_logger_reads_them() {
+fn log_levels_are_parsed_as_in_etcd() {
     let cases = [
         ("INFO", Level::Info),
         ("Warn", Level::Warn),
@@ -256,34 +256,34 @@ fn levels_of_the_log_are_read_as_etcds_logger_reads_them() {
 }
 
 #[test]
-fn who_gives_a_flag_that_will_go_is_told_even_of_its_default() {
+fn deprecated_flags_warn_even_with_their_default() {
     let Ok(Action::Run(_, notes)) = run("--max-snapshots 5 --v2-deprecation=write-only,gone") else { panic!("runs") };
-    for words in ["--max-snapshots is deprecated in 3.6", "--v2-deprecation is deprecated and scheduled for removal"] {
-        let told = |note: &&Note| note.level == Level::Warn && note.message.starts_with(words);
-        assert_eq!(notes.iter().filter(told).count(), 1, "{words}: {notes:?}");
+    for prefix in ["--max-snapshots is deprecated in 3.6", "--v2-deprecation is deprecated and scheduled for removal"] {
+        let is_warning = |note: &&Note| note.level == Level::Warn && note.message.starts_with(prefix);
+        assert_eq!(notes.iter().filter(is_warning).count(), 1, "{prefix}: {notes:?}");
     }
 }
 
 #[test]
-fn what_has_no_effect_says_why() {
+fn ignored_flags_cause_a_warning() {
     let Ok(Action::Run(_, notes)) = run("--backend-batch-limit 7 --max-wals 5") else { panic!("should run") };
-    let said: Vec<_> = notes.iter().filter(|note| note.message == "flag has no effect").collect();
-    assert_eq!(said.len(), 1, "a default needs no remark");
-    assert_eq!(said[0].fields[0], ("flag", json!("backend-batch-limit")));
+    let logged: Vec<_> = notes.iter().filter(|note| note.message == "flag has no effect").collect();
+    assert_eq!(logged.len(), 1, "a default value causes no warning");
+    assert_eq!(logged[0].fields[0], ("flag", json!("backend-batch-limit")));
 }
 
 #[test]
 fn passwords_are_not_logged() {
     let given = environment(&[("ETCD_ROOT_PASSWORD", "hunter2"), ("ETCD_DISCOVERY_PASSWORD", "hunter2")]);
     for line in ["--discovery-user me:hunter2", "--discovery-user=me:hunter2", "-discovery-user me:hunter2 --name a"] {
-        let Ok(Action::Run(_, notes)) = parse(&words(line), &given) else { panic!("{line} should run") };
+        let Ok(Action::Run(_, notes)) = parse(&arguments(line), &given) else { panic!("{line} should run") };
         assert!(!format!("{notes:?}").contains("hunter2"), "{notes:?}");
         assert!(format!("{notes:?}").contains("ETCD_ROOT_PASSWORD=<hidden>"), "{notes:?}");
     }
 }
 
 #[test]
-fn durations_are_gos() {
+fn durations_use_go_syntax() {
     let cases = [
         ("0", Some(0)),
         ("1.5h", Some(5_400_000_000_000)),

@@ -1,4 +1,4 @@
-//! What a flag's text may be, with Go's rules for numbers, booleans and durations.
+//! Types of flag values, parsed with Go's rules for numbers, booleans and durations.
 
 use std::fmt;
 
@@ -21,9 +21,9 @@ pub enum Kind {
     Uint32,
     /// A Go duration such as `1h30m`, `100ms`, `0`.
     Duration,
-    /// Comma-separated URLs, sorted, without repetition. Empty text stands for the default.
+    /// Comma-separated URLs, sorted and deduplicated. An empty string selects the default.
     Urls,
-    /// As [`Kind::Urls`]; `*` stands for all there are, as empty text does.
+    /// Like [`Kind::Urls`]. `*` or an empty string allows all origins.
     Origins,
     /// Comma-separated words.
     List,
@@ -31,9 +31,9 @@ pub enum Kind {
     OneOf(&'static [&'static str]),
     /// Comma-separated words, each one of these.
     SomeOf(&'static [&'static str]),
-    /// A level of the log, in any letter case.
+    /// A log level, case-insensitive.
     Level,
-    /// `Name=true,Other=false`. Given again it adds to what was given before.
+    /// `Name=true,Other=false`. Repeated flags accumulate.
     Gates,
 }
 
@@ -63,7 +63,7 @@ impl fmt::Display for Value {
             Value::Bool(value) => value.fmt(f),
             Value::Int(value) => value.fmt(f),
             Value::Uint(value) => value.fmt(f),
-            Value::Duration(nanoseconds) => f.write_str(&shown_duration(*nanoseconds)),
+            Value::Duration(nanoseconds) => f.write_str(&format_duration(*nanoseconds)),
             Value::Urls(urls) => {
                 let urls: Vec<String> = urls.iter().flatten().map(Url::to_string).collect();
                 f.write_str(&urls.join(","))
@@ -74,7 +74,7 @@ impl fmt::Display for Value {
 }
 
 impl Kind {
-    /// The typed value, or the reason in Go's and etcd's words.
+    /// Parses a value. Errors use Go's and etcd's messages.
     pub fn parse(self, text: &str) -> Result<Value, String> {
         match self {
             Kind::Text => Ok(Value::Text(text.to_owned())),
@@ -105,8 +105,8 @@ impl Kind {
         }
     }
 
-    /// What a flag has that is given again.
-    pub fn again(self, before: Value, value: Value) -> Value {
+    /// Combines the values of a repeated flag. The last one wins, except for feature gates.
+    pub fn merge(self, before: Value, value: Value) -> Value {
         match self {
             Kind::Gates => Value::Text(format!("{before},{value}")),
             _ => value,
@@ -114,7 +114,7 @@ impl Kind {
     }
 }
 
-/// As Go reads booleans.
+/// Parses a boolean as Go does.
 pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "TRUE" | "true" | "True" => Some(true),
@@ -124,7 +124,7 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
 }
 
 fn parse_uint(text: &str) -> Result<u64, String> {
-    let wrong = || "parse error".to_owned();
+    let invalid = || "parse error".to_owned();
     let (digits, radix) = match text.get(..2).map(str::to_ascii_lowercase).as_deref() {
         Some("0x") => (&text[2..], 16),
         Some("0o") => (&text[2..], 8),
@@ -133,11 +133,11 @@ fn parse_uint(text: &str) -> Result<u64, String> {
         _ => (text, 10),
     };
     if digits.starts_with(['_', '+', '-']) || digits.ends_with('_') || digits.contains("__") {
-        return Err(wrong());
+        return Err(invalid());
     }
     let digits: String = digits.chars().filter(|letter| *letter != '_').collect();
     if digits.is_empty() || !digits.chars().all(|letter| letter.is_digit(radix)) {
-        return Err(wrong());
+        return Err(invalid());
     }
     u64::from_str_radix(&digits, radix).map_err(|_| "value out of range".to_owned())
 }
@@ -192,7 +192,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<i64> {
 }
 
 /// A duration as Go writes it: `1h0m0s`, `1.5s`, `100ms`, `0s`.
-fn shown_duration(nanoseconds: i64) -> String {
+fn format_duration(nanoseconds: i64) -> String {
     let sign = if nanoseconds < 0 { "-" } else { "" };
     let size = nanoseconds.unsigned_abs();
     let part = |size: u64, unit: u64| {

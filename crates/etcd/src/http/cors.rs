@@ -1,11 +1,11 @@
-//! Cross-origin requests: which pages' scripts may read what a client's port answers (`--cors`).
+//! Cross-origin resource sharing on the client port (`--cors`).
 
 use http::HeaderValue;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HeaderMap, ORIGIN,
 };
 
-/// The origin that the answer names, if the request's is allowed. No list allows all.
+/// The `Access-Control-Allow-Origin` value, if the request's origin is allowed. An empty list allows all.
 pub(super) fn allowed(origins: &[String], request: &HeaderMap) -> Option<HeaderValue> {
     if origins.is_empty() {
         return Some(HeaderValue::from_static("*"));
@@ -14,9 +14,9 @@ pub(super) fn allowed(origins: &[String], request: &HeaderMap) -> Option<HeaderV
     origins.iter().any(|allowed| origin == allowed).then(|| origin.clone())
 }
 
-/// Adds etcd's headers for an allowed origin to an answer.
-pub(super) fn tell(origin: HeaderValue, answer: &mut HeaderMap) {
-    answer.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"));
-    answer.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    answer.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("accept, content-type, authorization"));
+/// Adds etcd's CORS headers to a response.
+pub(super) fn add_headers(origin: HeaderValue, response: &mut HeaderMap) {
+    response.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"));
+    response.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    response.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("accept, content-type, authorization"));
 }

@@ -1,4 +1,4 @@
-//! `/health`: alarms, then the leader, then a read; the first that fails is the reason.
+//! `/health`: checks alarms, the leader and a linearizable read, and reports the first failure.
 
 use super::page::{error, text};
 use super::query_values;
@@ -47,8 +47,8 @@ fn alarm_reason(alarms: &Alarms, excluded: &[String]) -> Option<String> {
         _ => "UNKNOWN",
     };
     let mut names = alarms.iter().map(|alarm| name(alarm.kind));
-    let counted = names.find(|name| !excluded.iter().any(|excluded| excluded == name))?;
-    Some(format!("ALARM {counted}"))
+    let active = names.find(|name| !excluded.iter().any(|excluded| excluded == name))?;
+    Some(format!("ALARM {active}"))
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Which names a request without TLS may ask for (`--host-whitelist`). A web page whose name was made to lead to this
-//! member ("DNS rebinding") has another one.
+//! Checks the host name of requests without TLS (`--host-whitelist`), to prevent DNS rebinding attacks.
 
 use super::page::error;
 use bytes::Bytes;
@@ -7,33 +6,33 @@ use http::header::HOST;
 use http::request::Parts;
 use http::{Response, StatusCode};
 
-/// The refusal of a request for a name that is not listed. An empty list allows every name.
+/// Returns an error response if the host is not listed. An empty list allows every host.
 pub(super) fn refuse(allowed: &[String], head: &Parts) -> Option<Response<Bytes>> {
     if allowed.is_empty() {
         return None;
     }
-    let named = head.uri.authority().map(|authority| authority.as_str().as_bytes());
-    let named = named.or_else(|| head.headers.get(HOST).map(|host| host.as_bytes())).unwrap_or_default();
-    let named = String::from_utf8_lossy(named);
-    let host = without_port(&named);
+    let authority = head.uri.authority().map(|authority| authority.as_str().as_bytes());
+    let authority = authority.or_else(|| head.headers.get(HOST).map(|host| host.as_bytes())).unwrap_or_default();
+    let authority = String::from_utf8_lossy(authority);
+    let host = without_port(&authority);
     if allowed.iter().any(|name| name == host) {
         return None;
     }
     tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
-    Some(error(StatusCode::MISDIRECTED_REQUEST, &words(host)))
+    Some(error(StatusCode::MISDIRECTED_REQUEST, &message(host)))
 }
 
-/// `[::1]:2379` is `::1`. What has no port stays as it is.
-fn without_port(named: &str) -> &str {
-    match named.rsplit_once(':') {
+/// Turns `[::1]:2379` into `::1`. A host without a port is unchanged.
+fn without_port(authority: &str) -> &str {
+    match authority.rsplit_once(':') {
         Some((host, _)) if host.starts_with('[') && host.ends_with(']') => &host[1..host.len() - 1],
         Some((host, _)) if !host.contains([':', '[', ']']) => host,
-        _ => named,
+        _ => authority,
     }
 }
 
-/// etcd's own.
-fn words(host: &str) -> String {
+/// etcd's error message.
+fn message(host: &str) -> String {
     format!(
         "
 etcd received your request, but the Host header was unrecognized.

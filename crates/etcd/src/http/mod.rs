@@ -1,8 +1,8 @@
-//! What a client's port answers over plain HTTP: the JSON gateway below `/v3/`, and pages such as `/health`, `/version`,
-//! `/metrics`, `/livez` and `/readyz`.
+//! HTTP on the client port: the JSON gateway below `/v3/`, and pages such as `/health`, `/version`, `/metrics`,
+//! `/livez` and `/readyz`.
 //!
-//! The same answers go out over HTTP/1 and, to requests that are not gRPC, over HTTP/2. The pages read no body and change
-//! nothing.
+//! HTTP/1 requests and HTTP/2 requests that are not gRPC get the same responses. The pages read no body and change no
+//! state.
 
 mod cors;
 mod debug;
@@ -39,7 +39,7 @@ pub enum Listener {
     Metrics,
 }
 
-/// What answers the HTTP requests of one connection.
+/// Handles the HTTP requests of one connection.
 pub struct Site {
     listener: Listener,
     handle: Handle,
@@ -49,46 +49,46 @@ pub struct Site {
 }
 
 impl Site {
-    /// `is_tls` says how the client reaches it.
+    /// `is_tls` is whether the connection uses TLS.
     pub fn new(listener: Listener, handle: Handle, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
         let gateway = has_gateway.then(|| services::gateway(&handle));
         Site { listener, handle, is_tls, gateway }
     }
 
-    /// The answer to one request.
+    /// Handles one request.
     pub async fn answer(&self, request: Request<HttpBody>) -> Response<HttpBody> {
         let (mut head, body) = request.into_parts();
         if self.listener == Listener::Metrics {
-            return page(self.listener, &self.handle, &head).await.map(whole);
+            return page(self.listener, &self.handle, &head).await.map(full_body);
         }
         let settings = self.handle.settings();
         if !self.is_tls
             && let Some(refusal) = hosts::refuse(&settings.host_whitelist, &head)
         {
-            return refusal.map(whole);
+            return refusal.map(full_body);
         }
         let origin = cors::allowed(&settings.cors, &head.headers);
         paths::rewrite_beta(&mut head.uri);
         let mut response = match (&self.gateway, paths::cleaned(&head.uri)) {
-            _ if head.method == Method::OPTIONS => Response::new(whole(Bytes::new())),
-            (_, Some(clean)) => redirect(&clean).map(whole),
+            _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
+            (_, Some(clean)) => redirect(&clean).map(full_body),
             (Some(gateway), _) if head.uri.path().starts_with(gateway::PREFIX) => {
                 gateway.answer(Request::from_parts(head, body)).await
             }
             (Some(_), _) if head.uri.path() == OPENAPI && head.method == Method::GET => {
-                json(gateway::openapi(version::SERVER)).map(whole)
+                json(gateway::openapi(version::SERVER)).map(full_body)
             }
-            _ => page(self.listener, &self.handle, &head).await.map(whole),
+            _ => page(self.listener, &self.handle, &head).await.map(full_body),
         };
         if let Some(origin) = origin {
-            cors::tell(origin, response.headers_mut());
+            cors::add_headers(origin, response.headers_mut());
         }
         response
     }
 }
 
-fn whole(bytes: Bytes) -> HttpBody {
+fn full_body(bytes: Bytes) -> HttpBody {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
@@ -128,7 +128,7 @@ fn version_text(handle: &Handle) -> String {
 
 fn metrics_page(handle: &Handle, head: &Parts) -> Response<Bytes> {
     let text = metrics::render(handle);
-    let compressed = if takes_gzip(head) { gzip(&text) } else { None };
+    let compressed = if accepts_gzip(head) { gzip(&text) } else { None };
     let is_compressed = compressed.is_some();
     let mut response = Response::new(Bytes::from(compressed.unwrap_or(text)));
     let headers = response.headers_mut();
@@ -140,7 +140,7 @@ fn metrics_page(handle: &Handle, head: &Parts) -> Response<Bytes> {
     response
 }
 
-fn takes_gzip(head: &Parts) -> bool {
+fn accepts_gzip(head: &Parts) -> bool {
     let accepted = head.headers.get_all(ACCEPT_ENCODING);
     let mut names = accepted.iter().filter_map(|value| value.to_str().ok()).flat_map(|value| value.split(','));
     names.any(|name| {
@@ -163,7 +163,7 @@ fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = Strin
     })
 }
 
-/// Undoes `%XX` and `+`; `None` when malformed.
+/// Decodes `%XX` and `+`. Returns `None` for malformed input.
 fn unescape(text: &str) -> Option<String> {
     let mut plain = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
@@ -195,13 +195,13 @@ mod tests {
     }
 
     #[test]
-    fn gzip_is_for_those_who_ask() {
-        let asks = |value: &str| {
-            takes_gzip(&Request::get("/metrics").header("accept-encoding", value).body(()).unwrap().into_parts().0)
+    fn gzip_depends_on_accept_encoding() {
+        let accepts = |value: &str| {
+            accepts_gzip(&Request::get("/metrics").header("accept-encoding", value).body(()).unwrap().into_parts().0)
         };
-        assert!(asks("gzip"));
-        assert!(asks("deflate, gzip;q=1.0, *;q=0.5"));
-        assert!(!asks("gzip;q=0"));
-        assert!(!asks("identity"));
+        assert!(accepts("gzip"));
+        assert!(accepts("deflate, gzip;q=1.0, *;q=0.5"));
+        assert!(!accepts("gzip;q=0"));
+        assert!(!accepts("identity"));
     }
 }

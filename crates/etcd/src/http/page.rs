@@ -1,4 +1,4 @@
-//! Answers as Go's HTTP server words them.
+//! Responses in the format of Go's HTTP server.
 
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, LOCATION, X_CONTENT_TYPE_OPTIONS};
@@ -20,9 +20,9 @@ pub(super) fn json(body: String) -> Response<Bytes> {
     response
 }
 
-/// A plain-text error: the words and a line's end.
-pub(super) fn error(status: StatusCode, words: &str) -> Response<Bytes> {
-    let mut response = text(format!("{words}\n"));
+/// A plain-text error: the message and a newline.
+pub(super) fn error(status: StatusCode, message: &str) -> Response<Bytes> {
+    let mut response = text(format!("{message}\n"));
     *response.status_mut() = status;
     response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response

@@ -1,4 +1,4 @@
-//! Paths that lead elsewhere.
+//! Path rewrites and redirects.
 
 use http::Uri;
 
@@ -10,8 +10,8 @@ pub(super) fn rewrite_beta(uri: &mut Uri) {
     }
 }
 
-/// Where Go's server sends the client instead: to a path without empty segments, `.` and `..`. A client whose endpoint
-/// ends with a slash asks for `//v3/kv/range`.
+/// The target that Go's server would redirect to: the path without empty segments, `.` and `..`. A client whose
+/// endpoint ends with a slash requests `//v3/kv/range`.
 pub(super) fn cleaned(uri: &Uri) -> Option<String> {
     let path = uri.path();
     if path == gateway::PREFIX.trim_end_matches('/') {

@@ -1,6 +1,7 @@
-//! `/livez` and `/readyz`: named checks, all or one. They are etcd's, and one more: whether the disk is full.
+//! `/livez` and `/readyz`: run all checks or a named one. The checks are etcd's, plus one for a full disk.
 //!
-//! Who is not live is started again, and a member with a full disk would not come up; who is not ready is only not asked.
+//! A full disk fails readiness only, which removes the member from load balancing. Failing liveness would cause a
+//! restart, and a member cannot start on a full disk.
 
 use super::page::{error, not_found, text};
 use super::query_values;
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use http::{Response, StatusCode};
 use store::AlarmKind;
 
-/// One thing that is looked at.
+/// A health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
     DataCorruption,
@@ -22,7 +23,7 @@ enum Check {
 }
 
 const LIVE: [Check; 1] = [Check::SerializableRead];
-/// The disk before what may wait for it: a prober that has gone by then has left the metric right.
+/// The disk check precedes checks that may block on the disk, so its metric is updated even if the probe times out.
 const READY: [Check; 5] =
     [Check::DataCorruption, Check::SerializableRead, Check::DiskSpace, Check::LinearizableRead, Check::NonLearner];
 
@@ -45,14 +46,14 @@ impl Check {
             Check::NonLearner if handle.status().is_learner => Err("not supported for learner".to_owned()),
             Check::DiskSpace if handle.is_full() => Err(FULL.to_owned()),
             Check::LinearizableRead => handle.linearizable().await.map_err(|error| error.message().into_owned()),
-            // A View that can be had can be read.
+            // A serializable read only needs a View, which is always available.
             Check::DataCorruption | Check::NonLearner | Check::DiskSpace | Check::SerializableRead => Ok(()),
         }
     }
 }
 
 /// The checks of a path, of which `/livez/<check>` has one; `None` if there is no such path.
-fn chosen(path: &str) -> Option<(&'static str, Vec<Check>)> {
+fn checks_for(path: &str) -> Option<(&'static str, Vec<Check>)> {
     let (kind, rest, all) = match (path.strip_prefix("/livez"), path.strip_prefix("/readyz")) {
         (Some(rest), _) => ("livez", rest, &LIVE[..]),
         (_, Some(rest)) => ("readyz", rest, &READY[..]),
@@ -67,25 +68,25 @@ fn chosen(path: &str) -> Option<(&'static str, Vec<Check>)> {
 }
 
 pub(super) async fn answer(handle: &Handle, path: &str, query: &str) -> Response<Bytes> {
-    let Some((kind, mut checks)) = chosen(path) else { return not_found() };
+    let Some((kind, mut checks)) = checks_for(path) else { return not_found() };
     let excluded: Vec<String> = query_values(query, "exclude").collect();
     checks.retain(|check| !excluded.iter().any(|name| name == check.name()));
     let is_verbose = query_values(query, "verbose").next().is_some();
     let mut lines = String::new();
-    let mut is_good = true;
+    let mut is_healthy = true;
     for check in checks {
         let outcome = check.run(handle).await;
         let name = check.name();
         metrics::health_check(kind, name, outcome.is_ok());
         match outcome {
             Ok(()) => lines.push_str(&format!("[+]{name} ok\n")),
-            Err(why) => {
-                is_good = false;
-                lines.push_str(&format!("[-]{name} failed: {why}\n"));
+            Err(reason) => {
+                is_healthy = false;
+                lines.push_str(&format!("[-]{name} failed: {reason}\n"));
             }
         }
     }
-    match (is_good, is_verbose) {
+    match (is_healthy, is_verbose) {
         (true, true) => text(lines + "ok\n"),
         (true, false) => text("ok\n".to_owned()),
         (false, _) => error(StatusCode::SERVICE_UNAVAILABLE, &lines),
@@ -98,12 +99,12 @@ mod tests {
 
     #[test]
     fn paths_choose_checks() {
-        assert_eq!(chosen("/livez"), Some(("livez", vec![Check::SerializableRead])));
-        assert_eq!(chosen("/readyz").unwrap().1.len(), 5);
-        assert_eq!(chosen("/readyz/non_learner"), Some(("readyz", vec![Check::NonLearner])));
-        assert_eq!(chosen("/livez/non_learner"), None);
-        assert_eq!(chosen("/livez/disk_space"), None, "a restart would not make room");
-        assert_eq!(chosen("/readyz/"), None);
-        assert_eq!(chosen("/livezz"), None);
+        assert_eq!(checks_for("/livez"), Some(("livez", vec![Check::SerializableRead])));
+        assert_eq!(checks_for("/readyz").unwrap().1.len(), 5);
+        assert_eq!(checks_for("/readyz/non_learner"), Some(("readyz", vec![Check::NonLearner])));
+        assert_eq!(checks_for("/livez/non_learner"), None);
+        assert_eq!(checks_for("/livez/disk_space"), None, "a restart would not free space");
+        assert_eq!(checks_for("/readyz/"), None);
+        assert_eq!(checks_for("/livezz"), None);
     }
 }

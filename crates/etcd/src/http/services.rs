@@ -10,11 +10,11 @@ use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
 
-/// Bytes on the way between the gateway and the services, in each direction.
+/// The buffer size between the gateway and the services, in each direction.
 const DUPLEX_BYTES: usize = 64 * 1024;
 
-/// The services see a gRPC connection, which is served on the calling thread from the first request on. It ends with the
-/// gateway. When the member stops, the services end their calls themselves.
+/// Creates a gateway. Its first request opens an in-memory gRPC connection to the services, which is served on the
+/// calling thread until the gateway is dropped. At shutdown, the services end their own calls.
 pub(super) fn gateway(handle: &Handle) -> Gateway {
     let handle = handle.clone();
     let limits = limits(handle.settings());

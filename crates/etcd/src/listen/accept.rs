@@ -1,8 +1,8 @@
-//! Accepting: each connection goes to a thread of the edge, where it says what it wants.
+//! The accept loop. Each connection moves to an edge thread, which detects its protocol.
 
-use super::first::{Accepted, Speech, hear};
+use super::first::{Accepted, Speech, detect};
 use super::rejected::Rejections;
-use super::{Endpoint, until};
+use super::{Endpoint, shutdown_signal};
 use crate::edge::Edge;
 use crate::logging::throttle::Throttle;
 use crate::metrics;
@@ -12,20 +12,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// Connections of one listener that may be undecided at once; one more takes the place of the oldest. With TLS each can
-/// hold 64 KiB of an unfinished message.
+/// The maximum number of connections per listener whose protocol is still unknown. One more evicts the oldest. With
+/// TLS, each can buffer 64 KiB of an incomplete message.
 const UNDECIDED_MAX: usize = 4096;
 const UNDECIDED_TLS_MAX: usize = 1024;
-/// Time between two lines that say the same of connections that cannot be taken.
-const TROUBLE_PAUSE: Duration = Duration::from_secs(60);
+/// The minimum interval between identical warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A pause when no connection can be accepted, as when file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Accepts until `stopped` says true or its sender has gone. A client has `patience` to say what it speaks.
+/// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
 pub(super) async fn accept<F, S>(
     endpoint: Endpoint,
     edge: &Edge,
-    patience: Duration,
+    handshake_timeout: Duration,
     stopped: watch::Receiver<bool>,
     serve: impl Fn(Accepted, watch::Receiver<bool>) -> F + Clone + Send + 'static,
 ) where
@@ -34,13 +34,13 @@ pub(super) async fn accept<F, S>(
 {
     metrics::touch();
     let Endpoint { listener, speech } = endpoint;
-    let most = if matches!(speech, Speech::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
-    // Half of what may be open is left to clients that have said what they want, and to the member itself.
-    let most = most.min(crate::limits::open_files() / 2);
-    let undecided = Undecided::new(most);
+    let limit = if matches!(speech, Speech::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
+    // Half of the file descriptors are reserved for established connections and for the member itself.
+    let limit = limit.min(crate::limits::open_files() / 2);
+    let undecided = Undecided::new(limit);
     let shared = Arc::new((speech, Rejections::of_clients()));
-    let mut troubles = Throttle::new(TROUBLE_PAUSE);
-    let mut end = pin!(until(stopped.clone()));
+    let mut throttle = Throttle::new(WARNING_INTERVAL);
+    let mut end = pin!(shutdown_signal(stopped.clone()));
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -49,10 +49,10 @@ pub(super) async fn accept<F, S>(
         let socket = match accepted {
             Ok(socket) => socket,
             Err(error) => {
-                if let Some(untold) = troubles.due(&error.to_string(), Instant::now()) {
+                if let Some(suppressed) = throttle.due(&error.to_string(), Instant::now()) {
                     tracing::warn!(
                         %error,
-                        "suppressed-lines" = untold,
+                        "suppressed-lines" = suppressed,
                         "cannot accept a client's connection; is the limit of open files (ulimit -n) high enough?"
                     );
                 }
@@ -60,31 +60,31 @@ pub(super) async fn accept<F, S>(
                 continue;
             }
         };
-        let (mut place, is_full) = undecided.enter();
-        if is_full && let Some(untold) = troubles.due("undecided", Instant::now()) {
+        let (mut slot, is_full) = undecided.enter();
+        if is_full && let Some(suppressed) = throttle.due("undecided", Instant::now()) {
             tracing::warn!(
-                most,
-                "suppressed-lines" = untold,
+                "most" = limit,
+                "suppressed-lines" = suppressed,
                 "too many clients have connected and not said what they want; the oldest one makes room"
             );
         }
         let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
-        let placed = edge.serve(socket, move |socket| async move {
+        let dispatched = edge.serve(socket, move |socket| async move {
             let (speech, rejections): &(Speech, Rejections) = &shared;
-            let heard = place.hold(tokio::time::timeout(patience, hear(speech, socket, rejections))).await;
-            drop(place);
-            match heard {
+            let detected = slot.hold(tokio::time::timeout(handshake_timeout, detect(speech, socket, rejections))).await;
+            drop(slot);
+            match detected {
                 Some(Ok(Ok(accepted))) => {
-                    // Who stops the member waits for this end, and so for the connection's last answer.
+                    // Shutdown waits until this receiver is dropped, and thus for the connection's last response.
                     let _open = stopped.clone();
                     serve(accepted, stopped).await;
                 }
                 Some(Ok(Err(rejected))) => rejections.tell(&rejected),
-                // It has said nothing, for long or while others came.
+                // The connection timed out or was evicted.
                 Some(Err(_)) | None => {}
             }
         });
-        if let Err(error) = placed {
+        if let Err(error) = dispatched {
             tracing::warn!(%error, "cannot hand over a client's connection");
         }
     }

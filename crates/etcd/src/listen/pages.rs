@@ -1,6 +1,6 @@
-//! HTTP with one client that does not speak gRPC.
+//! Serves an HTTP connection that is not gRPC.
 
-use super::until;
+use super::shutdown_signal;
 use crate::grpc::Limits;
 use crate::handle::Handle;
 use crate::http::{Listener, Site};
@@ -26,7 +26,7 @@ use tokio::sync::watch;
 /// clients that do not finish a request's head.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
-/// Answers until the client leaves or the member stops.
+/// Serves requests until the client disconnects or the member stops.
 pub(super) async fn serve(
     stream: Prefixed,
     is_http2: bool,
@@ -43,7 +43,7 @@ pub(super) async fn serve(
         }
     });
     let limits = Limits::default();
-    // A client that breaks off or talks nonsense is no news.
+    // Disconnects and protocol errors are not logged.
     if is_http2 {
         let connection = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
@@ -62,7 +62,7 @@ pub(super) async fn serve(
     }
 }
 
-/// Runs a connection to its end. When the member stops, requests that have come are still answered.
+/// Runs a connection until it closes. At shutdown, requests in flight are still answered.
 async fn until_stopped<C: Future<Output = hyper::Result<()>>>(
     connection: C,
     shut_down: impl FnOnce(Pin<&mut C>),
@@ -71,14 +71,14 @@ async fn until_stopped<C: Future<Output = hyper::Result<()>>>(
     let mut connection = pin!(connection);
     tokio::select! {
         ended = connection.as_mut() => ended,
-        () = until(stopped) => {
+        () = shutdown_signal(stopped) => {
             shut_down(connection.as_mut());
             tokio::time::timeout(Limits::default().stop_timeout, connection).await.unwrap_or(Ok(()))
         }
     }
 }
 
-/// A stream of which some bytes were read already.
+/// A stream with a prefix that was already read from it.
 pub(super) struct Prefixed {
     pub first: Bytes,
     pub stream: Stream,

@@ -1,4 +1,4 @@
-//! Connections that are turned away before anything is asked, and what the operator is told of them.
+//! Logs connections that are rejected before their first request.
 
 use crate::logging::throttle::Throttle;
 use crate::origin::Stranger;
@@ -9,23 +9,23 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tls::HandshakeError;
 
-/// Time between two lines that say the same.
-const PAUSE: Duration = Duration::from_secs(60);
+/// The minimum interval between identical warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A connection that is turned away.
+/// A rejected connection.
 #[derive(Debug)]
 pub(crate) struct Rejected {
-    /// Where it came from. None for a unix socket, or where nobody will ask.
+    /// The remote address. `None` for a unix socket, or if the client disconnected.
     pub address: Option<SocketAddr>,
-    pub why: Why,
+    pub reason: Reason,
 }
 
-/// Why a connection is turned away.
+/// Why a connection was rejected.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Why {
-    /// The client has left before it was clear what it wants.
+pub(crate) enum Reason {
+    /// The client disconnected before its protocol was known.
     #[error("{0}")]
-    Gone(io::Error),
+    Disconnected(io::Error),
     #[error("first record does not look like a TLS handshake: plain text at a port for TLS (https://)")]
     NoTls,
     #[error("TLS handshake at a port for plain text (http://)")]
@@ -35,17 +35,17 @@ pub(crate) enum Why {
 }
 
 impl Rejected {
-    pub fn gone(error: io::Error) -> Rejected {
-        Rejected { address: None, why: Why::Gone(error) }
+    pub fn disconnected(error: io::Error) -> Rejected {
+        Rejected { address: None, reason: Reason::Disconnected(error) }
     }
 }
 
-/// Tells the operator, and not of each: a client that is turned away tries again.
+/// Logs rejections. The log is throttled, because rejected clients retry.
 #[derive(Debug)]
 pub(crate) struct Rejections {
-    /// As etcd says it, for tools that look for the line.
+    /// etcd's message, which tools search for.
     message: &'static str,
-    said: Mutex<Throttle>,
+    throttle: Mutex<Throttle>,
 }
 
 impl Rejections {
@@ -58,43 +58,45 @@ impl Rejections {
     }
 
     fn new(message: &'static str) -> Rejections {
-        Rejections { message, said: Mutex::new(Throttle::new(PAUSE)) }
+        Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)) }
     }
 
     pub fn tell(&self, rejected: &Rejected) {
-        let Rejected { address, why } = rejected;
-        let is_gone = match why {
-            Why::Gone(_) => true,
-            // As with etcd: a probe that looks whether a port is open would fill the log.
-            Why::Handshake(error) => error.kind() == io::ErrorKind::UnexpectedEof,
-            Why::NoTls | Why::OnlyPlain => false,
+        let Rejected { address, reason } = rejected;
+        let is_disconnect = match reason {
+            Reason::Disconnected(_) => true,
+            // Logged at the level debug, as in etcd. Port probes would otherwise fill the log.
+            Reason::Handshake(error) => error.kind() == io::ErrorKind::UnexpectedEof,
+            Reason::NoTls | Reason::OnlyPlain => false,
         };
         // Go's name for a client of a unix socket.
         let address = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
-        if is_gone {
-            return tracing::debug!("remote-addr" = address, error = %why, "{}", self.message);
+        if is_disconnect {
+            return tracing::debug!("remote-addr" = address, error = %reason, "{}", self.message);
         }
-        let due = self.said.lock().unwrap_or_else(PoisonError::into_inner).due(&why.kind(&address), Instant::now());
-        let Some(untold) = due else { return };
-        let stranger = why.cause::<Stranger>();
-        let shaken = why.cause::<tls::Rejected>().and_then(|rejected| rejected.server_name.as_ref());
-        let server_name = stranger.map_or(shaken, |stranger| stranger.server_name.as_ref());
-        let ip_addresses = stranger.map(|stranger| stranger.ip_addresses.iter().map(ToString::to_string).collect());
+        let due =
+            self.throttle.lock().unwrap_or_else(PoisonError::into_inner).due(&reason.kind(&address), Instant::now());
+        let Some(suppressed) = due else { return };
+        let mismatch = reason.cause::<Stranger>();
+        let handshake_name = reason.cause::<tls::Rejected>().and_then(|rejected| rejected.server_name.as_ref());
+        let server_name = mismatch.map_or(handshake_name, |mismatch| mismatch.server_name.as_ref());
+        let ip_addresses = mismatch.map(|mismatch| mismatch.ip_addresses.iter().map(ToString::to_string).collect());
         tracing::warn!(
             "remote-addr" = address,
             "server-name" = server_name.map_or("", String::as_str),
             "ip-addresses" = ip_addresses.map(|addresses: Vec<String>| debug(addresses)),
-            "dns-names" = stranger.map(|stranger| debug(&stranger.dns_names)),
-            error = %why,
-            "suppressed-lines" = untold,
+            "dns-names" = mismatch.map(|mismatch| debug(&mismatch.dns_names)),
+            error = %reason,
+            "suppressed-lines" = suppressed,
             "{}",
             self.message
         );
     }
 }
 
-impl Why {
-    /// What is said once a minute. Certificates may have any name, so a refusal is told apart by its kind and origin.
+impl Reason {
+    /// The throttle key. Names in certificates are arbitrary, so a certificate error is keyed by its kind and the
+    /// remote host.
     fn kind(&self, address: &str) -> String {
         match self.cause::<tls::Rejected>().map(|rejected| &rejected.cause) {
             Some(HandshakeError::Refused(refusal)) => {
@@ -109,7 +111,7 @@ impl Why {
 
     fn cause<E: Error + 'static>(&self) -> Option<&E> {
         match self {
-            Why::Handshake(error) => error.get_ref()?.downcast_ref(),
+            Reason::Handshake(error) => error.get_ref()?.downcast_ref(),
             _ => None,
         }
     }

@@ -1,4 +1,4 @@
-//! The files of `--log-outputs` and the journal, written by a thread of their own.
+//! Writes the files of `--log-outputs` and the journal on a dedicated thread.
 //!
 //! A disk can hang for any time. The threads that log must not wait for it: one of them runs raft, and leases expire when it
 //! stops. Lines therefore wait in a bounded queue. A line that does not fit, or that cannot be written because the disk is
@@ -14,10 +14,10 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Lines that may wait.
+/// The capacity of the queue.
 const LINES_MAX: usize = 8 << 10;
-/// A process that ends waits so long for its last lines.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long an exiting process waits for its last lines.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 static FILES: OnceLock<Files> = OnceLock::new();
 
@@ -33,7 +33,7 @@ impl Sink {
         match self {
             Sink::File(file) => file.write_all(line.text.as_bytes()),
             Sink::Rotating(file) => file.write(line.text.as_bytes()),
-            // As with etcd, standard error takes the place of a journal that has gone.
+            // As in etcd, fall back to stderr if the journal is unavailable.
             Sink::Journal(journal) => {
                 journal.send(line).or_else(|_| io::stderr().lock().write_all(line.text.as_bytes()))
             }
@@ -43,7 +43,7 @@ impl Sink {
 
 enum Entry {
     Line(Line),
-    /// Everything before it has been written.
+    /// Acknowledged when all earlier lines have been written.
     Flush(SyncSender<()>),
 }
 
@@ -68,13 +68,13 @@ impl Files {
         }
     }
 
-    /// Waits until everything is written, but not for ever.
+    /// Waits until all queued lines are written, or until the timeout.
     fn flush(&self) {
         let (written, wait) = sync_channel(1);
         let queue = self.queue.clone();
-        // The queue may be full as long as the disk hangs, so a thread of its own waits for a place in it.
+        // The queue may stay full while the disk hangs, so a separate thread does the blocking send.
         std::thread::spawn(move || queue.send(Entry::Flush(written)));
-        let _ = wait.recv_timeout(PATIENCE);
+        let _ = wait.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
@@ -92,19 +92,19 @@ fn drive(sinks: Vec<Sink>, entries: &Receiver<Entry>, dropped: &AtomicU64) {
         for (sink, missing) in &mut sinks {
             let is_written = sink.write(&line).is_ok();
             *missing += dropped + u64::from(!is_written);
-            if is_written && *missing > 0 && sink.write(&told(*missing)).is_ok() {
+            if is_written && *missing > 0 && sink.write(&dropped_warning(*missing)).is_ok() {
                 *missing = 0;
             }
         }
     }
 }
 
-fn told(missing: u64) -> Line {
-    let words = "lines of the log were dropped, because writing them failed or took too long";
-    line_of(&Note::new(Level::Warn, words).with("count", missing))
+fn dropped_warning(missing: u64) -> Line {
+    let message = "lines of the log were dropped, because writing them failed or took too long";
+    line_of(&Note::new(Level::Warn, message).with("count", missing))
 }
 
-/// From now on lines go there too. The first call counts.
+/// Starts writing to these sinks. Only the first call has an effect.
 pub(super) fn open(sinks: Vec<Sink>) -> io::Result<()> {
     if !sinks.is_empty() {
         let _ = FILES.set(Files::new(sinks)?);
@@ -112,14 +112,14 @@ pub(super) fn open(sinks: Vec<Sink>) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a line, soon.
+/// Queues a line.
 pub(super) fn write(line: Line) {
     if let Some(files) = FILES.get() {
         files.write(line);
     }
 }
 
-/// Waits a moment for what is not written yet. To be called before the process ends.
+/// Waits briefly for queued lines. Call this before the process exits.
 pub(super) fn flush() {
     if let Some(files) = FILES.get() {
         files.flush();
@@ -142,28 +142,28 @@ mod tests {
         let (reader, writer) = io::pipe().unwrap();
         let files = Files::new(vec![Sink::File(File::from(OwnedFd::from(writer)))]).unwrap();
         let text = format!("{}\n", "x".repeat(99));
-        // More than the pipe and the queue take.
+        // More than the pipe and the queue hold.
         for _ in 0..3 * LINES_MAX {
             files.write(line(text.clone()));
         }
         let dropped = files.dropped.load(Ordering::Relaxed);
         assert!(dropped > 0);
-        let mut whole = 0;
+        let mut lines_read = 0;
         let mut lines = BufReader::new(reader).lines().map(Result::unwrap);
-        let said = lines.find(|line| {
-            whole += 1;
+        let warning = lines.find(|line| {
+            lines_read += 1;
             line.len() != 99
         });
-        assert!(said.unwrap().contains(r#""count":"#));
-        assert!(whole >= 1);
+        assert!(warning.unwrap().contains(r#""count":"#));
+        assert!(lines_read >= 1);
         let reading = std::thread::spawn(move || lines.count());
         files.flush();
         drop(files);
-        assert!(reading.join().unwrap() + whole > LINES_MAX);
+        assert!(reading.join().unwrap() + lines_read > LINES_MAX);
     }
 
     #[test]
-    fn lines_that_no_disk_takes_are_counted_and_the_log_goes_on() {
+    fn failed_writes_are_counted_and_logging_continues() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log/etcd.log");
         let rotation = Rotation { max_bytes: 3, ..Rotation::read("{}").unwrap() };
@@ -173,22 +173,22 @@ mod tests {
             Sink::Rotating(Rotating::open(&path, &rotation).unwrap()),
         ])
         .unwrap();
-        // However long the disk takes.
-        let settle = || {
+        // Flushes without a timeout.
+        let flush = || {
             let (written, wait) = sync_channel(1);
             files.queue.send(Entry::Flush(written)).unwrap();
             wait.recv().unwrap();
         };
         files.write(line("1\n".to_owned()));
-        settle();
+        flush();
         std::fs::remove_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path.parent().unwrap(), "in the way").unwrap();
         files.write(line("2\n".to_owned()));
         files.write(line("3\n".to_owned()));
-        settle();
+        flush();
         std::fs::remove_file(path.parent().unwrap()).unwrap();
         files.write(line("4\n".to_owned()));
-        settle();
+        flush();
         let written = std::fs::read_dir(path.parent().unwrap()).unwrap();
         let mut written: Vec<String> =
             written.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();

@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 
 /// Where the journal listens.
 const SOCKET: &str = "/run/systemd/journal/socket";
-/// Names another socket: in a container the journal's may be mounted elsewhere, and tests have their own.
+/// Overrides the socket path, for containers that mount it elsewhere and for tests.
 const SOCKET_VARIABLE: &str = "QUORATE_JOURNAL_SOCKET";
 
-/// A journal that was there when this was made.
+/// A client of the journal.
 pub(super) struct Journal {
     socket: UnixDatagram,
     path: PathBuf,
@@ -38,14 +38,14 @@ impl Journal {
         UnixDatagram::unbound()?.connect(path)?;
         let program = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
         let identifier = program.file_name().map_or_else(|| "etcd".to_owned(), |name| name.display().to_string());
-        // It is not connected for good: the journal may be started again.
+        // The socket stays unconnected, so that it survives a restart of the journal.
         Ok(Journal { socket: UnixDatagram::unbound()?, path: path.to_owned(), identifier })
     }
 
     /// Sends a record.
     ///
     /// # Errors
-    /// When the journal does not take it.
+    /// If the journal does not accept the record.
     pub fn send(&self, line: &Line) -> io::Result<()> {
         let entry = entry(line, &self.identifier);
         match self.socket.send_to(&entry, &self.path) {
@@ -116,7 +116,7 @@ mod tests {
         Line { level, caller: "embed/etcd.rs:7".to_owned(), text: text.to_owned() }
     }
 
-    /// A journal of the test's own.
+    /// A mock journal.
     fn listen() -> (tempfile::TempDir, UnixDatagram, Journal) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_no_datagram_holds_comes_as_a_file() {
+    fn a_record_too_large_for_a_datagram_is_sent_as_a_file() {
         let (_directory, listener, journal) = listen();
         let text = "x".repeat(10 << 20);
         journal.send(&line(Level::Info, &text)).unwrap();
@@ -157,11 +157,11 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_listens_there_is_no_journal() {
+    fn a_missing_journal_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
         assert!(Journal::open(&directory.path().join("socket")).is_err());
         let (directory, listener, journal) = listen();
         drop((listener, directory));
-        assert!(journal.send(&line(Level::Info, "unheard")).is_err());
+        assert!(journal.send(&line(Level::Info, "lost")).is_err());
     }
 }

@@ -1,10 +1,10 @@
-//! How important a record is, and from which level on records are written. An operator can change that while the member runs.
+//! Log levels. An operator can change the current level at run time.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// How important a record is.
+/// The severity of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "the names say it")]
+#[allow(missing_docs, reason = "the names are self-explanatory")]
 pub enum Level {
     Debug,
     Info,
@@ -26,7 +26,7 @@ impl Level {
         (Level::Fatal, "fatal"),
     ];
 
-    /// Reads a level's name in any letter case, as etcd's logger does: `warning` is warn, and no text is info.
+    /// Parses a level case-insensitively, as etcd's logger does. `warning` means warn, and an empty string means info.
     pub fn parse(text: &str) -> Option<Level> {
         let text = match text.to_ascii_lowercase() {
             text if text.is_empty() => "info".to_owned(),
@@ -55,8 +55,8 @@ impl Level {
         }
     }
 
-    /// The level of tracing that has all records from this one on.
-    pub(super) fn widest(self) -> tracing::Level {
+    /// The `tracing` level that includes all records of this level and above.
+    pub(super) fn to_tracing(self) -> tracing::Level {
         match self {
             Level::Debug => tracing::Level::DEBUG,
             Level::Info => tracing::Level::INFO,
@@ -78,7 +78,7 @@ pub fn is_debug() -> bool {
     present() == Level::Debug
 }
 
-/// From now on records below `level` are not written.
+/// Sets the minimum level of records that are written.
 pub fn set(level: Level) {
     LEVEL.store(level as u8, Ordering::Relaxed);
     // tracing caches for each call site whether it is enabled.

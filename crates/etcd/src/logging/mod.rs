@@ -1,13 +1,12 @@
-//! The log, in etcd's form, so that tools that read etcd's log read ours.
+//! Logging in etcd's format, so that existing tools can parse it.
 //!
-//! Two ways in, one way out. Code says `tracing::info!("local-member-id" = %id, "msg")`; the flag parser, which is pure and
-//! may not log, returns [`Note`]s that are emitted later. Both become a [`Record`], a record becomes one line, and a line
-//! is written with one call.
+//! Most code calls `tracing::info!("local-member-id" = %id, "msg")`. The flag parser is pure, so it returns [`Note`]s
+//! that are emitted later. Both become a [`Record`], which is formatted as one line and written with one call.
 //!
-//! A JSON line is `{"level","ts","logger"?,"caller","msg", fields…}`; a console line is the same, parted by tabs. Fields named
-//! `logger` and `level` go to those places: tracing has no panic and fatal, so `error!(level = "fatal", …)` says it.
-//! Lists in fields: a `Debug` value that reads as a JSON array is written as one. etcd's sampling (the first 100 equal
-//! lines a second) is not done.
+//! A JSON line is `{"level","ts","logger"?,"caller","msg", fields…}`. A console line has the same parts, separated by
+//! tabs. Fields named `logger` and `level` set those parts. `tracing` has no levels panic and fatal, so use
+//! `error!(level = "fatal", …)`. A `Debug` value that parses as a JSON array is written as one. etcd's sampling (the
+//! first 100 equal lines per second) is not implemented.
 
 mod files;
 mod journal;
@@ -33,20 +32,20 @@ use outputs::Outputs;
 
 /// How a record is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names say it")]
+#[allow(missing_docs, reason = "the names are self-explanatory")]
 pub enum Format {
     Json,
     Console,
 }
 
-/// What is logged, how and where.
+/// Logging settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
     /// Records below it are not written, unless that is changed with [`level::set`].
     pub level: Level,
-    /// How.
+    /// The line format.
     pub format: Format,
-    /// Where, besides the places that [`outputs::open`] has opened.
+    /// The standard streams to write to, in addition to files and the journal.
     pub outputs: Outputs,
 }
 
@@ -56,14 +55,14 @@ impl Default for Settings {
     }
 }
 
-/// A record that waits to be written: said by code that may not write.
+/// A deferred log record, for code that must not do I/O.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Note {
-    /// How important.
+    /// The severity.
     pub level: Level,
-    /// The words.
+    /// The message.
     pub message: String,
-    /// In order.
+    /// The fields, in order.
     pub fields: Vec<(&'static str, Value)>,
     caller: String,
 }
@@ -72,8 +71,13 @@ impl Note {
     /// A note without fields.
     #[track_caller]
     pub fn new(level: Level, message: &str) -> Note {
-        let place = std::panic::Location::caller();
-        Note { level, message: message.to_owned(), fields: Vec::new(), caller: caller(place.file(), place.line()) }
+        let location = std::panic::Location::caller();
+        Note {
+            level,
+            message: message.to_owned(),
+            fields: Vec::new(),
+            caller: caller(location.file(), location.line()),
+        }
     }
 
     /// Adds a field.
@@ -85,12 +89,12 @@ impl Note {
 
 static SETTINGS: OnceLock<Settings> = OnceLock::new();
 
-/// Sets the log up for the whole process. The first call counts.
+/// Sets up logging for the process. Only the first call has an effect.
 pub fn install(settings: Settings) {
     if SETTINGS.set(settings).is_ok() {
         level::set(settings.level);
         let subscriber = tracing_subscriber::registry().with(Lines { settings });
-        // Somebody else's subscriber (a test's) may already be there; then it stays.
+        // An existing subscriber, such as a test's, is kept.
         let _ = tracing::subscriber::set_global_default(subscriber);
     }
 }
@@ -114,12 +118,12 @@ fn line_of(note: &Note) -> Line {
     record.line(SETTINGS.get().copied().unwrap_or_default().format, SystemTime::now())
 }
 
-/// Waits a moment for lines that are not in their files yet. To be called before the process ends.
+/// Waits briefly until queued lines are written. Call this before the process exits.
 pub fn flush() {
     files::flush();
 }
 
-/// Writes a line for people on stderr, if anybody reads it.
+/// Writes a plain-text line to stderr. Errors are ignored.
 pub fn plain(text: &str) {
     let _ = std::io::stderr().lock().write_all(format!("{text}\n").as_bytes());
 }
@@ -134,14 +138,14 @@ fn caller(file: &str, line: u32) -> String {
     }
 }
 
-/// One line of the log, with its end, and what the journal wants to know besides.
+/// A formatted line with its newline, and the metadata that the journal needs.
 struct Line {
     level: Level,
     caller: String,
     text: String,
 }
 
-/// One line of the log, before it is written.
+/// A log record before formatting.
 struct Record {
     level: Level,
     logger: Option<String>,
@@ -151,8 +155,8 @@ struct Record {
 }
 
 impl Record {
-    fn line(self, format: Format, moment: SystemTime) -> Line {
-        let ts = timestamp::rfc3339(moment, 6);
+    fn line(self, format: Format, time: SystemTime) -> Line {
+        let ts = timestamp::rfc3339(time, 6);
         let text = match format {
             Format::Json => self.json(&ts),
             Format::Console => self.console(&ts),
@@ -189,7 +193,7 @@ impl Record {
     }
 }
 
-/// A field as etcd writes such names: `local-member-id`.
+/// A field name in etcd's style: `local-member-id`.
 fn name_of(field: &Field) -> String {
     field.name().replace('_', "-")
 }
@@ -237,11 +241,11 @@ struct Lines {
 impl<S: tracing::Subscriber> Layer<S> for Lines {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
         // An error may turn out to be fatal, which is known only once its fields are read.
-        is_ours(metadata.target()) && *metadata.level() <= level::present().widest()
+        is_ours(metadata.target()) && *metadata.level() <= level::present().to_tracing()
     }
 
     fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
-        Some(level::present().widest().into())
+        Some(level::present().to_tracing().into())
     }
 
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
@@ -260,7 +264,7 @@ impl<S: tracing::Subscriber> Layer<S> for Lines {
     }
 }
 
-/// Libraries have much to say that means nothing to an operator.
+/// Filters out library events, which mean nothing to an operator.
 fn is_ours(target: &str) -> bool {
     !["h2", "hyper", "hyper_util", "tokio", "mio"]
         .iter()
@@ -284,23 +288,23 @@ mod tests {
 
     #[test]
     fn one_record_in_both_formats() {
-        let moment = std::time::UNIX_EPOCH;
+        let time = std::time::UNIX_EPOCH;
         assert_eq!(
-            record().line(Format::Json, moment).text,
+            record().line(Format::Json, time).text,
             "{\"level\":\"warn\",\"ts\":\"1970-01-01T00:00:00.000000Z\",\"caller\":\"flags/mod.rs:7\",\
              \"msg\":\"said \\\"so\\\"\",\"urls\":[\"http://a:1\"],\"n\":3}\n"
         );
         let named = Record { logger: Some("raft".to_owned()), ..record() };
         assert_eq!(
-            named.line(Format::Console, moment).text,
+            named.line(Format::Console, time).text,
             "1970-01-01T00:00:00.000000Z\twarn\traft\tflags/mod.rs:7\tsaid \"so\"\t{\"urls\": [\"http://a:1\"], \"n\": 3}\n"
         );
     }
 
-    /// Keeps records instead of writing them.
-    struct Keep(Arc<Mutex<Vec<String>>>);
+    /// Captures records instead of writing them.
+    struct Capture(Arc<Mutex<Vec<String>>>);
 
-    impl<S: tracing::Subscriber> Layer<S> for Keep {
+    impl<S: tracing::Subscriber> Layer<S> for Capture {
         fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
             let mut record = Record { caller: "c".to_owned(), message: String::new(), fields: Vec::new(), ..record() };
             event.record(&mut record);
@@ -311,7 +315,7 @@ mod tests {
     #[test]
     fn events_become_records() {
         let lines = Arc::new(Mutex::new(Vec::new()));
-        let subscriber = tracing_subscriber::registry().with(Keep(lines.clone()));
+        let subscriber = tracing_subscriber::registry().with(Capture(lines.clone()));
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!(logger = "raft", local_member_id = %"8e9e", urls = ?["a", "b"], n = 3u64, "became leader");
             tracing::error!(level = "fatal", ok = true, text = ?"[no list", "gave up");
@@ -327,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn libraries_are_not_heard() {
+    fn library_events_are_filtered_out() {
         assert!(!is_ours("hyper::proto::h1"));
         assert!(!is_ours("h2"));
         assert!(is_ours("etcd::peer"));

@@ -10,9 +10,9 @@ use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// The process's own streams.
+/// The standard streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names say it")]
+#[allow(missing_docs, reason = "the names are self-explanatory")]
 pub struct Outputs {
     pub stderr: bool,
     pub stdout: bool,
@@ -20,77 +20,77 @@ pub struct Outputs {
 
 /// The outputs that have to be opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Places {
-    /// Files, each once.
+pub struct Targets {
+    /// File paths, without duplicates.
     pub files: Vec<PathBuf>,
-    /// When they are put aside.
+    /// The rotation settings, if rotation is enabled.
     pub rotation: Option<Rotation>,
     /// The systemd journal.
     pub journal: bool,
 }
 
-/// Where this is named, nothing goes anywhere.
-const NOWHERE: &str = "/dev/null";
+/// This output disables all others.
+const DEV_NULL: &str = "/dev/null";
 const JOURNAL: &str = "systemd/journal";
 
-/// Reads the words of `--log-outputs`: the streams that they name, and the rest. `rotation` is the text of
-/// `--log-rotation-config-json`, if files are rotated.
+/// Parses `--log-outputs` into standard streams and other targets. `rotation` is the value of
+/// `--log-rotation-config-json`, if rotation is enabled.
 ///
 /// # Errors
-/// What etcd refuses, in its words.
-pub fn read(words: &[String], rotation: Option<&str>) -> Result<(Outputs, Places), String> {
-    if words.iter().any(|word| word == "default")
-        && words.iter().any(|word| !matches!(word.as_str(), "default" | "stderr"))
+/// etcd's message for an invalid combination.
+pub fn read(names: &[String], rotation: Option<&str>) -> Result<(Outputs, Targets), String> {
+    if names.iter().any(|name| name == "default")
+        && names.iter().any(|name| !matches!(name.as_str(), "default" | "stderr"))
     {
         return Err("multi logoutput for \"default\" is not supported yet".to_owned());
     }
-    let different: BTreeSet<&str> = words.iter().map(String::as_str).collect();
-    let rotation = rotation.map(|text| rotation_of(&different, text)).transpose()?;
-    if different.contains(JOURNAL) && different.len() > 1 {
-        let shown: Vec<String> = different.iter().map(|word| format!("{word:?}")).collect();
+    let distinct: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+    let rotation = rotation.map(|text| rotation_of(&distinct, text)).transpose()?;
+    if distinct.contains(JOURNAL) && distinct.len() > 1 {
+        let shown: Vec<String> = distinct.iter().map(|name| format!("{name:?}")).collect();
         return Err(format!(
             "running with systemd/journal but other '--log-outputs' values ([{}]) are configured with 'default'; override \
              'default' value with something else",
             shown.join(" ")
         ));
     }
-    let mut outputs = Outputs { stderr: words.is_empty(), stdout: false };
-    let mut places = Places { rotation, ..Places::default() };
-    for word in different {
-        match word {
+    let mut outputs = Outputs { stderr: names.is_empty(), stdout: false };
+    let mut targets = Targets { rotation, ..Targets::default() };
+    for name in distinct {
+        match name {
             "default" | "stderr" => outputs.stderr = true,
             "stdout" => outputs.stdout = true,
-            JOURNAL => places.journal = true,
-            NOWHERE => return Ok((Outputs { stderr: false, stdout: false }, Places::default())),
-            path => places.files.push(PathBuf::from(path)),
+            JOURNAL => targets.journal = true,
+            DEV_NULL => return Ok((Outputs { stderr: false, stdout: false }, Targets::default())),
+            path => targets.files.push(PathBuf::from(path)),
         }
     }
-    Ok((outputs, places))
+    Ok((outputs, targets))
 }
 
-/// Only one file can be rotated, and something must be there to be rotated.
-fn rotation_of(words: &BTreeSet<&str>, text: &str) -> Result<Rotation, String> {
-    let files = words.iter().filter(|word| !matches!(**word, "default" | "stderr" | "stdout")).count();
-    if files > 1 || (files == 0 && words.len() <= 1) {
+/// Parses the rotation settings. Rejects several files, and a standard stream as the only output.
+fn rotation_of(names: &BTreeSet<&str>, text: &str) -> Result<Rotation, String> {
+    let files = names.iter().filter(|name| !matches!(**name, "default" | "stderr" | "stdout")).count();
+    if files > 1 || (files == 0 && names.len() <= 1) {
         return Err("--log-outputs requires a single file path when --log-rotate-config-json is defined".to_owned());
     }
     Rotation::read(text)
 }
 
-/// Opens the files of the log, whose contents stay, and the journal. The first call counts.
+/// Opens the log files for appending, and the journal. Only the first call has an effect.
 ///
 /// # Errors
-/// What cannot be opened, with the reason.
-pub fn open(places: &Places) -> Result<(), String> {
+/// The output that cannot be opened, and the reason.
+pub fn open(targets: &Targets) -> Result<(), String> {
     let mut sinks = Vec::new();
-    for path in &places.files {
-        let opened = match &places.rotation {
+    for path in &targets.files {
+        let opened = match &targets.rotation {
             Some(rotation) => Rotating::open(path, rotation).map(Sink::Rotating),
             None => File::options().create(true).append(true).open(path).map(Sink::File),
         };
         sinks.push(opened.map_err(|error| format!("--log-outputs: open sink {path:?}: {error}"))?);
     }
-    if places.journal {
+    if targets.journal {
         let path = journal::socket_path();
         let opened = Journal::open(&path);
         sinks.push(Sink::Journal(opened.map_err(|error| format!("can't find journal ({}: {error})", path.display()))?));
@@ -98,9 +98,9 @@ pub fn open(places: &Places) -> Result<(), String> {
     files::open(sinks).map_err(|error| format!("--log-outputs: cannot start a thread: {error}"))
 }
 
-/// Writes a line to every output, with one call each. There is no place to report an error to.
+/// Writes a line to every output, with one call each. Errors are ignored, because they cannot be reported.
 pub(super) fn write(outputs: Outputs, line: Line) {
-    recent::note(&line);
+    recent::record(&line);
     let text = line.text.as_bytes();
     if outputs.stderr {
         let _ = std::io::stderr().lock().write_all(text);
@@ -115,13 +115,13 @@ pub(super) fn write(outputs: Outputs, line: Line) {
 mod tests {
     use super::*;
 
-    fn words(text: &str) -> Vec<String> {
+    fn names(text: &str) -> Vec<String> {
         text.split(',').map(str::to_owned).collect()
     }
 
     #[test]
-    fn streams_and_files_are_told_apart() {
-        let read = |text: &str| read(&words(text), None).map(|(outputs, places)| (outputs, places.files));
+    fn streams_and_files_are_distinguished() {
+        let read = |text: &str| read(&names(text), None).map(|(outputs, targets)| (outputs, targets.files));
         let outputs = |stderr, stdout| Outputs { stderr, stdout };
         for text in ["default", "default,stderr"] {
             assert_eq!(read(text), Ok((outputs(true, false), vec![])));
@@ -130,16 +130,16 @@ mod tests {
         assert_eq!(read("a.log,/b"), Ok((outputs(false, false), vec!["/b".into(), "a.log".into()])));
         assert_eq!(read("stderr,a.log,/dev/null"), Ok((outputs(false, false), vec![])));
         assert_eq!(read("default,a.log"), Err("multi logoutput for \"default\" is not supported yet".to_owned()));
-        assert_eq!(super::read(&[], None), Ok((outputs(true, false), Places::default())));
+        assert_eq!(super::read(&[], None), Ok((outputs(true, false), Targets::default())));
     }
 
     #[test]
-    fn the_journal_stands_alone() {
-        let (outputs, places) = read(&words("systemd/journal"), None).unwrap();
+    fn the_journal_excludes_other_outputs() {
+        let (outputs, targets) = read(&names("systemd/journal"), None).unwrap();
         assert_eq!(outputs, Outputs { stderr: false, stdout: false });
-        assert_eq!(places, Places { journal: true, ..Places::default() });
+        assert_eq!(targets, Targets { journal: true, ..Targets::default() });
         assert_eq!(
-            read(&words("systemd/journal,stderr"), None).unwrap_err(),
+            read(&names("systemd/journal,stderr"), None).unwrap_err(),
             "running with systemd/journal but other '--log-outputs' values ([\"stderr\" \"systemd/journal\"]) are \
              configured with 'default'; override 'default' value with something else"
         );
@@ -149,12 +149,12 @@ mod tests {
     fn one_file_can_be_rotated() {
         let refused = "--log-outputs requires a single file path when --log-rotate-config-json is defined";
         for text in ["default", "stderr", "a.log,b.log"] {
-            assert_eq!(read(&words(text), Some("{}")).unwrap_err(), refused, "{text}");
+            assert_eq!(read(&names(text), Some("{}")).unwrap_err(), refused, "{text}");
         }
         for text in ["a.log", "stderr,a.log"] {
-            let (_, places) = read(&words(text), Some("{\"maxsize\": 1}")).unwrap();
-            assert_eq!(places.rotation.map(|rotation| rotation.max_bytes), Some(1 << 20), "{text}");
+            let (_, targets) = read(&names(text), Some("{\"maxsize\": 1}")).unwrap();
+            assert_eq!(targets.rotation.map(|rotation| rotation.max_bytes), Some(1 << 20), "{text}");
         }
-        assert!(read(&words("a.log"), Some("{")).unwrap_err().starts_with("improperly formatted"));
+        assert!(read(&names("a.log"), Some("{")).unwrap_err().starts_with("improperly formatted"));
     }
 }

@@ -4,21 +4,21 @@ use super::{Level, Line};
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-/// Lines that are remembered.
+/// The number of lines kept.
 const LINES_MAX: usize = 100;
-/// Longer ones are cut off.
+/// Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 1024;
 
 static RECENT: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
 
-/// Remembers a line if it is important enough.
-pub(super) fn note(line: &Line) {
+/// Keeps a line if it is a warning or more severe.
+pub(super) fn record(line: &Line) {
     if line.level >= Level::Warn {
         keep(&mut RECENT.lock().unwrap_or_else(PoisonError::into_inner), &line.text);
     }
 }
 
-/// All that are remembered, the last one first.
+/// The kept lines, newest first.
 pub fn page() -> String {
     let lines = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
     match lines.len() {
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_are_kept_and_none_is_long() {
+    fn recent_lines_are_kept_and_truncated() {
         let mut lines = VecDeque::new();
         for number in 0..LINES_MAX + 5 {
             keep(&mut lines, &format!("{number}\n"));

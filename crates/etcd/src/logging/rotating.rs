@@ -1,4 +1,4 @@
-//! A file of the log that is put aside when it is full (`--enable-log-rotation`).
+//! A log file that is rotated when it is full (`--enable-log-rotation`).
 
 use super::rotation::{Backups, Rotation, new_file};
 use jiff::{SignedDuration, Timestamp};
@@ -7,59 +7,59 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-/// Names that are tried for a file that is put aside.
+/// The number of names that are tried for a rotated file.
 const NAMES_TRIED: i64 = 100;
 
-/// Writes to the file of this name, whichever that is at the moment.
+/// Writes to the current file at `path`.
 pub(super) struct Rotating {
     path: PathBuf,
     max_bytes: u64,
     backups: Backups,
-    /// The file and its length. None: it has to be opened, also again when something went wrong.
-    present: Option<(File, u64)>,
-    /// Wakes the thread that removes and compresses, which takes longer than lines may wait.
-    tidy: SyncSender<()>,
+    /// The open file and its length. `None` if it must be opened, for example after an error.
+    current: Option<(File, u64)>,
+    /// Wakes the thread that deletes and compresses old files. That work is too slow for the writing thread.
+    clean_up: SyncSender<()>,
 }
 
 impl Rotating {
-    /// Opens the file, and makes its directory if that is missing.
+    /// Opens the file, and creates its directory if needed.
     ///
     /// # Errors
-    /// When the file cannot be written, or there is no thread.
+    /// If the file cannot be opened or the thread cannot start.
     pub fn open(path: &Path, rotation: &Rotation) -> io::Result<Rotating> {
-        let (tidy, wanted) = sync_channel(1);
+        let (clean_up, wakeups) = sync_channel(1);
         let backups = Backups::new(path, rotation.clone());
         std::thread::Builder::new().name("log-backups".to_owned()).spawn(move || {
-            for () in wanted {
-                // As with a line that cannot be written, there is no place to tell it. The next rotation tries again.
-                let _ = backups.tidy(Timestamp::now());
+            for () in wakeups {
+                // The error cannot be reported anywhere. The next rotation retries.
+                let _ = backups.clean_up(Timestamp::now());
             }
         })?;
         let backups = Backups::new(path, rotation.clone());
         let mut rotating =
-            Rotating { path: path.to_owned(), max_bytes: rotation.max_bytes, backups, present: None, tidy };
-        rotating.present = Some(rotating.reopen()?);
+            Rotating { path: path.to_owned(), max_bytes: rotation.max_bytes, backups, current: None, clean_up };
+        rotating.current = Some(rotating.reopen()?);
         rotating.wake();
         Ok(rotating)
     }
 
-    /// Appends a line, which is never divided between two files.
+    /// Appends a line. A line is never split between two files.
     ///
     /// # Errors
-    /// When it is not written, or not all of it.
+    /// If the line is not written completely.
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
         let length = line.len() as u64;
-        let (mut file, mut size) = match self.present.take() {
-            Some(present) => present,
+        let (mut file, mut size) = match self.current.take() {
+            Some(current) => current,
             None => self.reopen()?,
         };
         if size > 0 && size + length > self.max_bytes {
             drop(file);
-            (file, size) = (self.turn(Timestamp::now())?, 0);
+            (file, size) = (self.rotate(Timestamp::now())?, 0);
             self.wake();
         }
         file.write_all(line)?;
-        self.present = Some((file, size + length));
+        self.current = Some((file, size + length));
         Ok(())
     }
 
@@ -77,26 +77,26 @@ impl Rotating {
         }
     }
 
-    /// Puts the present file aside and begins a new one like it.
-    fn turn(&self, now: Timestamp) -> io::Result<File> {
+    /// Renames the current file and creates a new one with the same owner and permissions.
+    fn rotate(&self, now: Timestamp) -> io::Result<File> {
         fs::create_dir_all(self.backups.folder())?;
-        let like = fs::metadata(&self.path).ok();
-        if like.is_some() {
-            fs::rename(&self.path, self.aside(now))?;
+        let template = fs::metadata(&self.path).ok();
+        if template.is_some() {
+            fs::rename(&self.path, self.backup_path(now))?;
         }
-        new_file(&self.path, like.as_ref())
+        new_file(&self.path, template.as_ref())
     }
 
-    /// A free name for the present file: the one of this moment, or of a moment soon after.
-    fn aside(&self, now: Timestamp) -> PathBuf {
+    /// An unused backup name with the current time or a slightly later one.
+    fn backup_path(&self, now: Timestamp) -> PathBuf {
         let later = |milliseconds| now.checked_add(SignedDuration::from_millis(milliseconds)).unwrap_or(now);
         let mut names = (0..NAMES_TRIED).map(|milliseconds| self.backups.path_at(later(milliseconds)));
         names.find(|name| !name.exists()).unwrap_or_else(|| self.backups.path_at(now))
     }
 
     fn wake(&self) {
-        // If it is awake already, it looks at everything once more.
-        let _ = self.tidy.try_send(());
+        // A full channel means that another pass is already pending.
+        let _ = self.clean_up.try_send(());
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
 
-    /// Everything that is in a directory, by the names of the files.
+    /// The contents of a directory's files, sorted by file name.
     fn contents(directory: &Path) -> Vec<String> {
         let mut paths: Vec<PathBuf> = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
         paths.sort();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_file_is_put_aside_and_lines_stay_whole() {
+    fn a_full_file_is_rotated_without_splitting_lines() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/etcd.log");
         let rotation = Rotation { max_bytes: 10, ..Rotation::read("{}").unwrap() };
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(contents(path.parent().unwrap()), ["12345\n123\n", "a\n"]);
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o640);
         drop(log);
-        // What is there is continued, and a line longer than a file has one of its own.
+        // An existing file is appended to. A line above the size limit gets its own file.
         let mut log = Rotating::open(&path, &rotation).unwrap();
         log.write(b"b\n").unwrap();
         log.write(b"longer than ten\n").unwrap();
@@ -135,13 +135,13 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_was_removed_comes_back_with_the_next_file() {
+    fn rotation_recreates_a_removed_directory() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log/etcd.log");
         let mut log = Rotating::open(&path, &Rotation { max_bytes: 10, ..Rotation::read("{}").unwrap() }).unwrap();
         log.write(b"12345678\n").unwrap();
         fs::remove_dir_all(path.parent().unwrap()).unwrap();
-        // A file in its place keeps the log from being written; then it goes on.
+        // Writes fail while a file occupies the directory's path, and resume afterwards.
         fs::write(path.parent().unwrap(), "in the way").unwrap();
         assert!(log.write(b"lost\n").is_err());
         assert!(log.write(b"lost\n").is_err());

@@ -13,34 +13,34 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 const MEGABYTE: u64 = 1024 * 1024;
-/// Where `maxsize` is missing or 0.
+/// Applies if `maxsize` is missing or 0.
 const MEGABYTES_DEFAULT: u64 = 100;
-/// More days than that are no limit.
+/// A larger `maxage` means no limit.
 const DAYS_MAX: i64 = 100_000;
-/// The moment of a rotation in the name of its file, and what is written before it for milliseconds.
-const MOMENT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
+/// The format of the time in a rotated file's name, with milliseconds.
+const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 const COMPRESSED: &str = ".gz";
 
-/// When a file of the log is put aside, and for how long it stays.
+/// Settings for the rotation and retention of log files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rotation {
-    /// No file grows beyond it.
+    /// The size at which a file is rotated.
     pub max_bytes: u64,
-    /// Files older than so many days are removed. None: they stay.
+    /// The maximum age of rotated files. `None` means no limit.
     pub max_days: Option<i64>,
-    /// So many files stay. None: all.
+    /// The maximum number of rotated files. `None` means no limit.
     pub max_files: Option<usize>,
     /// Names have the local time instead of UTC.
     pub is_local_time: bool,
-    /// Files that were put aside are compressed.
+    /// Rotated files are compressed.
     pub compresses: bool,
 }
 
 impl Rotation {
-    /// Reads the flag. As with etcd, letter case does not matter in names, and unknown names are passed over.
+    /// Parses the flag. As in etcd, names are case-insensitive and unknown names are ignored.
     ///
     /// # Errors
-    /// No JSON, or a value of another type, in etcd's words.
+    /// etcd's message for invalid JSON or a value of the wrong type.
     pub fn read(text: &str) -> Result<Rotation, String> {
         let value: Value =
             serde_json::from_str(text).map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
@@ -55,13 +55,14 @@ impl Rotation {
                 ));
             }
         };
-        let whole = |name| field(&fields, name, "int", Value::as_i64).map(|number| number.filter(|number| *number > 0));
+        let positive =
+            |name| field(&fields, name, "int", Value::as_i64).map(|number| number.filter(|number| *number > 0));
         let is_set = |name| field(&fields, name, "bool", Value::as_bool).map(|value| value == Some(true));
-        let megabytes = whole("maxsize")?.map_or(MEGABYTES_DEFAULT, i64::unsigned_abs);
+        let megabytes = positive("maxsize")?.map_or(MEGABYTES_DEFAULT, i64::unsigned_abs);
         Ok(Rotation {
             max_bytes: megabytes.saturating_mul(MEGABYTE),
-            max_days: whole("maxage")?.filter(|days| *days <= DAYS_MAX),
-            max_files: whole("maxbackups")?.map(|count| usize::try_from(count).unwrap_or(usize::MAX)),
+            max_days: positive("maxage")?.filter(|days| *days <= DAYS_MAX),
+            max_files: positive("maxbackups")?.map(|count| usize::try_from(count).unwrap_or(usize::MAX)),
             is_local_time: is_set("localtime")?,
             compresses: is_set("compress")?,
         })
@@ -76,7 +77,7 @@ impl Rotation {
     }
 }
 
-/// A field of this type, if it is there.
+/// Reads an optional field of the given type.
 fn field<T>(
     fields: &Map<String, Value>,
     name: &str,
@@ -108,20 +109,20 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// The files that were put aside: `etcd-2026-01-02T15-04-05.000.log` beside `etcd.log`.
+/// The rotated files: `etcd-2026-01-02T15-04-05.000.log` next to `etcd.log`.
 pub(super) struct Backups {
     folder: PathBuf,
-    /// What their names have before and behind the moment.
+    /// The parts of their names before and after the time.
     prefix: String,
     extension: String,
     rotation: Rotation,
 }
 
 impl Backups {
-    /// Those of the file at `path`.
+    /// The backups of the file at `path`.
     pub fn new(path: &Path, rotation: Rotation) -> Backups {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        // As Go counts, a name that begins with its only point is all extension.
+        // As in Go, a name whose only dot is at the start consists entirely of the extension.
         let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         Backups { folder: folder.to_owned(), prefix: format!("{stem}-"), extension: extension.to_owned(), rotation }
@@ -131,27 +132,27 @@ impl Backups {
         &self.folder
     }
 
-    /// Where a file goes that is put aside at this moment.
+    /// The path of a file that is rotated at `now`.
     pub fn path_at(&self, now: Timestamp) -> PathBuf {
-        let moment = now.to_zoned(self.rotation.zone()).strftime(MOMENT).to_string();
-        self.folder.join(format!("{}{moment}{}", self.prefix, self.extension))
+        let rotated_at = now.to_zoned(self.rotation.zone()).strftime(TIME_FORMAT).to_string();
+        self.folder.join(format!("{}{rotated_at}{}", self.prefix, self.extension))
     }
 
-    /// When the file of this name was put aside, if it is one of these.
-    fn moment(&self, name: &str) -> Option<Timestamp> {
+    /// Parses the rotation time from a file name. Returns `None` for unrelated files.
+    fn rotated_at(&self, name: &str) -> Option<Timestamp> {
         let read = |name: &str| {
-            let moment = name.strip_prefix(&self.prefix)?.strip_suffix(&self.extension)?;
-            let moment = DateTime::strptime(MOMENT, moment).ok()?;
-            Some(moment.to_zoned(self.rotation.zone()).ok()?.timestamp())
+            let rotated_at = name.strip_prefix(&self.prefix)?.strip_suffix(&self.extension)?;
+            let rotated_at = DateTime::strptime(TIME_FORMAT, rotated_at).ok()?;
+            Some(rotated_at.to_zoned(self.rotation.zone()).ok()?.timestamp())
         };
         read(name).or_else(|| read(name.strip_suffix(COMPRESSED)?))
     }
 
-    /// Removes what is too old or too much, and compresses the rest if that is wanted.
+    /// Deletes files beyond the age and count limits, and compresses the rest if configured.
     ///
     /// # Errors
-    /// The first file with which something went wrong; the others are done all the same.
-    pub fn tidy(&self, now: Timestamp) -> io::Result<()> {
+    /// The first error. The remaining files are still processed.
+    pub fn clean_up(&self, now: Timestamp) -> io::Result<()> {
         if !self.rotation.removes_or_compresses() {
             return Ok(());
         }
@@ -159,8 +160,10 @@ impl Backups {
         for entry in fs::read_dir(&self.folder)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            if let Some(moment) = self.moment(&name).filter(|_| entry.file_type().is_ok_and(|kind| kind.is_file())) {
-                found.push((moment, name));
+            if let Some(rotated_at) =
+                self.rotated_at(&name).filter(|_| entry.file_type().is_ok_and(|kind| kind.is_file()))
+            {
+                found.push((rotated_at, name));
             }
         }
         found.sort_by(|a, b| b.cmp(a));
@@ -168,14 +171,14 @@ impl Backups {
         let mut outcome = Ok(());
         // A file may be there twice, with and without compression; it counts once.
         let mut kept: Vec<Timestamp> = Vec::new();
-        for (moment, name) in found {
-            if kept.last() != Some(&moment) {
-                kept.push(moment);
+        for (rotated_at, name) in found {
+            if kept.last() != Some(&rotated_at) {
+                kept.push(rotated_at);
             }
-            let is_too_much = self.rotation.max_files.is_some_and(|most| kept.len() > most);
-            let is_too_old = matches!(&oldest, Some(Ok(oldest)) if moment < *oldest);
+            let is_excess = self.rotation.max_files.is_some_and(|max| kept.len() > max);
+            let is_too_old = matches!(&oldest, Some(Ok(oldest)) if rotated_at < *oldest);
             let path = self.folder.join(&name);
-            let done = if is_too_much || is_too_old {
+            let done = if is_excess || is_too_old {
                 fs::remove_file(&path)
             } else if self.rotation.compresses && !name.ends_with(COMPRESSED) {
                 compress(&path)
@@ -188,7 +191,7 @@ impl Backups {
     }
 }
 
-/// Puts a compressed file in the place of a file.
+/// Replaces a file with its compressed version.
 fn compress(path: &Path) -> io::Result<()> {
     let mut source = File::open(path)?;
     let mut target = path.as_os_str().to_owned();
@@ -202,21 +205,21 @@ fn compress(path: &Path) -> io::Result<()> {
     match written {
         Ok(_) => fs::remove_file(path),
         Err(error) => {
-            // It is not whole, and may be in the way of the next attempt.
+            // The partial file could obstruct the next attempt.
             let _ = fs::remove_file(&target);
             Err(error)
         }
     }
 }
 
-/// An empty file with the owner and the permissions of another one, or for its owner alone.
-pub(super) fn new_file(path: &Path, like: Option<&fs::Metadata>) -> io::Result<File> {
-    let mode = like.map_or(0o600, |like| like.mode() & 0o7777);
+/// Creates an empty file with the owner and permissions of `template`, or with mode 0600.
+pub(super) fn new_file(path: &Path, template: Option<&fs::Metadata>) -> io::Result<File> {
+    let mode = template.map_or(0o600, |template| template.mode() & 0o7777);
     let file = OpenOptions::new().create(true).append(true).mode(mode).open(path)?;
     file.set_len(0)?;
-    if let Some(like) = like {
+    if let Some(template) = template {
         file.set_permissions(Permissions::from_mode(mode))?;
-        chown(path, Some(like.uid()), Some(like.gid()))?;
+        chown(path, Some(template.uid()), Some(template.gid()))?;
     }
     Ok(file)
 }
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn etcds_default_is_the_rule_where_nothing_is_said() {
+    fn missing_fields_have_etcds_defaults() {
         let default = "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}";
         let rotation = Rotation::read(default).unwrap();
         assert_eq!(rotation.max_bytes, 100 << 20);
@@ -246,8 +249,8 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_etcds_words() {
-        for (text, words) in [
+    fn errors_match_etcd() {
+        for (text, message) in [
             ("{", "improperly formatted log rotation config: "),
             (
                 "[]",
@@ -263,7 +266,7 @@ mod tests {
             ("{\"compress\":1}", "cannot unmarshal number into Go struct field logRotationConfig.Logger.compress"),
         ] {
             let refused = Rotation::read(text).unwrap_err();
-            assert!(refused.contains(words), "{text}: {refused}");
+            assert!(refused.contains(message), "{text}: {refused}");
         }
     }
 
@@ -271,22 +274,22 @@ mod tests {
     fn names_are_lumberjacks() {
         let rotation = Rotation::read("{}").unwrap();
         let now = at("2026-01-02T15:04:05.0069Z");
-        for (path, aside) in [
+        for (path, backup) in [
             ("/var/log/etcd.log", "/var/log/etcd-2026-01-02T15-04-05.006.log"),
             ("etcd", "./etcd-2026-01-02T15-04-05.006"),
             ("a/.log", "a/-2026-01-02T15-04-05.006.log"),
         ] {
             let backups = Backups::new(Path::new(path), rotation.clone());
-            assert_eq!(backups.path_at(now), Path::new(aside));
-            let name = Path::new(aside).file_name().unwrap().to_str().unwrap();
-            assert_eq!(backups.moment(name), Some(at("2026-01-02T15:04:05.006Z")));
-            assert_eq!(backups.moment(&format!("{name}.gz")), Some(at("2026-01-02T15:04:05.006Z")));
-            assert_eq!(backups.moment("etcd-old.log"), None);
+            assert_eq!(backups.path_at(now), Path::new(backup));
+            let name = Path::new(backup).file_name().unwrap().to_str().unwrap();
+            assert_eq!(backups.rotated_at(name), Some(at("2026-01-02T15:04:05.006Z")));
+            assert_eq!(backups.rotated_at(&format!("{name}.gz")), Some(at("2026-01-02T15:04:05.006Z")));
+            assert_eq!(backups.rotated_at("etcd-old.log"), None);
         }
     }
 
     #[test]
-    fn what_is_too_old_or_too_much_goes_and_the_rest_is_compressed() {
+    fn expired_and_excess_files_are_deleted_and_the_rest_compressed() {
         let directory = tempfile::tempdir().unwrap();
         let names = [
             "etcd-2026-01-01T00-00-00.000.log.gz",
@@ -299,18 +302,18 @@ mod tests {
         for name in names {
             fs::write(directory.path().join(name), name).unwrap();
         }
-        let tidy = |text: &str| {
+        let clean_up = |text: &str| {
             let backups = Backups::new(&directory.path().join("etcd.log"), Rotation::read(text).unwrap());
-            backups.tidy(at("2026-01-10T12:00:00Z")).unwrap();
+            backups.clean_up(at("2026-01-10T12:00:00Z")).unwrap();
             let mut names: Vec<_> =
                 fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
             names.sort();
             names.into_iter().map(|name| name.into_string().unwrap()).collect::<Vec<_>>()
         };
-        assert_eq!(tidy("{}").len(), names.len());
-        assert_eq!(tidy("{\"maxage\": 5}"), names[1..]);
+        assert_eq!(clean_up("{}").len(), names.len());
+        assert_eq!(clean_up("{\"maxage\": 5}"), names[1..]);
         let left = ["etcd-2026-01-09T00-00-00.000.log.gz", "etcd-2026-01-10T00-00-00.000.log.gz", names[4], names[5]];
-        assert_eq!(tidy("{\"maxbackups\": 2, \"compress\": true}"), left);
+        assert_eq!(clean_up("{\"maxbackups\": 2, \"compress\": true}"), left);
         let mut text = String::new();
         let compressed = File::open(directory.path().join(left[0])).unwrap();
         GzDecoder::new(compressed).read_to_string(&mut text).unwrap();

@@ -1,8 +1,8 @@
-//! Calls of the gRPC services, counted as etcd's middleware does: by service, method, kind and, when they end, code.
-//! With `--metrics=extensive` the time that each takes is measured too.
+//! gRPC call metrics, labelled as by etcd's middleware: service, method, type and status code. `--metrics=extensive`
+//! adds latency histograms.
 
 use super::histogram::{Histogram, Histograms, Unit};
-use super::maker::Maker;
+use super::registry::Registry;
 use super::table::TABLE;
 use crate::grpc::{Code, Status};
 use prometheus::proto::MetricFamily;
@@ -11,10 +11,10 @@ use proto::methods::{METHODS, Method, path};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
-/// One row of counters for each method, found by its place in [`METHODS`].
+/// One row of counters per method, indexed like [`METHODS`].
 pub(super) struct Calls {
     rows: Vec<Row>,
-    /// How long calls take, by the same place. Empty unless it is measured.
+    /// Latency histograms, indexed the same way. Unset unless enabled.
     handling: OnceLock<Handling>,
     received_bytes: IntCounter,
     sent_bytes: IntCounter,
@@ -24,10 +24,10 @@ struct Row {
     started: IntCounter,
     received: IntCounter,
     sent: IntCounter,
-    /// By the number of the code.
+    /// Indexed by status code.
     handled: [IntCounter; 17],
-    /// Of those streams whose failures etcd counts.
-    broken: Option<IntCounter>,
+    /// Stream failures, for the streams where etcd counts them.
+    failures: Option<IntCounter>,
 }
 
 struct Handling {
@@ -36,26 +36,26 @@ struct Handling {
 }
 
 impl Calls {
-    pub(super) fn new(make: &Maker) -> Calls {
+    pub(super) fn new(registry: &Registry) -> Calls {
         let of_method = ["grpc_method", "grpc_service", "grpc_type"];
         let started =
-            make.counters("grpc_server_started_total", "Total number of RPCs started on the server.", &of_method);
-        let received = make.counters(
+            registry.counters("grpc_server_started_total", "Total number of RPCs started on the server.", &of_method);
+        let received = registry.counters(
             "grpc_server_msg_received_total",
             "Total number of RPC stream messages received on the server.",
             &of_method,
         );
-        let sent = make.counters(
+        let sent = registry.counters(
             "grpc_server_msg_sent_total",
             "Total number of gRPC stream messages sent by the server.",
             &of_method,
         );
-        let handled = make.counters(
+        let handled = registry.counters(
             "grpc_server_handled_total",
             "Total number of RPCs completed on the server, regardless of success or failure.",
             &["grpc_code", "grpc_method", "grpc_service", "grpc_type"],
         );
-        let stream_failures = make.counters(
+        let stream_failures = registry.counters(
             "etcd_network_server_stream_failures_total",
             "The total number of stream failures from the local server.",
             &["Type", "API"],
@@ -73,25 +73,25 @@ impl Calls {
                 sent: sent.with_label_values(&labels),
                 handled: Code::ALL
                     .map(|code| handled.with_label_values(&[code.name(), method.name, method.service, kind(method)])),
-                broken: stream.map(|stream| stream_failures.with_label_values(&["receive", stream])),
+                failures: stream.map(|stream| stream_failures.with_label_values(&["receive", stream])),
             }
         };
         Calls {
             rows: METHODS.iter().map(row).collect(),
             handling: OnceLock::new(),
-            received_bytes: make.counter(
+            received_bytes: registry.counter(
                 "etcd_network_client_grpc_received_bytes_total",
                 "The total number of bytes received from grpc clients.",
             ),
-            sent_bytes: make.counter(
+            sent_bytes: registry.counter(
                 "etcd_network_client_grpc_sent_bytes_total",
                 "The total number of bytes sent to grpc clients.",
             ),
         }
     }
 
-    /// From now on it is measured how long calls take.
-    pub(super) fn measure(&self) {
+    /// Enables the latency histograms.
+    pub(super) fn enable_latency(&self) {
         self.handling.get_or_init(|| {
             let family = Histograms::new(
                 "grpc_server_handling_seconds",
@@ -106,7 +106,7 @@ impl Calls {
         });
     }
 
-    /// How long calls took, if it is measured.
+    /// The latency histograms, if enabled.
     pub(super) fn handling(&self) -> Option<MetricFamily> {
         self.handling.get().map(|handling| handling.family.family())
     }
@@ -121,17 +121,17 @@ fn kind(method: &Method) -> &'static str {
     }
 }
 
-/// A call under way. If it is dropped without an end, its client was gone or its time was up.
+/// Records the metrics of a call in flight. Dropping it without `end` records a cancellation or an exceeded deadline.
 pub struct Counted {
     row: &'static Row,
-    /// Where its duration goes, if that is measured.
+    /// The latency histogram and the start time, if enabled.
     handling: Option<(&'static Histogram, Instant)>,
     deadline: Option<Instant>,
     has_ended: bool,
 }
 
 impl Counted {
-    /// A call of the method at `index` of [`METHODS`] has begun.
+    /// Records the start of a call of the method at `index` in [`METHODS`].
     pub fn begin(index: usize, deadline: Option<Instant>) -> Counted {
         let row = &TABLE.calls.rows[index];
         row.started.inc();
@@ -139,28 +139,28 @@ impl Counted {
         Counted { row, handling, deadline, has_ended: false }
     }
 
-    /// A message has come.
+    /// Records a received message.
     pub fn received(&self, bytes: usize) {
         self.row.received.inc();
         TABLE.calls.received_bytes.inc_by(bytes as u64);
     }
 
-    /// A message goes.
+    /// Records a sent message.
     pub fn sent(&self, bytes: usize) {
         self.row.sent.inc();
         TABLE.calls.sent_bytes.inc_by(bytes as u64);
     }
 
-    /// A stream broke off where the client's next message was expected. Its client's own end is no failure.
+    /// Records an error while receiving from a stream. Cancellations, timeouts and disconnects do not count.
     pub fn broke(&self, status: &Status) {
-        if let Some(broken) = &self.row.broken
+        if let Some(failures) = &self.row.failures
             && !matches!(status.code(), Code::Canceled | Code::DeadlineExceeded | Code::Unavailable)
         {
-            broken.inc();
+            failures.inc();
         }
     }
 
-    /// It has ended, well if there is no status.
+    /// Records the end of the call. `None` means success.
     pub fn end(mut self, status: Option<&Status>) {
         self.count(status.map_or(Code::Ok, Status::code));
     }

@@ -1,10 +1,9 @@
-//! What reaches the disk, and how long that takes: the write-ahead log, the revision log, snapshots from others, and what
-//! follows a compaction.
+//! Disk metrics: the write-ahead log, the revision log, snapshots, and the sweep after a compaction.
 
 use super::histogram::{Histogram, Unit};
-use super::maker::Maker;
+use super::registry::Registry;
 use super::table::TABLE;
-use super::{raise, whole};
+use super::{raise, saturating_i64};
 use prometheus::{IntCounter, IntGauge};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,78 +24,78 @@ pub(super) struct Disk {
     send: Arc<Histogram>,
     compaction_step: Arc<Histogram>,
     compaction: Arc<Histogram>,
-    /// Nanoseconds of the compaction under way.
+    /// Nanoseconds spent so far in the current compaction.
     compacting: AtomicU64,
     compaction_last: IntGauge,
     compaction_keys: IntCounter,
 }
 
 impl Disk {
-    pub(super) fn new(make: &Maker) -> Disk {
-        // There is no defragmentation, which nobody therefore has to wait for.
-        make.gauge(
+    pub(super) fn new(registry: &Registry) -> Disk {
+        // There is no defragmentation, so these metrics stay zero.
+        registry.gauge(
             "etcd_disk_defrag_inflight",
             "Whether or not defrag is active on the member. 1 means active, 0 means not.",
         );
-        make.seconds(
+        registry.seconds(
             "etcd_disk_backend_defrag_duration_seconds",
             "The latency distribution of backend defragmentation.",
             0.1,
             13,
         );
-        let millis = |name, help, first, count| make.histogram(name, help, Unit::Milliseconds, first, count);
+        let millis = |name, help, first, count| registry.histogram(name, help, Unit::Milliseconds, first, count);
         Disk {
-            wal_write: make.seconds(
+            wal_write: registry.seconds(
                 "etcd_disk_wal_write_duration_seconds",
                 "The latency distributions of write called by WAL.",
                 0.001,
                 14,
             ),
-            wal_fsync: make.seconds(
+            wal_fsync: registry.seconds(
                 "etcd_disk_wal_fsync_duration_seconds",
                 "The latency distributions of fsync called by WAL.",
                 0.001,
                 14,
             ),
-            wal_written: make.gauge("etcd_disk_wal_write_bytes_total", "Total number of bytes written in WAL."),
-            commit: make.seconds(
+            wal_written: registry.gauge("etcd_disk_wal_write_bytes_total", "Total number of bytes written in WAL."),
+            commit: registry.seconds(
                 "etcd_disk_backend_commit_duration_seconds",
                 "The latency distributions of commit called by backend.",
                 0.001,
                 14,
             ),
-            commit_write: make.seconds(
+            commit_write: registry.seconds(
                 "etcd_debugging_disk_backend_commit_write_duration_seconds",
                 "The latency distributions of commit.write called by bboltdb backend.",
                 0.001,
                 14,
             ),
             frames: AtomicU64::new(0),
-            save_fsync: make.seconds(
+            save_fsync: registry.seconds(
                 "etcd_snap_fsync_duration_seconds",
                 "The latency distributions of fsync called by snap.",
                 0.001,
                 14,
             ),
-            save: make.seconds(
+            save: registry.seconds(
                 "etcd_debugging_snap_save_total_duration_seconds",
                 "The total latency distributions of save called by snapshot.",
                 0.001,
                 14,
             ),
-            receive_fsync: make.seconds(
+            receive_fsync: registry.seconds(
                 "etcd_snap_db_fsync_duration_seconds",
                 "The latency distributions of fsyncing .snap.db file",
                 0.001,
                 14,
             ),
-            receive: make.seconds(
+            receive: registry.seconds(
                 "etcd_snap_db_save_total_duration_seconds",
                 "The total latency distributions of v3 snapshot save",
                 0.1,
                 10,
             ),
-            send: make.seconds(
+            send: registry.seconds(
                 "etcd_disk_backend_snapshot_duration_seconds",
                 "The latency distribution of backend snapshots.",
                 0.01,
@@ -115,34 +114,34 @@ impl Disk {
                 14,
             ),
             compacting: AtomicU64::new(0),
-            compaction_last: make.gauge(
+            compaction_last: registry.gauge(
                 "etcd_debugging_mvcc_db_compaction_last",
                 "The unix time of the last db compaction. Resets to 0 on start.",
             ),
-            compaction_keys: make
+            compaction_keys: registry
                 .counter("etcd_debugging_mvcc_db_compaction_keys_total", "Total number of db keys compacted."),
         }
     }
 }
 
-/// The write-ahead log writes a batch.
+/// Times the write and sync of one batch of the write-ahead log.
 pub struct WalWrite {
     started: Instant,
     written: Option<Instant>,
 }
 
 impl WalWrite {
-    /// It begins.
+    /// Marks the start of the write.
     pub fn begin() -> WalWrite {
         WalWrite { started: Instant::now(), written: None }
     }
 
-    /// All is written, and the sync begins.
+    /// Marks the end of the write and the start of the sync.
     pub fn syncs(&mut self) {
         self.written = Some(Instant::now());
     }
 
-    /// It is done, without a sync if none has begun.
+    /// Records the write, and the sync if one was started.
     pub fn end(self, stats: member::log::Stats) {
         let now = Instant::now();
         let written = self.written.unwrap_or(now);
@@ -151,11 +150,11 @@ impl WalWrite {
             TABLE.disk.wal_fsync.observe(now - written);
             crate::slow::synced(now - written);
         }
-        TABLE.disk.wal_written.set(whole(stats.written_bytes));
+        TABLE.disk.wal_written.set(saturating_i64(stats.written_bytes));
     }
 }
 
-/// What the store had staged is written. Nothing is counted if that was nothing.
+/// Records a flush of the store's staged frames, unless there were none.
 pub fn flushed(since: Instant, stats: &store::Stats) {
     if TABLE.disk.frames.swap(stats.frames, Ordering::Relaxed) != stats.frames {
         let took = since.elapsed();
@@ -164,7 +163,7 @@ pub fn flushed(since: Instant, stats: &store::Stats) {
     }
 }
 
-/// The revision log is synced, so that the write-ahead log may forget: what etcd saves a snapshot for.
+/// Records a sync of the revision log. Like a snapshot in etcd, it allows the write-ahead log to be truncated.
 pub fn saved(since: Instant) {
     let took = since.elapsed();
     for histogram in [&TABLE.disk.commit, &TABLE.disk.save_fsync, &TABLE.disk.save] {
@@ -172,18 +171,18 @@ pub fn saved(since: Instant) {
     }
 }
 
-/// A snapshot from another member is stored, and has been synced since `written`.
+/// Records that a snapshot from a peer was stored. Its sync started at `written`.
 pub fn received(since: Instant, written: Instant) {
     TABLE.disk.receive_fsync.observe(written.elapsed());
     TABLE.disk.receive.observe(since.elapsed());
 }
 
-/// The state was written out for another member or a client.
+/// Records that a snapshot was written for a peer or a client.
 pub fn sent(since: Instant) {
     TABLE.disk.send.observe(since.elapsed());
 }
 
-/// A step of what follows a compaction is done, and perhaps there are more.
+/// Records one step of the sweep after a compaction.
 pub fn swept(since: Instant, has_more: bool, stats: &store::Stats) {
     let disk = &TABLE.disk;
     let took = since.elapsed();
@@ -195,6 +194,6 @@ pub fn swept(since: Instant, has_more: bool, stats: &store::Stats) {
         disk.compacting.store(0, Ordering::Relaxed);
         disk.compaction.observe(Duration::from_nanos(total));
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        disk.compaction_last.set(whole(now.as_secs()));
+        disk.compaction_last.set(saturating_i64(now.as_secs()));
     }
 }

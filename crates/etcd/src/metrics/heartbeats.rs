@@ -1,6 +1,6 @@
 //! Heartbeats that a leader sends late.
 
-use super::maker::Maker;
+use super::registry::Registry;
 use super::table::TABLE;
 use prometheus::IntCounter;
 use raft::{Message, MessageKind};
@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) struct Heartbeats {
     late: IntCounter,
-    /// The next ones are.
+    /// Whether the next round of heartbeats is late.
     is_late: AtomicBool,
 }
 
 impl Heartbeats {
-    pub(super) fn new(make: &Maker) -> Heartbeats {
+    pub(super) fn new(registry: &Registry) -> Heartbeats {
         Heartbeats {
-            late: make.counter(
+            late: registry.counter(
                 "etcd_server_heartbeat_send_failures_total",
                 "The total number of leader heartbeat send failures (likely overloaded from slow disk).",
             ),
@@ -41,12 +41,12 @@ impl Heartbeats {
     }
 }
 
-/// Core's time goes on. Woken more than a heartbeat too late, a leader sends its next heartbeats late.
+/// Records a tick of Core. If it is more than one heartbeat interval late, the next heartbeats count as late.
 pub fn ticked(is_late: bool) {
     TABLE.heartbeats.ticked(is_late);
 }
 
-/// These messages go to other members.
+/// Counts the late heartbeats among outgoing messages.
 pub fn sending(messages: &[Message]) {
     TABLE.heartbeats.sending(messages);
 }
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_late_round_counts_for_each_member() {
-        let heartbeats = Heartbeats::new(&Maker::default());
+        let heartbeats = Heartbeats::new(&Registry::default());
         let message = |kind| Message::new(kind, 2);
         let round = [MessageKind::Heartbeat, MessageKind::App, MessageKind::Heartbeat].map(message);
         heartbeats.ticked(false);

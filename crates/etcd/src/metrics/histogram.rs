@@ -1,9 +1,9 @@
-//! Histograms that are cheap to add to: two additions, for any number of equal values at once.
+//! Cheap histograms: recording any number of equal values takes two atomic additions.
 //!
 //! The output has the same format as that of the crate `prometheus`, whose histograms add one value at a time with a
 //! compare-and-swap.
 
-use prometheus::proto::{Bucket, Histogram as Shown, LabelPair, Metric, MetricFamily, MetricType};
+use prometheus::proto::{Bucket, Histogram as ExportedHistogram, LabelPair, Metric, MetricFamily, MetricType};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -14,12 +14,12 @@ use std::time::Duration;
 pub(super) enum Unit {
     Seconds,
     Milliseconds,
-    /// Whole numbers that are no durations.
+    /// Integers that are not durations.
     Plain,
 }
 
 impl Unit {
-    /// How much of what is kept makes one: of durations, nanoseconds are kept.
+    /// Raw values per unit. Durations are stored in nanoseconds.
     fn size(self) -> f64 {
         match self {
             Unit::Seconds => 1e9,
@@ -32,22 +32,22 @@ impl Unit {
 /// Upper bounds, ascending.
 struct Bounds {
     unit: Unit,
-    shown: Vec<f64>,
-    /// The same, as values are kept.
-    kept: Vec<u64>,
+    exported: Vec<f64>,
+    /// The same bounds as raw values.
+    raw: Vec<u64>,
 }
 
 /// One row: how many values lie within each bound, and their sum.
 pub(super) struct Histogram {
     bounds: Arc<Bounds>,
-    /// One more than there are bounds, for what is above them all.
+    /// One count per bound, plus the overflow bucket.
     counts: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
 
 impl Histogram {
     fn new(bounds: Arc<Bounds>) -> Histogram {
-        let counts = (0..=bounds.kept.len()).map(|_| AtomicU64::new(0)).collect();
+        let counts = (0..=bounds.raw.len()).map(|_| AtomicU64::new(0)).collect();
         Histogram { bounds, counts, sum: AtomicU64::new(0) }
     }
 
@@ -55,40 +55,40 @@ impl Histogram {
         self.observe_times(took, 1);
     }
 
-    /// So many took so long each.
+    /// Records `times` observations of the same duration.
     pub(super) fn observe_times(&self, took: Duration, times: u64) {
         self.add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), times);
     }
 
-    /// A value that is no duration.
-    pub(super) fn note(&self, value: u64) {
+    /// Records a value that is not a duration.
+    pub(super) fn observe_value(&self, value: u64) {
         self.add(value, 1);
     }
 
     fn add(&self, value: u64, times: u64) {
-        let kept = &self.bounds.kept;
-        let row = kept.iter().position(|bound| value <= *bound).unwrap_or(kept.len());
+        let raw = &self.bounds.raw;
+        let row = raw.iter().position(|bound| value <= *bound).unwrap_or(raw.len());
         self.counts[row].fetch_add(times, Ordering::Relaxed);
         self.sum.fetch_add(value.saturating_mul(times), Ordering::Relaxed);
     }
 
     fn metric(&self, labels: Vec<LabelPair>) -> Metric {
         let mut count = 0;
-        let mut buckets = Vec::with_capacity(self.bounds.shown.len());
-        for (bound, within) in self.bounds.shown.iter().zip(&self.counts) {
+        let mut buckets = Vec::with_capacity(self.bounds.exported.len());
+        for (bound, within) in self.bounds.exported.iter().zip(&self.counts) {
             count += within.load(Ordering::Relaxed);
             let mut bucket = Bucket::default();
             bucket.set_upper_bound(*bound);
             bucket.set_cumulative_count(count);
             buckets.push(bucket);
         }
-        count += self.counts[self.bounds.shown.len()].load(Ordering::Relaxed);
-        let mut shown = Shown::default();
-        shown.set_bucket(buckets);
-        shown.set_sample_count(count);
-        shown.set_sample_sum(self.sum.load(Ordering::Relaxed) as f64 / self.bounds.unit.size());
+        count += self.counts[self.bounds.exported.len()].load(Ordering::Relaxed);
+        let mut exported = ExportedHistogram::default();
+        exported.set_bucket(buckets);
+        exported.set_sample_count(count);
+        exported.set_sample_sum(self.sum.load(Ordering::Relaxed) as f64 / self.bounds.unit.size());
         let mut metric = Metric::from_label(labels);
-        metric.set_histogram(shown);
+        metric.set_histogram(exported);
         metric
     }
 
@@ -104,7 +104,7 @@ pub(super) struct Histograms(Arc<Family>);
 struct Family {
     name: &'static str,
     help: &'static str,
-    /// In the order of the alphabet, in which they are shown.
+    /// Sorted alphabetically, as in the output.
     labels: &'static [&'static str],
     bounds: Arc<Bounds>,
     rows: RwLock<BTreeMap<Vec<String>, Arc<Histogram>>>,
@@ -116,16 +116,16 @@ impl Histograms {
         help: &'static str,
         labels: &'static [&'static str],
         unit: Unit,
-        shown: Vec<f64>,
+        exported: Vec<f64>,
     ) -> Histograms {
-        assert!(labels.is_sorted(), "labels are shown in the order of the alphabet");
-        assert!(shown.is_sorted(), "bounds grow");
-        let kept = shown.iter().map(|bound| (bound * unit.size()).round() as u64).collect();
-        let bounds = Arc::new(Bounds { unit, shown, kept });
+        assert!(labels.is_sorted(), "labels must be sorted");
+        assert!(exported.is_sorted(), "bounds must be sorted");
+        let raw = exported.iter().map(|bound| (bound * unit.size()).round() as u64).collect();
+        let bounds = Arc::new(Bounds { unit, exported, raw });
         Histograms(Arc::new(Family { name, help, labels, bounds, rows: RwLock::default() }))
     }
 
-    /// The row with these values. Who adds to it often keeps it.
+    /// The row with these label values. This takes a lock, so hot paths should cache the result.
     pub(super) fn with(&self, values: &[&str]) -> Arc<Histogram> {
         assert_eq!(values.len(), self.0.labels.len(), "each label has a value");
         let key: Vec<String> = values.iter().map(|&value| value.to_owned()).collect();
@@ -133,17 +133,17 @@ impl Histograms {
         rows.entry(key).or_insert_with(|| Arc::new(Histogram::new(self.0.bounds.clone()))).clone()
     }
 
-    /// With all rows.
+    /// Exports all rows.
     pub(super) fn family(&self) -> MetricFamily {
         self.family_of(|_| true)
     }
 
-    /// With those rows that have a value, if there are labels.
+    /// Exports the rows that have observations. A histogram without labels is always exported.
     pub(super) fn family_in_use(&self) -> MetricFamily {
         self.family_of(|row| self.0.labels.is_empty() || !row.is_unused())
     }
 
-    fn family_of(&self, shows: impl Fn(&Histogram) -> bool) -> MetricFamily {
+    fn family_of(&self, include: impl Fn(&Histogram) -> bool) -> MetricFamily {
         let rows = self.0.rows.read().unwrap_or_else(PoisonError::into_inner);
         let pair = |(name, value): (&&str, &String)| {
             let mut pair = LabelPair::default();
@@ -152,7 +152,8 @@ impl Histograms {
             pair
         };
         let labels = |values: &Vec<String>| self.0.labels.iter().zip(values).map(pair).collect();
-        let rows = rows.iter().filter(|(_, row)| shows(row)).map(|(values, row)| row.metric(labels(values))).collect();
+        let rows =
+            rows.iter().filter(|(_, row)| include(row)).map(|(values, row)| row.metric(labels(values))).collect();
         let mut family = MetricFamily::default();
         family.set_name(self.0.name.to_owned());
         family.set_help(self.0.help.to_owned());
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_is_shown_as_prometheus_shows_its_own() {
+    fn output_matches_the_prometheus_crate() {
         let ours = Histograms::new("took", "How long.", &["kind"], Unit::Seconds, vec![0.001, 0.002]);
         let options = prometheus::HistogramOpts::new("took", "How long.").buckets(vec![0.001, 0.002]);
         let theirs = prometheus::HistogramVec::new(options, &["kind"]).unwrap();
@@ -187,7 +188,7 @@ mod tests {
         let theirs = prometheus::core::Collector::collect(&theirs).remove(0);
         assert_eq!(text(ours.family()), text(theirs));
         ours.with(&["b"]);
-        assert!(text(ours.family()).contains("took_count{kind=\"b\"} 0"), "one without a value");
+        assert!(text(ours.family()).contains("took_count{kind=\"b\"} 0"), "an unused row");
         assert!(!text(ours.family_in_use()).contains("kind=\"b\""));
     }
 
@@ -198,7 +199,7 @@ mod tests {
         assert!(text(millis.family()).contains("ms_bucket{le=\"0.5\"} 0\nms_bucket{le=\"1\"} 1\n"));
         assert!(text(millis.family()).contains("ms_sum 0.7\n"));
         let plain = Histograms::new("ttl", "h", &[], Unit::Plain, vec![1.0, 2.0]);
-        plain.with(&[]).note(2);
+        plain.with(&[]).observe_value(2);
         assert!(text(plain.family()).contains("ttl_bucket{le=\"1\"} 0\nttl_bucket{le=\"2\"} 1\n"));
     }
 }

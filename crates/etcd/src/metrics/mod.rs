@@ -1,22 +1,22 @@
-//! Numbers for operators, under etcd's names and in Prometheus' text format.
+//! Metrics with etcd's names, in Prometheus' text format.
 //!
-//! Owners count for themselves and hand over copies of plain `Stats`; the edge counts with atomics. Nothing is
-//! formatted, locked or asked for before somebody reads `/metrics`. A number that etcd has and that has no meaning here is
-//! left out, unless rules and dashboards reckon with its zero.
+//! Components keep their own counts and pass copies of their `Stats`. The edge uses atomics. Formatting and queries of
+//! the member's state happen only when `/metrics` is scraped. etcd metrics that have no meaning here are omitted,
+//! unless alerting rules and dashboards expect a zero.
 //!
-//! One process is one member, so there is one table per process. This module must never influence what it measures.
+//! One process is one member, so the metrics are global. This module must never influence what it measures.
 
 pub mod calls;
 pub mod disk;
 mod heartbeats;
 mod histogram;
-mod maker;
-mod moment;
 pub mod network;
 mod process;
+mod registry;
 mod requests;
+mod scrape;
 mod table;
-mod watching;
+mod watches;
 
 use crate::config::Config;
 use crate::handle::Handle;
@@ -32,23 +32,23 @@ use table::TABLE;
 
 pub use heartbeats::{sending, ticked};
 pub use requests::{Pending, Read, Reading, read};
-pub use watching::{hub, told};
+pub use watches::{hub, told};
 
 /// The content type of [`render`].
 pub const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Different `client-api-version` texts that are told apart; the label comes from clients.
+/// The maximum number of distinct `client-api-version` labels. Clients control the value.
 const API_VERSIONS_MAX: usize = 32;
 
-/// Everything, as text. `handle` is asked for what is only known now.
+/// Renders all metrics as text, with the current state of the member.
 pub fn render(handle: &Handle) -> Vec<u8> {
-    TABLE.pages_under_way.inc();
+    TABLE.scrapes_in_flight.inc();
     {
-        // Two at once would add the same increase twice.
-        let _taking = TABLE.taking.lock().unwrap_or_else(PoisonError::into_inner);
-        moment::take(handle, &TABLE);
+        // Concurrent scrapes would add the same increase twice.
+        let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        scrape::refresh(handle, &TABLE);
     }
-    let mut families = TABLE.make.families();
+    let mut families = TABLE.registry.families();
     families.extend(TABLE.calls.handling());
     families.extend(process::families());
     families.extend(expiry::families());
@@ -56,41 +56,41 @@ pub fn render(handle: &Handle) -> Vec<u8> {
     let mut text = Vec::new();
     // Writing into memory does not fail, and the table's names are valid.
     TextEncoder::new().encode(&families, &mut text).expect("metrics are printable");
-    TABLE.pages_under_way.dec();
-    TABLE.pages.inc();
+    TABLE.scrapes_in_flight.dec();
+    TABLE.scrapes.inc();
     text
 }
 
-/// Makes the table, so that the first call does not pay for it.
+/// Registers all metrics, so that the first call does not pay for it.
 pub fn touch() {
     std::sync::LazyLock::force(&TABLE);
 }
 
-/// A member begins with these flags. With `--metrics=extensive` it is measured how long each call takes.
+/// Applies the configuration at startup. `--metrics=extensive` enables the latency histograms of calls.
 pub fn begin(config: &Config) {
     if config.metrics_extensive {
-        TABLE.calls.measure();
+        TABLE.calls.enable_latency();
     }
-    requests::set_slow(config.warning_apply_duration);
+    requests::set_slow_threshold(config.warning_apply_duration);
     for (name, stage, is_on) in &config.feature_gates {
         TABLE.features.with_label_values(&[name, stage]).set(i64::from(*is_on));
     }
 }
 
-/// The store has applied a batch.
+/// Records a batch that the store has applied.
 pub fn applied(took: Duration, entries: &[store::Entry], applied: &store::Applied, stats: &store::Stats) {
     TABLE.requests.applied(took, entries, &applied.refused);
     raise(&TABLE.puts, stats.puts);
-    TABLE.put_bytes.set(whole(stats.put_bytes));
+    TABLE.put_bytes.set(saturating_i64(stats.put_bytes));
     raise(&TABLE.deletes, stats.deletes);
     raise(&TABLE.txns_applied, stats.txns);
     raise(&TABLE.ranges_applied, stats.ranges);
-    TABLE.keys.set(whole(stats.live_keys));
+    TABLE.keys.set(saturating_i64(stats.live_keys));
     for change in &applied.leases {
         match change {
             LeaseChange::Granted { ttl_seconds, .. } => {
                 TABLE.leases_granted.inc();
-                TABLE.lease_ttls.note(u64::try_from(*ttl_seconds).unwrap_or(0));
+                TABLE.lease_ttls.observe_value(u64::try_from(*ttl_seconds).unwrap_or(0));
             }
             LeaseChange::Revoked { .. } => TABLE.leases_revoked.inc(),
             LeaseChange::Checkpointed { .. } => {}
@@ -98,44 +98,44 @@ pub fn applied(took: Duration, entries: &[store::Entry], applied: &store::Applie
     }
 }
 
-/// The keeper's numbers, as they are now.
+/// Records Keeper's current statistics.
 pub fn keeper(stats: member::keeper::Stats) {
     raise(&TABLE.leases_expired, stats.expired);
     raise(&TABLE.leases_renewed, stats.renewed);
 }
 
-/// So many proposals of the member itself got no outcome in time.
+/// Records internal proposals that timed out.
 pub fn proposals_failed(count: usize) {
     TABLE.requests.failed(count as u64);
 }
 
-/// A range was read from a View.
-pub fn ranged(took: Duration, good: bool) {
+/// Records a range read from a View.
+pub fn ranged(took: Duration, success: bool) {
     TABLE.ranges_read.inc();
-    let histogram = if good { &TABLE.range_good } else { &TABLE.range_bad };
+    let histogram = if success { &TABLE.range_success } else { &TABLE.range_failure };
     histogram.observe(took);
 }
 
-/// A txn that only reads was carried out, with so many compares and ranges.
+/// Records a read-only txn. `ranges` is its number of compares and ranges.
 pub fn txn_read(ranges: usize) {
     TABLE.txns_read.inc();
     TABLE.ranges_read.inc_by(ranges as u64);
 }
 
-/// The history was hashed: the keys up to a revision, or everything.
+/// Records the duration of a hash, up to a revision or of the whole store.
 pub fn hashed(since: Instant, to_revision: bool) {
     let histogram = if to_revision { &TABLE.hash_revision } else { &TABLE.hash };
     histogram.observe(since.elapsed());
 }
 
-/// Core gives these reads up together, which counts once: as etcd, it asks once for all that wait.
+/// Records a batch of failed reads. It counts once, because, as in etcd, one read index serves all waiting reads.
 pub fn reads_given_up(reads: &[(ReadId, TurnedBack)]) {
     if !reads.is_empty() {
         TABLE.reads_slow.inc();
     }
 }
 
-/// A learner was promoted while this member leads, or was not, for this reason.
+/// Records the result of a learner promotion on the leader.
 pub fn promoted(error: Option<PromoteError>) {
     match error {
         None => TABLE.promoted.inc(),
@@ -143,38 +143,38 @@ pub fn promoted(error: Option<PromoteError>) {
     }
 }
 
-/// `/health` was asked.
-pub fn health(good: bool) {
-    if good { TABLE.health_good.inc() } else { TABLE.health_bad.inc() }
+/// Records the result of `/health`.
+pub fn health(success: bool) {
+    if success { TABLE.health_success.inc() } else { TABLE.health_failures.inc() }
 }
 
-/// A check of `/livez` or `/readyz` was made.
-pub fn health_check(kind: &str, name: &str, good: bool) {
-    TABLE.check.with_label_values(&[kind, name]).set(i64::from(good));
-    let status = if good { "success" } else { "error" };
+/// Records the result of a check of `/livez` or `/readyz`.
+pub fn health_check(kind: &str, name: &str, success: bool) {
+    TABLE.check.with_label_values(&[kind, name]).set(i64::from(success));
+    let status = if success { "success" } else { "error" };
     TABLE.checks.with_label_values(&[kind, name, status]).inc();
 }
 
-/// A call came from a client that says it speaks this version of the API.
+/// Records a call with the API version that the client reports.
 pub fn client_request(stream: bool, version: &str) {
     if version == "unknown" {
         return if stream { TABLE.client_requests_stream.inc() } else { TABLE.client_requests_unary.inc() };
     }
-    let version = if TABLE.api_version_is_told_apart(version) { version } else { "other" };
+    let version = if TABLE.has_api_version_label(version) { version } else { "other" };
     let kind = if stream { "stream" } else { "unary" };
     TABLE.client_requests.with_label_values(&[kind, version]).inc();
 }
 
-/// A gauge that counts this for as long as it lives.
+/// Increments a gauge until it is dropped.
 pub struct Now(&'static prometheus::IntGauge);
 
 impl Now {
-    /// A snapshot from another member takes the place of all there is.
+    /// Counts the installation of a snapshot from a peer.
     pub fn applying_snapshot() -> Now {
         Now::begin(&TABLE.snapshot_applying)
     }
 
-    /// A moment of the store is held, and with it what it sees, until a client has read all of it.
+    /// Counts an open read, which pins a View until the client has received the whole response.
     pub fn reading() -> Now {
         Now::begin(&TABLE.open_reads)
     }
@@ -191,7 +191,7 @@ impl Drop for Now {
     }
 }
 
-/// Brings a counter up to an owner's count. One thread does this for one counter.
+/// Raises a counter to a component's total. Calls for the same counter must not be concurrent.
 fn raise(counter: &prometheus::IntCounter, count: u64) {
     let more = count.saturating_sub(counter.get());
     if more > 0 {
@@ -199,6 +199,6 @@ fn raise(counter: &prometheus::IntCounter, count: u64) {
     }
 }
 
-fn whole(number: u64) -> i64 {
+fn saturating_i64(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -1,9 +1,9 @@
-//! Links to other members, and snapshots that go over them.
+//! Metrics of peer connections and snapshot transfers.
 
 use super::histogram::{Histograms, Unit};
-use super::maker::Maker;
-use super::moment::hex;
 use super::raise;
+use super::registry::Registry;
+use super::scrape::hex;
 use super::table::TABLE;
 use crate::handle::Handle;
 use prometheus::{IntCounterVec, IntGaugeVec};
@@ -25,44 +25,48 @@ pub(super) struct Network {
 
 /// Snapshots in one direction, by the member at the other end.
 struct Snapshots {
-    under_way: IntGaugeVec,
+    in_flight: IntGaugeVec,
     done: IntCounterVec,
     failed: IntCounterVec,
     seconds: Histograms,
 }
 
 impl Network {
-    pub(super) fn new(make: &Maker) -> Network {
+    pub(super) fn new(registry: &Registry) -> Network {
         let pair = ["Local", "Remote"];
         Network {
-            known: make.gauges("etcd_network_known_peers", "The current number of known peers.", &pair),
-            active: make.gauges("etcd_network_active_peers", "The current number of active peer connections.", &pair),
-            disconnected: make.counters(
+            known: registry.gauges("etcd_network_known_peers", "The current number of known peers.", &pair),
+            active: registry.gauges(
+                "etcd_network_active_peers",
+                "The current number of active peer connections.",
+                &pair,
+            ),
+            disconnected: registry.counters(
                 "etcd_network_disconnected_peers_total",
                 "The total number of disconnected peers.",
                 &pair,
             ),
-            sent_bytes: make.counters(
+            sent_bytes: registry.counters(
                 "etcd_network_peer_sent_bytes_total",
                 "The total number of bytes sent to peers.",
                 &["To"],
             ),
-            received_bytes: make.counters(
+            received_bytes: registry.counters(
                 "etcd_network_peer_received_bytes_total",
                 "The total number of bytes received from peers.",
                 &["From"],
             ),
-            sent_failures: make.counters(
+            sent_failures: registry.counters(
                 "etcd_network_peer_sent_failures_total",
                 "The total number of send failures from peers.",
                 &["To"],
             ),
-            received_failures: make.counters(
+            received_failures: registry.counters(
                 "etcd_network_peer_received_failures_total",
                 "The total number of receive failures from peers.",
                 &["From"],
             ),
-            round_trips: make.histograms(
+            round_trips: registry.histograms(
                 "etcd_network_peer_round_trip_time_seconds",
                 "Round-Trip-Time histogram between peers",
                 &["To"],
@@ -71,22 +75,22 @@ impl Network {
                 16,
             ),
             sending: Snapshots {
-                under_way: make.gauges(
+                in_flight: registry.gauges(
                     "etcd_network_snapshot_send_inflights_total",
                     "Total number of inflight snapshot sends",
                     &["To"],
                 ),
-                done: make.counters(
+                done: registry.counters(
                     "etcd_network_snapshot_send_success",
                     "Total number of successful snapshot sends",
                     &["To"],
                 ),
-                failed: make.counters(
+                failed: registry.counters(
                     "etcd_network_snapshot_send_failures",
                     "Total number of snapshot send failures",
                     &["To"],
                 ),
-                seconds: make.histograms(
+                seconds: registry.histograms(
                     "etcd_network_snapshot_send_total_duration_seconds",
                     "Total latency distributions of v3 snapshot sends",
                     &["To"],
@@ -96,22 +100,22 @@ impl Network {
                 ),
             },
             receiving: Snapshots {
-                under_way: make.gauges(
+                in_flight: registry.gauges(
                     "etcd_network_snapshot_receive_inflights_total",
                     "Total number of inflight snapshot receives",
                     &["From"],
                 ),
-                done: make.counters(
+                done: registry.counters(
                     "etcd_network_snapshot_receive_success",
                     "Total number of successful snapshot receives",
                     &["From"],
                 ),
-                failed: make.counters(
+                failed: registry.counters(
                     "etcd_network_snapshot_receive_failures",
                     "Total number of snapshot receive failures",
                     &["From"],
                 ),
-                seconds: make.histograms(
+                seconds: registry.histograms(
                     "etcd_network_snapshot_receive_total_duration_seconds",
                     "Total latency distributions of v3 snapshot receives",
                     &["From"],
@@ -123,8 +127,8 @@ impl Network {
         }
     }
 
-    /// What the links have counted, and who is there now.
-    pub(super) fn take(&self, handle: &Handle) {
+    /// Copies the current membership and the counters of the peer connections.
+    pub(super) fn refresh(&self, handle: &Handle) {
         let local = hex(handle.settings().member_id);
         self.known.reset();
         self.active.reset();
@@ -135,25 +139,25 @@ impl Network {
             let remote = hex(id);
             let pair = [&local, &remote];
             self.active.with_label_values(&pair).set(i64::from(handle.peers().active_since(id).is_some()));
-            // From 0 on: an increase from nothing is none to Prometheus.
-            let show = |family: &IntCounterVec, labels: &[&String], count: &AtomicU64| {
+            // Export the zeros too: Prometheus sees no increase in the first sample of a series.
+            let export = |family: &IntCounterVec, labels: &[&String], count: &AtomicU64| {
                 raise(&family.with_label_values(labels), count.load(Ordering::Relaxed));
             };
-            show(&self.disconnected, &pair, &counters.disconnects);
-            show(&self.sent_bytes, &[&remote], &counters.sent_bytes);
-            show(&self.received_bytes, &[&remote], &counters.received_bytes);
-            show(&self.sent_failures, &[&remote], &counters.sent_failures);
-            show(&self.received_failures, &[&remote], &counters.received_failures);
+            export(&self.disconnected, &pair, &counters.disconnects);
+            export(&self.sent_bytes, &[&remote], &counters.sent_bytes);
+            export(&self.received_bytes, &[&remote], &counters.received_bytes);
+            export(&self.sent_failures, &[&remote], &counters.sent_failures);
+            export(&self.received_failures, &[&remote], &counters.received_failures);
         });
     }
 }
 
-/// A member has answered a probe.
+/// Records the round-trip time of a probe.
 pub fn round_trip(to: u64, took: Duration) {
     TABLE.network.round_trips.with(&[&hex(to)]).observe(took);
 }
 
-/// A snapshot on its way. Dropped before its end, it has failed.
+/// A snapshot transfer in flight. Dropping it without `end` records a failure.
 pub struct Transfer {
     snapshots: &'static Snapshots,
     remote: String,
@@ -162,25 +166,25 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    /// To this member.
+    /// Starts a transfer to `remote`.
     pub fn to(remote: u64) -> Transfer {
         Transfer::begin(&TABLE.network.sending, remote)
     }
 
-    /// From this member.
+    /// Starts a transfer from `remote`.
     pub fn from(remote: u64) -> Transfer {
         Transfer::begin(&TABLE.network.receiving, remote)
     }
 
     fn begin(snapshots: &'static Snapshots, remote: u64) -> Transfer {
         let remote = hex(remote);
-        snapshots.under_way.with_label_values(&[&remote]).inc();
-        // From 0 on: an increase from nothing is none to Prometheus.
+        snapshots.in_flight.with_label_values(&[&remote]).inc();
+        // Export the zeros too: Prometheus sees no increase in the first sample of a series.
         let _both = [&snapshots.done, &snapshots.failed].map(|counters| counters.with_label_values(&[&remote]));
         Transfer { snapshots, remote, started: Instant::now(), is_done: false }
     }
 
-    /// All of it is there.
+    /// Records a successful transfer.
     pub fn end(mut self) {
         self.is_done = true;
     }
@@ -189,7 +193,7 @@ impl Transfer {
 impl Drop for Transfer {
     fn drop(&mut self) {
         let Transfer { snapshots, remote, started, is_done } = self;
-        snapshots.under_way.with_label_values(&[&*remote]).dec();
+        snapshots.in_flight.with_label_values(&[&*remote]).dec();
         if *is_done {
             snapshots.done.with_label_values(&[&*remote]).inc();
             snapshots.seconds.with(&[remote]).observe(started.elapsed());

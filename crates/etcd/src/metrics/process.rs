@@ -1,12 +1,11 @@
-//! What the kernel says of this process (`process_*`, `os_fd_*`), from `/proc`. Where there is no `/proc` there are no
-//! such metrics.
+//! Process metrics (`process_*`, `os_fd_*`) from `/proc`. They are omitted if `/proc` is unavailable.
 
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Counter, Gauge};
 use std::fs;
 
-/// Ticks a second of the times in `/proc`: a constant of Linux' interface (USER_HZ).
+/// Clock ticks per second in `/proc`, a constant of the Linux ABI (USER_HZ).
 const TICKS: f64 = 100.0;
 
 /// The families, each with one number.
@@ -20,7 +19,7 @@ pub(super) fn families() -> Vec<MetricFamily> {
     let open_max = limit(&limits, "Max open files");
 
     let mut families = Vec::new();
-    // Of the whole network namespace, as Prometheus' Go client counts them.
+    // These cover the whole network namespace, as in Prometheus' Go client.
     let network = read("/proc/self/net/netstat").unwrap_or_default();
     let counters = [
         (
@@ -31,12 +30,12 @@ pub(super) fn families() -> Vec<MetricFamily> {
         (
             "process_network_receive_bytes_total",
             "Number of bytes received by the process over the network.",
-            of_ip(&network, "InOctets"),
+            ip_counter(&network, "InOctets"),
         ),
         (
             "process_network_transmit_bytes_total",
             "Number of bytes sent by the process over the network.",
-            of_ip(&network, "OutOctets"),
+            ip_counter(&network, "OutOctets"),
         ),
     ];
     for (name, help, value) in counters {
@@ -90,15 +89,15 @@ fn kilobytes(status: &str, name: &str) -> Option<f64> {
     Some(number * 1024.0)
 }
 
-/// A number of the lines `IpExt:`, of which the first has the names.
-fn of_ip(netstat: &str, name: &str) -> Option<f64> {
+/// Reads a counter from the two `IpExt:` lines: names, then values.
+fn ip_counter(netstat: &str, name: &str) -> Option<f64> {
     let mut lines = netstat.lines().filter_map(|line| line.strip_prefix("IpExt:"));
     let (names, numbers) = (lines.next()?, lines.next()?);
-    let place = names.split_whitespace().position(|known| known == name)?;
-    numbers.split_whitespace().nth(place)?.parse().ok()
+    let column = names.split_whitespace().position(|known| known == name)?;
+    numbers.split_whitespace().nth(column)?.parse().ok()
 }
 
-/// The soft limit of this name; no limit is the largest number, as Prometheus' Go client shows it.
+/// The soft limit with this name. `unlimited` is `u64::MAX`, as in Prometheus' Go client.
 fn limit(limits: &str, name: &str) -> Option<f64> {
     let line = limits.lines().find_map(|line| line.strip_prefix(name))?;
     match line.split_whitespace().next()? {
@@ -112,15 +111,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_of_proc() {
+    fn proc_files_are_parsed() {
         let stat = "77 (a) b) S 1 77 77 0 -1 4194560 1 2 3 4 150 50 0 0 20 0 9 0 1000 1 2";
         assert_eq!(times(stat), Some((200.0, 1000.0)));
         assert_eq!(times("nonsense"), None);
         assert_eq!(boot_seconds("cpu 1\nbtime 1700000000\n"), Some(1_700_000_000.0));
         assert_eq!(kilobytes("Name: x\nVmRSS:\t  12 kB\n", "VmRSS:"), Some(12_288.0));
         let network = "TcpExt: A\nTcpExt: 1\nIpExt: InNoRoutes InOctets OutOctets\nIpExt: 0 12 34\n";
-        assert_eq!((of_ip(network, "InOctets"), of_ip(network, "OutOctets")), (Some(12.0), Some(34.0)));
-        assert_eq!(of_ip("IpExt: InOctets\n", "InOctets"), None);
+        assert_eq!((ip_counter(network, "InOctets"), ip_counter(network, "OutOctets")), (Some(12.0), Some(34.0)));
+        assert_eq!(ip_counter("IpExt: InOctets\n", "InOctets"), None);
         let limits = "Limit  Soft Limit\nMax open files            1024                 4096                 files\n\
                       Max address space         unlimited            unlimited            bytes\n";
         assert_eq!(limit(limits, "Max open files"), Some(1024.0));

@@ -1,7 +1,7 @@
-//! Requests by kind: how long they take from here and back, how long applying them takes, and those that get no outcome.
+//! Request metrics by type: total latency, apply latency and failed proposals.
 
 use super::histogram::{Histogram, Unit};
-use super::maker::Maker;
+use super::registry::Registry;
 use super::table::TABLE;
 use crate::handle::{Error, Unavailable};
 use prometheus::{IntCounter, IntGauge};
@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use store::{Entry, EntryKind, Reply};
 
-/// Kinds of requests in the log: the field of `InternalRaftRequest` and etcd's label. What is asked for most comes first.
+/// Request types: the field number in `InternalRaftRequest` and etcd's label. The most frequent come first.
 const KINDS: [(u32, &str); 32] = [
     (4, "Put"),
     (6, "Txn"),
@@ -44,7 +44,7 @@ const KINDS: [(u32, &str); 32] = [
     (9900, "DowngradeVersionTest"),
     // Never in the log: a txn that only reads.
     (u32::MAX, "ReadonlyTxn"),
-    // What a later version asks for.
+    // A request type of a newer version.
     (0, "unknown"),
 ];
 const RANGE: usize = 3;
@@ -52,15 +52,15 @@ const COMPACTION: usize = 4;
 const READONLY_TXN: usize = KINDS.len() - 2;
 const UNKNOWN: usize = KINDS.len() - 1;
 
-/// Fields of `InternalRaftRequest` that are no request: former ids, the v2 API, the header.
+/// Fields of `InternalRaftRequest` that are not requests: the legacy id, the v2 API, the header.
 const NO_REQUEST: [u32; 3] = [1, 2, 100];
 
-/// Applying one request, or reading, is slow from here on (`--warning-apply-duration`).
+/// The threshold for a slow apply or read (`--warning-apply-duration`).
 static SLOW: OnceLock<Duration> = OnceLock::new();
 const SLOW_DEFAULT: Duration = Duration::from_millis(100);
 
-/// From now on this is slow. The first call counts.
-pub(super) fn set_slow(slow: Duration) {
+/// Sets the threshold. Only the first call has an effect.
+pub(super) fn set_slow_threshold(slow: Duration) {
     let _ = SLOW.set(slow);
 }
 
@@ -68,7 +68,7 @@ fn is_slow(took: Duration) -> bool {
     took > SLOW.get().copied().unwrap_or(SLOW_DEFAULT)
 }
 
-/// The place in [`KINDS`] of what a proposal or an entry asks for.
+/// The index in [`KINDS`] of an encoded request.
 fn row_of(data: &[u8]) -> usize {
     let mut rest = data;
     while let Ok((field, wire_type)) = decode_key(&mut rest) {
@@ -95,8 +95,8 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn new(make: &Maker) -> Requests {
-        let seconds = make.histograms(
+    pub(super) fn new(registry: &Registry) -> Requests {
+        let seconds = registry.histograms(
             "etcd_server_request_duration_seconds",
             "Response latency distribution in seconds for each type.",
             &["success", "type"],
@@ -104,7 +104,7 @@ impl Requests {
             0.001,
             14,
         );
-        let applying = make.histograms(
+        let applying = registry.histograms(
             "etcd_server_apply_duration_seconds",
             "The latency distributions of v2 apply called by backend.",
             &["op", "success", "version"],
@@ -113,29 +113,31 @@ impl Requests {
             20,
         );
         let both = |row: &dyn Fn(&str) -> Arc<Histogram>| ["false", "true"].map(row);
-        let of_kind = |(_, kind): &(u32, &str)| both(&|good| seconds.with(&[good, kind]));
-        let of_op = |(_, op): &(u32, &str)| both(&|good| applying.with(&[op, good, "v3"]));
+        let of_kind = |(_, kind): &(u32, &str)| both(&|success| seconds.with(&[success, kind]));
+        let of_op = |(_, op): &(u32, &str)| both(&|success| applying.with(&[op, success, "v3"]));
         Requests {
             seconds: KINDS.iter().map(of_kind).collect(),
             applying: KINDS.iter().map(of_op).collect(),
-            index_compaction: make.histogram(
+            index_compaction: registry.histogram(
                 "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
                 "Bucketed histogram of index compaction pause duration.",
                 Unit::Milliseconds,
                 0.5,
                 14,
             ),
-            slow: make.counter(
+            slow: registry.counter(
                 "etcd_server_slow_apply_total",
                 "The total number of slow apply requests (likely overloaded from slow disk).",
             ),
-            pending: make.gauge("etcd_server_proposals_pending", "The current number of pending proposals to commit."),
-            failed: make.counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen."),
+            pending: registry
+                .gauge("etcd_server_proposals_pending", "The current number of pending proposals to commit."),
+            failed: registry
+                .counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen."),
         }
     }
 }
 
-/// A proposal that waits for its outcome. If it is dropped before there is an answer, its client has given up: it failed.
+/// A pending proposal. Dropping it without an outcome records a failure, because the client has given up.
 pub struct Pending {
     kind: usize,
     started: Instant,
@@ -143,13 +145,13 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// One more waits: this request.
+    /// Records the start of a proposal.
     pub fn begin(request: &[u8]) -> Pending {
         TABLE.requests.pending.inc();
         Pending { kind: row_of(request), started: Instant::now(), is_answered: false }
     }
 
-    /// What came of it. A refusal is an outcome.
+    /// Records the outcome. A request that the store refuses is still a successful proposal.
     pub fn end(mut self, outcome: &Result<Reply, Error>) {
         self.is_answered = match outcome {
             Ok(_) | Err(Error::Refused(_)) => {
@@ -162,8 +164,8 @@ impl Pending {
         };
     }
 
-    fn observe(&self, good: bool) {
-        TABLE.requests.seconds[self.kind][usize::from(good)].observe(self.started.elapsed());
+    fn observe(&self, success: bool) {
+        TABLE.requests.seconds[self.kind][usize::from(success)].observe(self.started.elapsed());
     }
 }
 
@@ -186,41 +188,41 @@ pub enum Read {
     Txn,
 }
 
-/// A read was answered, well or with an error.
-pub fn read(kind: Read, since: Instant, good: bool) {
+/// Records a completed read.
+pub fn read(kind: Read, since: Instant, success: bool) {
     let kind = match kind {
         Read::Range => RANGE,
         Read::Txn => READONLY_TXN,
     };
     let took = since.elapsed();
-    TABLE.requests.seconds[kind][usize::from(good)].observe(took);
+    TABLE.requests.seconds[kind][usize::from(success)].observe(took);
     if is_slow(took) {
         TABLE.requests.slow.inc();
     }
 }
 
-/// A read that may have to wait. If it is dropped before its end, its client has given up: it failed.
+/// Times a read that may wait. Dropping it without `end` records a failure, because the client has given up.
 pub struct Reading {
     kind: Read,
     started: Instant,
-    good: bool,
+    success: bool,
 }
 
 impl Reading {
-    /// It begins.
+    /// Starts the timer.
     pub fn begin(kind: Read) -> Reading {
-        Reading { kind, started: Instant::now(), good: false }
+        Reading { kind, started: Instant::now(), success: false }
     }
 
-    /// It was answered, well or with an error.
-    pub fn end(mut self, good: bool) {
-        self.good = good;
+    /// Records the completed read.
+    pub fn end(mut self, success: bool) {
+        self.success = success;
     }
 }
 
 impl Drop for Reading {
     fn drop(&mut self) {
-        read(self.kind, self.started, self.good);
+        read(self.kind, self.started, self.success);
     }
 }
 
@@ -229,8 +231,8 @@ impl Requests {
     /// entry counts with its share of the time.
     pub(super) fn applied(&self, took: Duration, entries: &[Entry], refused: &[u64]) {
         let each = took / u32::try_from(entries.len()).unwrap_or(u32::MAX).max(1);
-        let add = |(kind, good): (usize, bool), times: u64| {
-            self.applying[kind][usize::from(good)].observe_times(each, times);
+        let add = |(kind, success): (usize, bool), times: u64| {
+            self.applying[kind][usize::from(success)].observe_times(each, times);
             if kind == COMPACTION {
                 self.index_compaction.observe_times(each, times);
             }
@@ -238,22 +240,22 @@ impl Requests {
                 self.slow.inc_by(times);
             }
         };
-        // Neighbours are mostly alike.
-        let mut alike = None;
+        // Adjacent entries usually have the same type, so each run is recorded at once.
+        let mut run = None;
         let mut times = 0;
         for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty()) {
-            let what = (row_of(&entry.data), refused.binary_search(&entry.index).is_err());
-            if let Some(before) = alike.replace(what).filter(|before| *before != what) {
+            let key = (row_of(&entry.data), refused.binary_search(&entry.index).is_err());
+            if let Some(before) = run.replace(key).filter(|before| *before != key) {
                 add(before, std::mem::take(&mut times));
             }
             times += 1;
         }
-        if let Some(last) = alike {
+        if let Some(last) = run {
             add(last, times);
         }
     }
 
-    /// Proposals of the member itself got no outcome in time.
+    /// Records internal proposals that timed out.
     pub(super) fn failed(&self, proposals: u64) {
         self.failed.inc_by(proposals);
     }
@@ -266,18 +268,18 @@ mod tests {
     use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 
     #[test]
-    fn kinds_have_their_places() {
-        let places = [RANGE, COMPACTION, READONLY_TXN, UNKNOWN].map(|place| KINDS[place].1);
-        assert_eq!(places, ["Range", "Compaction", "ReadonlyTxn", "unknown"]);
+    fn index_constants_match_the_table() {
+        let labels = [RANGE, COMPACTION, READONLY_TXN, UNKNOWN].map(|index| KINDS[index].1);
+        assert_eq!(labels, ["Range", "Compaction", "ReadonlyTxn", "unknown"]);
     }
 
     #[test]
-    fn a_request_is_known_by_its_field() {
+    fn a_request_is_identified_by_its_field() {
         let header = Some(RequestHeader { id: 7, ..RequestHeader::default() });
         let put = Some(PutRequest { key: "k".into(), ..PutRequest::default() });
         let put = InternalRaftRequest { header, put, ..InternalRaftRequest::default() }.encode_to_vec();
         assert_eq!(KINDS[row_of(&put)].1, "Put");
-        // A header may come first, and what is damaged or later than us is unknown.
+        // A header may come first. Corrupt requests and newer types are unknown.
         let header = [&[0xa2, 0x06, 0x02, 0x08, 0x07][..], &[0x3a, 0x00]].concat();
         assert_eq!(row_of(&header), COMPACTION);
         for odd in [&[][..], &[0xa2, 0x06, 0x7f], &[0xff], &[0xfa, 0xff, 0x01, 0x00]] {
@@ -286,18 +288,18 @@ mod tests {
     }
     #[test]
     fn entries_share_the_time_of_their_batch() {
-        let make = Maker::default();
-        let requests = Requests::new(&make);
+        let registry = Registry::default();
+        let requests = Requests::new(&registry);
         let entry = |index, data: &'static [u8]| Entry { index, term: 1, kind: EntryKind::Normal, data: data.into() };
         let (put, compaction) = (&[0x22, 0x00], &[0x3a, 0x00]);
         let entries = [entry(1, put), entry(2, put), entry(3, put), entry(4, compaction), entry(5, b"")];
         requests.applied(Duration::from_secs(1), &entries, &[2]);
-        let shown: Vec<_> = make.families().into_iter().filter(|family| family.name().contains("apply")).collect();
-        let count = |label: &str, good: &str| {
+        let shown: Vec<_> = registry.families().into_iter().filter(|family| family.name().contains("apply")).collect();
+        let count = |label: &str, success: &str| {
             let rows = shown.iter().flat_map(|family| family.get_metric());
             let has =
                 |row: &&prometheus::proto::Metric, value| row.get_label().iter().any(|pair| pair.value() == value);
-            let mut found = rows.filter(|row| has(row, label) && has(row, good)).map(|row| row.get_histogram());
+            let mut found = rows.filter(|row| has(row, label) && has(row, success)).map(|row| row.get_histogram());
             found.next().map(|row| (row.get_sample_count(), row.get_sample_sum()))
         };
         assert_eq!(count("Put", "true"), Some((2, 0.4)));

@@ -1,14 +1,14 @@
-//! Every metric of this member by name. Names, types, labels and buckets are etcd's.
+//! The metrics that have no module of their own. Names, types, labels and buckets are etcd's.
 
 use super::API_VERSIONS_MAX;
 use super::calls::Calls;
 use super::disk::Disk;
 use super::heartbeats::Heartbeats;
 use super::histogram::{Histogram, Unit};
-use super::maker::Maker;
 use super::network::Network;
+use super::registry::Registry;
 use super::requests::Requests;
-use super::watching::Watching;
+use super::watches::Watches;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock, Mutex, RwLock};
@@ -20,7 +20,7 @@ pub(super) struct Table {
     pub(super) requests: Requests,
     pub(super) heartbeats: Heartbeats,
     pub(super) disk: Disk,
-    pub(super) watching: Watching,
+    pub(super) watches: Watches,
     pub(super) network: Network,
 
     pub(super) client_requests: IntCounterVec,
@@ -44,13 +44,13 @@ pub(super) struct Table {
     pub(super) reads_failed: IntCounter,
     pub(super) reads_slow: IntCounter,
     pub(super) quota: IntGauge,
-    pub(super) health_good: IntCounter,
-    pub(super) health_bad: IntCounter,
+    pub(super) health_success: IntCounter,
+    pub(super) health_failures: IntCounter,
     pub(super) check: IntGaugeVec,
     pub(super) checks: IntCounterVec,
     pub(super) alarms: IntGaugeVec,
-    pub(super) range_good: Arc<Histogram>,
-    pub(super) range_bad: Arc<Histogram>,
+    pub(super) range_success: Arc<Histogram>,
+    pub(super) range_failure: Arc<Histogram>,
 
     pub(super) size: IntGauge,
     pub(super) size_in_use: IntGauge,
@@ -60,11 +60,11 @@ pub(super) struct Table {
     pub(super) puts: IntCounter,
     pub(super) put_bytes: IntGauge,
     pub(super) deletes: IntCounter,
-    /// The sum of the next two, which are not shown.
+    /// The sum of the next two, which are not exported.
     pub(super) txns: IntCounter,
     pub(super) txns_applied: IntCounter,
     pub(super) txns_read: IntCounter,
-    /// The sum of the next two, which are not shown.
+    /// The sum of the next two, which are not exported.
     pub(super) ranges: IntCounter,
     pub(super) ranges_applied: IntCounter,
     pub(super) ranges_read: IntCounter,
@@ -78,32 +78,32 @@ pub(super) struct Table {
     pub(super) leases_renewed: IntCounter,
     pub(super) lease_ttls: Arc<Histogram>,
 
-    pub(super) pages: IntCounter,
-    pub(super) pages_under_way: IntGauge,
-    /// Held while counters are raised to what others have counted.
-    pub(super) taking: Mutex<()>,
-    pub(super) make: Maker,
+    pub(super) scrapes: IntCounter,
+    pub(super) scrapes_in_flight: IntGauge,
+    /// Held while a scrape raises counters to the components' totals.
+    pub(super) scrape_lock: Mutex<()>,
+    pub(super) registry: Registry,
 }
 
 impl Table {
     fn new() -> Table {
-        let make = Maker::default();
-        // Not there yet, and seen as with an etcd that has none of it.
-        make.gauge("etcd_debugging_auth_revision", "The current revision of auth store.").set(1);
-        let unshown = |name: &str| IntCounter::new(name, "not shown").expect("the name is valid");
-        let client_requests = make.counters(
+        let registry = Registry::default();
+        // Authentication is not implemented. This is etcd's value when it is unused.
+        registry.gauge("etcd_debugging_auth_revision", "The current revision of auth store.").set(1);
+        let unexported = |name: &str| IntCounter::new(name, "not exported").expect("the name is valid");
+        let client_requests = registry.counters(
             "etcd_server_client_requests_total",
             "The total number of client requests per client version.",
             &["type", "client_api_version"],
         );
-        let pages = make.counters(
+        let scrapes = registry.counters(
             "promhttp_metric_handler_requests_total",
             "Total number of scrapes by HTTP status code.",
             &["code"],
         );
-        // Of the three that a Go program shows, two do not happen.
-        let [pages, ..] = ["200", "500", "503"].map(|code| pages.with_label_values(&[code]));
-        let range_seconds = make.histograms(
+        // Go's handler exports three codes. Only 200 occurs here.
+        let [scrapes, ..] = ["200", "500", "503"].map(|code| scrapes.with_label_values(&[code]));
+        let range_seconds = registry.histograms(
             "etcd_server_range_duration_seconds",
             "The latency distributions of txn.Range",
             &["success"],
@@ -112,149 +112,158 @@ impl Table {
             20,
         );
         Table {
-            calls: Calls::new(&make),
-            requests: Requests::new(&make),
-            heartbeats: Heartbeats::new(&make),
-            disk: Disk::new(&make),
-            watching: Watching::new(&make),
-            network: Network::new(&make),
+            calls: Calls::new(&registry),
+            requests: Requests::new(&registry),
+            heartbeats: Heartbeats::new(&registry),
+            disk: Disk::new(&registry),
+            watches: Watches::new(&registry),
+            network: Network::new(&registry),
             client_requests_unary: client_requests.with_label_values(&["unary", "unknown"]),
             client_requests_stream: client_requests.with_label_values(&["stream", "unknown"]),
             client_requests,
             api_versions: RwLock::default(),
-            cluster_version: make.gauges(
+            cluster_version: registry.gauges(
                 "etcd_cluster_version",
                 "Which version is running. 1 for 'cluster_version' label with current cluster version",
                 &["cluster_version"],
             ),
-            server_version: make.gauges(
+            server_version: registry.gauges(
                 "etcd_server_version",
                 "Which version is running. 1 for 'server_version' label with current version.",
                 &["server_version"],
             ),
-            server_id: make.gauges(
+            server_id: registry.gauges(
                 "etcd_server_id",
                 "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
                 &["server_id"],
             ),
-            features: make.gauges(
+            features: registry.gauges(
                 "etcd_server_feature_enabled",
                 "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
                 &["name", "stage"],
             ),
-            has_leader: make
+            has_leader: registry
                 .gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not."),
-            is_leader: make
+            is_leader: registry
                 .gauge("etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise."),
-            is_learner: make
+            is_learner: registry
                 .gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise."),
-            leader_changes: make.counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen."),
-            promoted: make.counter(
+            leader_changes: registry
+                .counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen."),
+            promoted: registry.counter(
                 "etcd_server_learner_promote_successes",
                 "The total number of successful learner promotions while this member is leader.",
             ),
-            not_promoted: make.counters(
+            not_promoted: registry.counters(
                 "etcd_server_learner_promote_failures",
                 "The total number of failed learner promotions (likely learner not ready) while this member is leader.",
                 &["Reason"],
             ),
-            snapshot_applying: make.gauge(
+            snapshot_applying: registry.gauge(
                 "etcd_server_snapshot_apply_in_progress_total",
                 "1 if the server is applying the incoming snapshot. 0 if none.",
             ),
-            proposals_applied: make
+            proposals_applied: registry
                 .gauge("etcd_server_proposals_applied_total", "The total number of consensus proposals applied."),
-            proposals_committed: make
+            proposals_committed: registry
                 .gauge("etcd_server_proposals_committed_total", "The total number of consensus proposals committed."),
-            reads_failed: make
+            reads_failed: registry
                 .counter("etcd_server_read_indexes_failed_total", "The total number of failed read indexes seen."),
-            reads_slow: make.counter(
+            reads_slow: registry.counter(
                 "etcd_server_slow_read_indexes_total",
                 "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
             ),
-            quota: make.gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes."),
-            health_good: make.counter("etcd_server_health_success", "The total number of successful health checks"),
-            health_bad: make.counter("etcd_server_health_failures", "The total number of failed health checks"),
-            check: make.gauges("etcd_server_healthcheck", "The result of each kind of healthcheck.", &["type", "name"]),
-            checks: make.counters(
+            quota: registry.gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes."),
+            health_success: registry
+                .counter("etcd_server_health_success", "The total number of successful health checks"),
+            health_failures: registry
+                .counter("etcd_server_health_failures", "The total number of failed health checks"),
+            check: registry.gauges(
+                "etcd_server_healthcheck",
+                "The result of each kind of healthcheck.",
+                &["type", "name"],
+            ),
+            checks: registry.counters(
                 "etcd_server_healthchecks_total",
                 "The total number of each kind of healthcheck.",
                 &["type", "name", "status"],
             ),
-            alarms: make.gauges(
+            alarms: registry.gauges(
                 "etcd_debugging_server_alarms",
                 "Alarms for every member in cluster. 1 for 'server_id' label with current ID. 2 for 'alarm_type' label \
                  with type of this alarm",
                 &["server_id", "alarm_type"],
             ),
-            range_good: range_seconds.with(&["true"]),
-            range_bad: range_seconds.with(&["false"]),
-            size: make.gauge(
+            range_success: range_seconds.with(&["true"]),
+            range_failure: range_seconds.with(&["false"]),
+            size: registry.gauge(
                 "etcd_mvcc_db_total_size_in_bytes",
                 "Total size of the underlying database physically allocated in bytes.",
             ),
-            size_in_use: make.gauge(
+            size_in_use: registry.gauge(
                 "etcd_mvcc_db_total_size_in_use_in_bytes",
                 "Total size of the underlying database logically in use in bytes.",
             ),
-            open_reads: make
+            open_reads: registry
                 .gauge("etcd_mvcc_db_open_read_transactions", "The number of currently open read transactions"),
-            hash: make.seconds(
+            hash: registry.seconds(
                 "etcd_mvcc_hash_duration_seconds",
                 "The latency distribution of storage hash operation.",
                 0.01,
                 15,
             ),
-            hash_revision: make.seconds(
+            hash_revision: registry.seconds(
                 "etcd_mvcc_hash_rev_duration_seconds",
                 "The latency distribution of storage hash by revision operation.",
                 0.01,
                 15,
             ),
-            puts: make.counter("etcd_mvcc_put_total", "Total number of puts seen by this member."),
-            put_bytes: make.gauge(
+            puts: registry.counter("etcd_mvcc_put_total", "Total number of puts seen by this member."),
+            put_bytes: registry.gauge(
                 "etcd_debugging_mvcc_total_put_size_in_bytes",
                 "The total size of put kv pairs seen by this member.",
             ),
-            deletes: make.counter("etcd_mvcc_delete_total", "Total number of deletes seen by this member."),
-            txns: make.counter("etcd_mvcc_txn_total", "Total number of txns seen by this member."),
-            ranges: make.counter("etcd_mvcc_range_total", "Total number of ranges seen by this member."),
-            txns_applied: unshown("txns_applied"),
-            txns_read: unshown("txns_read"),
-            ranges_applied: unshown("ranges_applied"),
-            ranges_read: unshown("ranges_read"),
-            keys: make.gauge("etcd_debugging_mvcc_keys_total", "Total number of keys."),
-            current_revision: make.gauge("etcd_debugging_mvcc_current_revision", "The current revision of store."),
-            compact_revision: make
+            deletes: registry.counter("etcd_mvcc_delete_total", "Total number of deletes seen by this member."),
+            txns: registry.counter("etcd_mvcc_txn_total", "Total number of txns seen by this member."),
+            ranges: registry.counter("etcd_mvcc_range_total", "Total number of ranges seen by this member."),
+            txns_applied: unexported("txns_applied"),
+            txns_read: unexported("txns_read"),
+            ranges_applied: unexported("ranges_applied"),
+            ranges_read: unexported("ranges_read"),
+            keys: registry.gauge("etcd_debugging_mvcc_keys_total", "Total number of keys."),
+            current_revision: registry.gauge("etcd_debugging_mvcc_current_revision", "The current revision of store."),
+            compact_revision: registry
                 .gauge("etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store."),
-            leases_granted: make.counter("etcd_debugging_lease_granted_total", "The total number of granted leases."),
-            leases_revoked: make.counter("etcd_debugging_lease_revoked_total", "The total number of revoked leases."),
-            leases_expired: make
+            leases_granted: registry
+                .counter("etcd_debugging_lease_granted_total", "The total number of granted leases."),
+            leases_revoked: registry
+                .counter("etcd_debugging_lease_revoked_total", "The total number of revoked leases."),
+            leases_expired: registry
                 .counter("etcd_debugging_server_lease_expired_total", "The total number of expired leases."),
-            leases_renewed: make
+            leases_renewed: registry
                 .counter("etcd_debugging_lease_renewed_total", "The number of renewed leases seen by the leader."),
-            lease_ttls: make.histogram(
+            lease_ttls: registry.histogram(
                 "etcd_debugging_lease_ttl_total",
                 "Bucketed histogram of lease TTLs.",
                 Unit::Plain,
                 1.0,
                 24,
             ),
-            pages,
-            taking: Mutex::default(),
-            pages_under_way: make
+            scrapes,
+            scrape_lock: Mutex::default(),
+            scrapes_in_flight: registry
                 .gauge("promhttp_metric_handler_requests_in_flight", "Current number of scrapes being served."),
-            make,
+            registry,
         }
     }
 
-    /// Whether this version has a label of its own: the first few that come do.
-    pub(super) fn api_version_is_told_apart(&self, version: &str) -> bool {
-        let unharmed = "nobody panics while holding the versions";
-        if self.api_versions.read().expect(unharmed).contains(version) {
+    /// Whether this version gets its own label. Only the first [`API_VERSIONS_MAX`] versions do.
+    pub(super) fn has_api_version_label(&self, version: &str) -> bool {
+        let not_poisoned = "the lock is not poisoned";
+        if self.api_versions.read().expect(not_poisoned).contains(version) {
             return true;
         }
-        let mut versions = self.api_versions.write().expect(unharmed);
+        let mut versions = self.api_versions.write().expect(not_poisoned);
         versions.len() < API_VERSIONS_MAX && (versions.insert(version.to_owned()) || versions.contains(version))
     }
 }

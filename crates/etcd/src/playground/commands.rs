@@ -1,8 +1,8 @@
-//! What each member of a playground is started with, also written down for who wants to see it.
+//! The command lines of the playground's members. They are also written to a file for reference.
 
-use super::home::Home;
 use super::keys::Keys;
-use super::{ENDS_WITH, Member};
+use super::workspace::Workspace;
+use super::{Member, PARENT_PID_VARIABLE};
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use tokio::process::Command;
 /// The commands of all members.
 pub(super) struct Commands {
     program: PathBuf,
-    /// As `--initial-cluster` has it.
+    /// The value of `--initial-cluster`.
     cluster: String,
     file: PathBuf,
     /// None: connections are not encrypted.
@@ -20,10 +20,10 @@ pub(super) struct Commands {
 }
 
 impl Commands {
-    /// Makes them, and writes them into the directory.
-    pub fn of(members: &[Member], home: &Home, keys: Option<Keys>) -> Result<Commands, String> {
+    /// Builds the commands and writes them to the playground's directory.
+    pub fn of(members: &[Member], workspace: &Workspace, keys: Option<Keys>) -> Result<Commands, String> {
         let program = std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
-        let mut commands = Commands { program, cluster: String::new(), file: home.commands(), keys };
+        let mut commands = Commands { program, cluster: String::new(), file: workspace.commands(), keys };
         let pair = |member: &Member| format!("{}={}", member.name, commands.url(member.peer_port));
         commands.cluster = members.iter().map(pair).collect::<Vec<_>>().join(",");
         let lines: String = members.iter().map(|member| commands.line(member) + "\n").collect();
@@ -33,12 +33,12 @@ impl Commands {
         Ok(commands)
     }
 
-    /// Where they are written.
+    /// The file that lists the commands.
     pub fn file(&self) -> &Path {
         &self.file
     }
 
-    /// Starts a member's process. Its log goes on where it ended.
+    /// Starts a member's process, which appends to its existing log.
     pub fn start(&self, member: &mut Member) -> Result<(), String> {
         let unwritable = |error| format!("cannot write {}: {error}", member.log.display());
         let log = File::options().create(true).append(true).open(&member.log).map_err(unwritable)?;
@@ -49,8 +49,8 @@ impl Commands {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
             command.env_remove(name);
         }
-        command.env(ENDS_WITH, std::process::id().to_string());
-        // Ctrl-C reaches the playground, which then stops the members in order.
+        command.env(PARENT_PID_VARIABLE, std::process::id().to_string());
+        // Ctrl-C reaches only the playground, which then shuts the members down gracefully.
         command.process_group(0).kill_on_drop(true);
         let child = command.spawn().map_err(|error| format!("cannot start {}: {error}", self.program.display()))?;
         (member.log_start, member.child) = (log_start, Some(child));
@@ -82,13 +82,13 @@ impl Commands {
                 }
                 arguments.push(format!("--{side}client-cert-auth").into());
             }
-            // The certificate of a client must not open the port of the members.
+            // A client certificate must not grant access to the peer port.
             arguments.extend(["--peer-cert-allowed-cn".into(), "member".into()]);
         }
         arguments
     }
 
-    /// Where a port of this playground is.
+    /// The URL of a local port.
     pub fn url(&self, port: u16) -> String {
         let scheme = if self.keys.is_some() { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{port}")
@@ -99,7 +99,7 @@ impl Commands {
         self.keys.as_ref()
     }
 
-    /// As a shell reads it.
+    /// A member's command line, quoted for a shell.
     fn line(&self, member: &Member) -> String {
         let arguments = self.arguments(member);
         let words = std::iter::once(self.program.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));

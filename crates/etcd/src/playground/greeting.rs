@@ -1,10 +1,11 @@
-//! What the playground prints once its cluster works: where everything is, and commands to try, which run as they are printed.
+//! The text that is printed when the cluster is ready: endpoints, files, and example commands that can be pasted into a
+//! shell.
 
 use super::Member;
 use super::commands::{Commands, quoted};
 use std::path::Path;
 
-/// The client port that `etcdctl` asks when no endpoint is given.
+/// The default client port of `etcdctl`.
 const DEFAULT_PORT: u16 = 2379;
 
 /// The whole greeting. `etcdctl` is the path of that program.
@@ -58,9 +59,9 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
     )
 }
 
-/// "m1 4711", "m2 has ended".
+/// The member's name and pid, such as "m1 4711".
 fn process_of(member: &Member) -> String {
-    match member.process() {
+    match member.pid() {
         0 => format!("{} has ended", member.name),
         process => format!("{} {process}", member.name),
     }

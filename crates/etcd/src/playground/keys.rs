@@ -1,4 +1,4 @@
-//! The certificates of a secured playground: one for all members, one for clients, both signed by an authority of its own.
+//! The certificates of `--tls`: one for all members and one for clients, both signed by a generated CA.
 
 use crate::dial::Dialer;
 use std::path::{Path, PathBuf};
@@ -13,8 +13,8 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Those in this directory. They are made when one is missing or has expired, all together: the authority's key is
-    /// not kept.
+    /// Loads the certificates in this directory. If one is missing or expired, all are regenerated, because the CA's
+    /// key is not kept.
     pub fn open(directory: &Path) -> Result<Keys, String> {
         let pair = |name: &str| Pair {
             certificate: directory.join(format!("{name}.pem")),
@@ -27,10 +27,10 @@ impl Keys {
         std::fs::create_dir_all(directory)
             .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
         let authority = Authority::new(directory, "playground")?;
-        let here = ["127.0.0.1", "::1", "localhost"].map(str::to_owned);
+        let hosts = ["127.0.0.1", "::1", "localhost"].map(str::to_owned);
         Ok(Keys {
             authority: authority.certificate(),
-            member: authority.sign("member", &here)?,
+            member: authority.sign("member", &hosts)?,
             client: authority.sign("client", &[])?,
         })
     }
@@ -50,7 +50,7 @@ impl Keys {
         Client::new(ClientSettings { pair: Some(pair.clone()), servers: Some(servers), ..ClientSettings::default() })
     }
 
-    /// What connects to the members as a client.
+    /// A dialer that uses the client certificate.
     pub fn dialer(&self) -> Dialer {
         let keys = self.clone();
         Dialer::new(move || keys.client_with(&keys.client))
@@ -62,16 +62,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_kept_while_they_are_whole() {
+    fn keys_are_reused_unless_one_is_missing() {
         let directory = tempfile::tempdir().unwrap();
-        let place = directory.path().join("tls");
-        let keys = Keys::open(&place).unwrap();
+        let path = directory.path().join("tls");
+        let keys = Keys::open(&path).unwrap();
         let read = || std::fs::read(&keys.member.certificate).unwrap();
         let first = read();
-        Keys::open(&place).unwrap();
+        Keys::open(&path).unwrap();
         assert_eq!(read(), first);
         std::fs::remove_file(&keys.client.key).unwrap();
-        Keys::open(&place).unwrap();
+        Keys::open(&path).unwrap();
         assert_ne!(read(), first);
         assert!(keys.client.key.exists());
     }

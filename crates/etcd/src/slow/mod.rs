@@ -13,7 +13,7 @@ use crate::handle::Handle;
 use crate::logging::throttle::{Quota, Throttle};
 use crate::logging::{self, Level, Note, level, timestamp};
 use proto::methods::{METHODS, path};
-use recent::Slow;
+use recent::SlowCall;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -22,93 +22,93 @@ use text::Shape;
 
 pub use causes::synced;
 
-/// How much of a request is kept until its answer, to say what was slow.
-const KEPT_BYTES: usize = 256;
-/// And of an entry, which need not be kept.
+/// The length of the request prefix that is kept for logging until the call ends.
+const HEAD_BYTES: usize = 256;
+/// The length of the entry prefix that is logged. It can be longer, because entries are not copied.
 const ENTRY_BYTES: usize = 1024;
-/// Time between two lines that say the same of one method.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Lines a second about requests that are not slow, which the level debug has. Etcd's logger has the same limit.
+/// The minimum interval between warnings of one kind for one method.
+const WARNING_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of debug lines per second about fast requests. etcd's logger has the same limit.
 const DEBUG_LINES: u32 = 100;
 
 /// Stands for the address of a client on a unix socket, as in etcd.
 const NO_ADDRESS: &str = "@";
 
-static THROTTLE: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(PAUSE)));
+static THROTTLE: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(WARNING_INTERVAL)));
 static DEBUG_QUOTA: Mutex<Quota> = Mutex::new(Quota::new(DEBUG_LINES));
 
 tokio::task_local! {
-    /// Whose calls are served.
+    /// The address of the client that this task serves.
     static CLIENT: Option<SocketAddr>;
 }
 
-/// Serves a client, whose address is named with its slow calls.
+/// Runs `served` with the client address that its slow calls are logged with.
 pub fn serving<F: Future>(client: Option<SocketAddr>, served: F) -> impl Future<Output = F::Output> {
     CLIENT.scope(client, served)
 }
 
-/// A call with one request under way. If it is dropped without an answer, its client was gone or its time was up.
+/// Times a unary call. It is dropped without a response if the client disconnects or the deadline passes.
 pub struct Call<'a> {
     handle: &'a Handle,
     started: Instant,
     /// The beginning of the request.
-    kept: Box<[u8]>,
-    /// Numbers are small here, because each call pays for its size.
+    head: Box<[u8]>,
+    /// The integer types are narrow, because every call carries this struct.
     size_bytes: u32,
-    /// The place of its method in [`METHODS`].
+    /// The method's index in [`METHODS`].
     index: u16,
     is_answered: bool,
 }
 
 impl Call<'_> {
-    /// It begins.
+    /// Starts the timer.
     pub fn begin<'a>(handle: &'a Handle, index: usize, message: &[u8]) -> Call<'a> {
-        let kept = message[..message.len().min(KEPT_BYTES)].into();
+        let head = message[..message.len().min(HEAD_BYTES)].into();
         let size_bytes = u32::try_from(message.len()).unwrap_or(u32::MAX);
         let index = u16::try_from(index).expect("there are few methods");
-        Call { handle, started: Instant::now(), kept, size_bytes, index, is_answered: false }
+        Call { handle, started: Instant::now(), head, size_bytes, index, is_answered: false }
     }
 
-    /// It ends with this answer.
+    /// Ends the call, and logs it if it was slow.
     pub fn end(mut self, answer: &Result<Answer, Status>) {
         self.is_answered = true;
-        self.look(Some(answer));
+        self.check_duration(Some(answer));
     }
 
-    fn look(&self, answer: Option<&Result<Answer, Status>>) {
+    fn check_duration(&self, answer: Option<&Result<Answer, Status>>) {
         let took = self.started.elapsed();
         let settings = self.handle.settings();
-        let least = settings.warning_unary_request_duration.min(settings.warning_apply_duration);
-        if took > least || level::is_debug() {
-            self.tell(took, answer);
+        let threshold = settings.warning_unary_request_duration.min(settings.warning_apply_duration);
+        if took > threshold || level::is_debug() {
+            self.report(took, answer);
         }
     }
 
     #[cold]
-    fn tell(&self, took: Duration, answer: Option<&Result<Answer, Status>>) {
+    fn report(&self, took: Duration, answer: Option<&Result<Answer, Status>>) {
         let settings = self.handle.settings();
         let method = METHODS[usize::from(self.index)].path;
         let size_bytes = self.size_bytes as usize;
         let is_slow = took > settings.warning_unary_request_duration;
         let level = if is_slow { Level::Warn } else { Level::Debug };
         let stats_due = if is_slow || level::is_debug() { due(level, method) } else { None };
-        let read = read_kind(method, &self.kept, size_bytes).filter(|_| took > settings.warning_apply_duration);
+        let read = read_kind(method, &self.head, size_bytes).filter(|_| took > settings.warning_apply_duration);
         let read_due = read.and_then(|prefix| due(Level::Warn, prefix));
         // When all requests are slow, the work below would make them slower.
         if stats_due.is_none() && read_due.is_none() {
             return;
         }
-        let request = Request::new(method, &self.kept, size_bytes, answer);
+        let request = Request::new(method, &self.head, size_bytes, answer);
         if let Some(suppressed) = stats_due {
-            say(stats(method, took, level, &request), suppressed);
+            emit(stats(method, took, level, &request), suppressed);
         }
         if let (Some(prefix), Some(suppressed)) = (read, read_due) {
             let error = answer.and_then(|answer| answer.as_ref().err()).map(Status::message);
             let expected = settings.warning_apply_duration;
-            say(apply_note(took, expected, prefix, &request.content, &request.response, error), suppressed);
+            emit(apply_note(took, expected, prefix, &request.content, &request.response, error), suppressed);
         }
         if is_slow || read.is_some() {
-            let slow = Slow {
+            let slow = SlowCall {
                 ended: SystemTime::now(),
                 took,
                 remote: remote(),
@@ -116,17 +116,17 @@ impl Call<'_> {
                 outcome: outcome(answer, self.is_answered),
                 causes: causes::since(self.handle, self.started),
             };
-            recent::note(method, slow);
+            recent::record(method, slow);
         }
     }
 }
 
-/// What a call was, in etcd's words, so that tools find them.
+/// etcd's `request stats` record, which tools search for.
 fn stats(method: &str, took: Duration, level: Level, request: &Request) -> Note {
     let started = SystemTime::now().checked_sub(took).unwrap_or(SystemTime::UNIX_EPOCH);
     Note::new(level, "request stats")
         .with("start time", timestamp::rfc3339(started, 6))
-        .with("time spent", shown(took))
+        .with("time spent", format_duration(took))
         .with("remote", remote())
         .with("response type", method)
         .with("request count", request.count)
@@ -139,33 +139,33 @@ fn stats(method: &str, took: Duration, level: Level, request: &Request) -> Note 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
         if !self.is_answered {
-            self.look(None);
+            self.check_duration(None);
         }
     }
 }
 
-/// A request and its response in numbers and words. Numbers that do not apply to a method are -1, as in etcd.
+/// A summary of a request and its response. Numbers that do not apply to a method are -1, as in etcd.
 struct Request {
     count: i64,
     size: i64,
     response_count: i64,
     response_size: i64,
     content: String,
-    /// The response in etcd's words.
+    /// The response in etcd's log format.
     response: String,
 }
 
-/// What etcd calls a request that is answered without the log; `None` for others.
-fn read_kind(method: &str, kept: &[u8], size_bytes: usize) -> Option<&'static str> {
+/// etcd's log prefix for a read-only request, or `None` for other requests.
+fn read_kind(method: &str, head: &[u8], size_bytes: usize) -> Option<&'static str> {
     match method {
         path::RANGE => Some("read-only range "),
-        path::TXN if kept.len() == size_bytes && text::only_reads(kept) => Some("read-only txn "),
+        path::TXN if head.len() == size_bytes && text::only_reads(head) => Some("read-only txn "),
         _ => None,
     }
 }
 
 impl Request {
-    fn new(method: &str, kept: &[u8], size_bytes: usize, answer: Option<&Result<Answer, Status>>) -> Request {
+    fn new(method: &str, head: &[u8], size_bytes: usize, answer: Option<&Result<Answer, Status>>) -> Request {
         let shape: Option<&'static Shape> = match method {
             path::RANGE => Some(&text::RANGE),
             path::PUT => Some(&text::PUT),
@@ -178,20 +178,20 @@ impl Request {
             return Request { count: -1, size: -1, response_count: -1, response_size: -1, content, response };
         };
         let answer = answer.and_then(|answer| answer.as_ref().ok());
-        // Of a long answer, which is made while it is sent, only the length is known.
+        // A long response is encoded while it is sent, so only its length is known.
         let response: &[u8] = match answer {
             Some(Answer::Whole(message)) => message,
             _ => &[],
         };
         let response_size = answer.map_or(0, Answer::size_bytes);
-        let is_whole = kept.len() == size_bytes;
+        let is_complete = head.len() == size_bytes;
         let field = |number| text::number(response, number).cast_signed();
         let (count, response_count) = match method {
             path::PUT => (1, 0),
             path::RANGE => (0, field(4)),
             path::DELETE_RANGE => (0, field(2)),
             // The operations of the branch that was taken.
-            _ if is_whole => (whole(text::count(kept, if field(2) == 1 { 2 } else { 3 })), 0),
+            _ if is_complete => (saturating_i64(text::count(head, if field(2) == 1 { 2 } else { 3 })), 0),
             _ => (-1, 0),
         };
         let keys = match method {
@@ -200,24 +200,24 @@ impl Request {
         };
         Request {
             count,
-            size: whole(size_bytes),
+            size: saturating_i64(size_bytes),
             response_count,
-            response_size: whole(response_size),
-            content: text::text(shape, kept),
+            response_size: saturating_i64(response_size),
+            content: text::text(shape, head),
             response: format!("{keys}size:{response_size}"),
         }
     }
 }
 
-/// Entries of the log were applied, which took longer than `expected`. Which of them took the time is not known; the longest
-/// is shown.
+/// Logs a batch of entries that took longer than `expected` to apply. Entries are not timed individually, so the
+/// largest one is logged.
 #[cold]
 pub fn applied(took: Duration, expected: Duration, entries: &[store::Entry]) {
     let Some(longest) = entries.iter().max_by_key(|entry| entry.data.len()) else { return };
     let request = text::text(&text::ENTRY, &longest.data[..longest.data.len().min(ENTRY_BYTES)]);
-    causes::applied(took, &request);
+    causes::record_apply(took, &request);
     if let Some(suppressed) = due(Level::Warn, "apply") {
-        say(apply_note(took, expected, "", &request, "", None).with("requests", entries.len()), suppressed);
+        emit(apply_note(took, expected, "", &request, "", None).with("requests", entries.len()), suppressed);
     }
 }
 
@@ -230,8 +230,8 @@ fn apply_note(
     error: Option<&str>,
 ) -> Note {
     let note = Note::new(Level::Warn, "apply request took too long")
-        .with("took", shown(took))
-        .with("expected-duration", shown(expected))
+        .with("took", format_duration(took))
+        .with("expected-duration", format_duration(expected))
         .with("prefix", prefix)
         .with("request", request)
         .with("response", response);
@@ -241,7 +241,7 @@ fn apply_note(
     }
 }
 
-/// Whether a line of this kind may be logged now, and how many were left out before it.
+/// If a line of this kind may be logged now, returns the number suppressed since the last one.
 fn due(level: Level, kind: &str) -> Option<u64> {
     let now = Instant::now();
     match level {
@@ -250,16 +250,16 @@ fn due(level: Level, kind: &str) -> Option<u64> {
     }
 }
 
-fn say(note: Note, suppressed: u64) {
+fn emit(note: Note, suppressed: u64) {
     logging::emit(&if suppressed > 0 { note.with("suppressed-lines", suppressed) } else { note });
 }
 
 /// A duration as Go writes it.
-fn shown(duration: Duration) -> String {
+fn format_duration(duration: Duration) -> String {
     Value::Duration(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)).to_string()
 }
 
-fn whole(number: usize) -> i64 {
+fn saturating_i64(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
@@ -273,7 +273,7 @@ fn outcome(answer: Option<&Result<Answer, Status>>, is_answered: bool) -> String
         Some(Ok(_)) => Code::Ok.name().to_owned(),
         Some(Err(status)) => format!("{}: {}", status.code().name(), status.message()),
         None => {
-            assert!(!is_answered, "an answer is looked at");
+            assert!(!is_answered, "an answered call has a response");
             "the client has given up".to_owned()
         }
     }
@@ -286,11 +286,11 @@ mod tests {
     use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 
     #[test]
-    fn a_range_is_told_with_its_answer() {
+    fn a_range_is_summarized_with_its_response() {
         let range = RangeRequest { key: "a".into(), ..RangeRequest::default() }.encode_to_vec();
         let answer = RangeResponse { kvs: vec![Default::default(); 2], count: 9, ..RangeResponse::default() };
         let answer = answer.encode_to_vec();
-        let size = whole(answer.len());
+        let size = saturating_i64(answer.len());
         let request = Request::new(path::RANGE, &range, range.len(), Some(&Ok(Answer::Whole(answer.into()))));
         assert_eq!((request.count, request.size), (0, 3));
         assert_eq!((request.response_count, request.response_size), (9, size));
@@ -300,10 +300,10 @@ mod tests {
     }
 
     #[test]
-    fn a_write_is_no_read_and_others_have_no_content() {
+    fn puts_hide_values_and_other_methods_have_no_content() {
         let put = PutRequest { key: "a".into(), value: "secret".into(), ..PutRequest::default() }.encode_to_vec();
         let request = Request::new(path::PUT, &put[..5], put.len(), None);
-        assert_eq!((request.count, request.size), (1, whole(put.len())));
+        assert_eq!((request.count, request.size), (1, saturating_i64(put.len())));
         assert_eq!(request.content, "key:\"a\" value_size:6");
         assert_eq!(read_kind(path::PUT, &put, put.len()), None);
         let request = Request::new(path::AUTHENTICATE, &put, put.len(), None);

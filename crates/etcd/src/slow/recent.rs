@@ -1,44 +1,44 @@
 //! The last slow calls of each method that were logged, for `/debug/requests`.
 
-use super::shown;
+use super::format_duration;
 use crate::logging::timestamp;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// Calls of one method that are remembered.
+/// The number of calls kept per method.
 const CALLS_MAX: usize = 10;
 
-/// A call that took long.
-pub(super) struct Slow {
+/// A slow call.
+pub(super) struct SlowCall {
     pub ended: SystemTime,
     pub took: Duration,
     pub remote: String,
     /// Without values.
     pub request: String,
     pub outcome: String,
-    /// What is known of the reasons.
+    /// Known causes of the delay.
     pub causes: Vec<String>,
 }
 
 #[derive(Default)]
-struct Recent(BTreeMap<&'static str, VecDeque<Slow>>);
+struct Recent(BTreeMap<&'static str, VecDeque<SlowCall>>);
 
 static RECENT: Mutex<Recent> = Mutex::new(Recent(BTreeMap::new()));
 
-/// Remembers a call of this method.
-pub(super) fn note(method: &'static str, slow: Slow) {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).note(method, slow);
+/// Records a slow call of this method.
+pub(super) fn record(method: &'static str, slow: SlowCall) {
+    RECENT.lock().unwrap_or_else(PoisonError::into_inner).record(method, slow);
 }
 
-/// All that are remembered, as plain text; the last one of each method comes first.
+/// The recorded calls as plain text, newest first for each method.
 pub fn page() -> String {
     RECENT.lock().unwrap_or_else(PoisonError::into_inner).page()
 }
 
 impl Recent {
-    fn note(&mut self, method: &'static str, slow: Slow) {
+    fn record(&mut self, method: &'static str, slow: SlowCall) {
         let calls = self.0.entry(method).or_default();
         calls.truncate(CALLS_MAX - 1);
         calls.push_front(slow);
@@ -53,7 +53,13 @@ impl Recent {
             let _ = writeln!(page, "{method}:");
             for slow in calls {
                 let ended = timestamp::rfc3339(slow.ended, 3);
-                let _ = writeln!(page, "  {ended} took {} from {}: {}", shown(slow.took), slow.remote, slow.outcome);
+                let _ = writeln!(
+                    page,
+                    "  {ended} took {} from {}: {}",
+                    format_duration(slow.took),
+                    slow.remote,
+                    slow.outcome
+                );
                 if !slow.request.is_empty() {
                     let _ = writeln!(page, "    request: {}", slow.request);
                 }
@@ -75,7 +81,7 @@ mod tests {
     fn the_last_calls_of_each_method_are_shown() {
         let mut recent = Recent::default();
         assert_eq!(recent.page(), "No request has been slow.\n");
-        let slow = |seconds, request: &str, causes: &[&str]| Slow {
+        let slow = |seconds, request: &str, causes: &[&str]| SlowCall {
             ended: SystemTime::UNIX_EPOCH + Duration::from_secs(seconds),
             took: Duration::from_millis(1500),
             remote: "127.0.0.1:9".to_owned(),
@@ -84,9 +90,9 @@ mod tests {
             causes: causes.iter().map(|&cause| cause.to_owned()).collect(),
         };
         for second in 0..15 {
-            recent.note("/b", slow(second, "", &[]));
+            recent.record("/b", slow(second, "", &[]));
         }
-        recent.note("/a", slow(1, "key:\"k\"", &["the disk is full"]));
+        recent.record("/a", slow(1, "key:\"k\"", &["the disk is full"]));
         let page = recent.page();
         assert!(page.starts_with(
             "/a:\n  1970-01-01T00:00:01.000Z took 1.5s from 127.0.0.1:9: OK\n    \

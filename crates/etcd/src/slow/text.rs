@@ -1,26 +1,26 @@
-//! Requests in words, for the log and for operators: as etcd prints them, with keys and with the sizes of values.
+//! Formats requests as etcd logs them, with keys and the sizes of values.
 //!
-//! Only what is listed here is ever shown, so no value, token or password is. Messages are read as they were sent, because
-//! of a long one only the beginning is kept.
+//! Only the fields listed here are printed, so values, tokens and passwords never are. Messages are read in their wire
+//! format, because only a prefix of a long one is kept.
 
 use prost::bytes::Buf;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-/// Transactions in each other that are shown.
+/// The maximum depth of nested transactions that is printed.
 const DEPTH_MAX: usize = 4;
 
-/// What a field is shown as.
+/// How a field is formatted.
 enum Kind {
     Text,
     Number,
-    /// As ids of leases are written.
+    /// Hexadecimal, like lease ids.
     Hex,
-    Flag,
-    /// Names of numbers from 0 on.
-    One(&'static [&'static str]),
+    Bool,
+    /// The names of an enum's values, starting at 0.
+    Enum(&'static [&'static str]),
     /// Only the length.
     Size,
-    Inside(&'static Shape),
+    Nested(&'static Shape),
 }
 
 /// The fields of a message that are shown, in this order: number, name, kind.
@@ -32,11 +32,11 @@ pub static RANGE: Shape = Shape(&[
     (2, "range_end", Kind::Text),
     (3, "limit", Kind::Number),
     (4, "revision", Kind::Number),
-    (5, "sort_order", Kind::One(&["NONE", "ASCEND", "DESCEND"])),
-    (6, "sort_target", Kind::One(&["KEY", "VERSION", "CREATE", "MOD", "VALUE"])),
-    (7, "serializable", Kind::Flag),
-    (8, "keys_only", Kind::Flag),
-    (9, "count_only", Kind::Flag),
+    (5, "sort_order", Kind::Enum(&["NONE", "ASCEND", "DESCEND"])),
+    (6, "sort_target", Kind::Enum(&["KEY", "VERSION", "CREATE", "MOD", "VALUE"])),
+    (7, "serializable", Kind::Bool),
+    (8, "keys_only", Kind::Bool),
+    (9, "count_only", Kind::Bool),
     (10, "min_mod_revision", Kind::Number),
     (11, "max_mod_revision", Kind::Number),
     (12, "min_create_revision", Kind::Number),
@@ -48,25 +48,25 @@ pub static PUT: Shape = Shape(&[
     (1, "key", Kind::Text),
     (2, "value_size", Kind::Size),
     (3, "lease", Kind::Number),
-    (4, "prev_kv", Kind::Flag),
-    (5, "ignore_value", Kind::Flag),
-    (6, "ignore_lease", Kind::Flag),
+    (4, "prev_kv", Kind::Bool),
+    (5, "ignore_value", Kind::Bool),
+    (6, "ignore_lease", Kind::Bool),
 ]);
 
 /// `DeleteRangeRequest`
 pub static DELETE_RANGE: Shape =
-    Shape(&[(1, "key", Kind::Text), (2, "range_end", Kind::Text), (3, "prev_kv", Kind::Flag)]);
+    Shape(&[(1, "key", Kind::Text), (2, "range_end", Kind::Text), (3, "prev_kv", Kind::Bool)]);
 
 /// `TxnRequest`
 pub static TXN: Shape = Shape(&[
-    (1, "compare", Kind::Inside(&COMPARE)),
-    (2, "success", Kind::Inside(&OPERATION)),
-    (3, "failure", Kind::Inside(&OPERATION)),
+    (1, "compare", Kind::Nested(&COMPARE)),
+    (2, "success", Kind::Nested(&OPERATION)),
+    (3, "failure", Kind::Nested(&OPERATION)),
 ]);
 
 static COMPARE: Shape = Shape(&[
-    (1, "result", Kind::One(&["EQUAL", "GREATER", "LESS", "NOT_EQUAL"])),
-    (2, "target", Kind::One(&["VERSION", "CREATE", "MOD", "VALUE", "LEASE"])),
+    (1, "result", Kind::Enum(&["EQUAL", "GREATER", "LESS", "NOT_EQUAL"])),
+    (2, "target", Kind::Enum(&["VERSION", "CREATE", "MOD", "VALUE", "LEASE"])),
     (3, "key", Kind::Text),
     (4, "version", Kind::Number),
     (5, "create_revision", Kind::Number),
@@ -77,50 +77,50 @@ static COMPARE: Shape = Shape(&[
 ]);
 
 static OPERATION: Shape = Shape(&[
-    (1, "request_range", Kind::Inside(&RANGE)),
-    (2, "request_put", Kind::Inside(&PUT)),
-    (3, "request_delete_range", Kind::Inside(&DELETE_RANGE)),
-    (4, "request_txn", Kind::Inside(&TXN)),
+    (1, "request_range", Kind::Nested(&RANGE)),
+    (2, "request_put", Kind::Nested(&PUT)),
+    (3, "request_delete_range", Kind::Nested(&DELETE_RANGE)),
+    (4, "request_txn", Kind::Nested(&TXN)),
 ]);
 
-/// `InternalRaftRequest`: what an entry of the log asks for.
+/// `InternalRaftRequest`: the content of a log entry.
 pub static ENTRY: Shape = Shape(&[
-    (100, "header", Kind::Inside(&Shape(&[(1, "ID", Kind::Number)]))),
-    (3, "range", Kind::Inside(&RANGE)),
-    (4, "put", Kind::Inside(&PUT)),
-    (5, "delete_range", Kind::Inside(&DELETE_RANGE)),
-    (6, "txn", Kind::Inside(&TXN)),
-    (7, "compaction", Kind::Inside(&Shape(&[(1, "revision", Kind::Number), (2, "physical", Kind::Flag)]))),
-    (8, "lease_grant", Kind::Inside(&Shape(&[(1, "ttl", Kind::Number), (2, "id", Kind::Hex)]))),
-    (9, "lease_revoke", Kind::Inside(&Shape(&[(1, "id", Kind::Hex)]))),
-    (10, "alarm", Kind::Inside(&Shape(&[(1, "action", Kind::Number), (2, "memberID", Kind::Number)]))),
-    (11, "lease_checkpoint", Kind::Inside(&NOTHING)),
-    (1000, "auth_enable", Kind::Inside(&NOTHING)),
-    (1011, "auth_disable", Kind::Inside(&NOTHING)),
-    (1012, "authenticate", Kind::Inside(&NAME)),
-    (1100, "auth_user_add", Kind::Inside(&NAME)),
-    (1101, "auth_user_delete", Kind::Inside(&NAME)),
-    (1103, "auth_user_change_password", Kind::Inside(&NAME)),
-    (1104, "auth_user_grant_role", Kind::Inside(&NOTHING)),
-    (1105, "auth_user_revoke_role", Kind::Inside(&NOTHING)),
-    (1200, "auth_role_add", Kind::Inside(&NAME)),
-    (1201, "auth_role_delete", Kind::Inside(&NOTHING)),
-    (1203, "auth_role_grant_permission", Kind::Inside(&NAME)),
-    (1204, "auth_role_revoke_permission", Kind::Inside(&NOTHING)),
-    (1300, "cluster_version_set", Kind::Inside(&NOTHING)),
-    (1301, "cluster_member_attr_set", Kind::Inside(&NOTHING)),
-    (1302, "downgrade_info_set", Kind::Inside(&NOTHING)),
+    (100, "header", Kind::Nested(&Shape(&[(1, "ID", Kind::Number)]))),
+    (3, "range", Kind::Nested(&RANGE)),
+    (4, "put", Kind::Nested(&PUT)),
+    (5, "delete_range", Kind::Nested(&DELETE_RANGE)),
+    (6, "txn", Kind::Nested(&TXN)),
+    (7, "compaction", Kind::Nested(&Shape(&[(1, "revision", Kind::Number), (2, "physical", Kind::Bool)]))),
+    (8, "lease_grant", Kind::Nested(&Shape(&[(1, "ttl", Kind::Number), (2, "id", Kind::Hex)]))),
+    (9, "lease_revoke", Kind::Nested(&Shape(&[(1, "id", Kind::Hex)]))),
+    (10, "alarm", Kind::Nested(&Shape(&[(1, "action", Kind::Number), (2, "memberID", Kind::Number)]))),
+    (11, "lease_checkpoint", Kind::Nested(&NOTHING)),
+    (1000, "auth_enable", Kind::Nested(&NOTHING)),
+    (1011, "auth_disable", Kind::Nested(&NOTHING)),
+    (1012, "authenticate", Kind::Nested(&NAME)),
+    (1100, "auth_user_add", Kind::Nested(&NAME)),
+    (1101, "auth_user_delete", Kind::Nested(&NAME)),
+    (1103, "auth_user_change_password", Kind::Nested(&NAME)),
+    (1104, "auth_user_grant_role", Kind::Nested(&NOTHING)),
+    (1105, "auth_user_revoke_role", Kind::Nested(&NOTHING)),
+    (1200, "auth_role_add", Kind::Nested(&NAME)),
+    (1201, "auth_role_delete", Kind::Nested(&NOTHING)),
+    (1203, "auth_role_grant_permission", Kind::Nested(&NAME)),
+    (1204, "auth_role_revoke_permission", Kind::Nested(&NOTHING)),
+    (1300, "cluster_version_set", Kind::Nested(&NOTHING)),
+    (1301, "cluster_member_attr_set", Kind::Nested(&NOTHING)),
+    (1302, "downgrade_info_set", Kind::Nested(&NOTHING)),
 ]);
 
 static NAME: Shape = Shape(&[(1, "name", Kind::Text)]);
 static NOTHING: Shape = Shape(&[]);
 
-/// One field as it stands in a message, of which the end may be missing.
+/// One encoded field, possibly truncated.
 struct Field<'a> {
     number: u32,
-    /// Of a number itself, else the length.
+    /// The value of a varint, or the length of a length-delimited field.
     value: u64,
-    /// What is there of a field with a length.
+    /// The available bytes of a length-delimited field.
     bytes: &'a [u8],
 }
 
@@ -144,41 +144,41 @@ fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
     })
 }
 
-/// A message in words. Its end may be missing.
+/// Formats a message, which may be truncated.
 pub fn text(shape: &'static Shape, message: &[u8]) -> String {
-    inside(shape, message, 0)
+    format_nested(shape, message, 0)
 }
 
-fn inside(shape: &'static Shape, message: &[u8], depth: usize) -> String {
+fn format_nested(shape: &'static Shape, message: &[u8], depth: usize) -> String {
     if depth > 2 * DEPTH_MAX {
         return "...".to_owned();
     }
-    let shown = |(number, name, kind): &'static (u32, &'static str, Kind)| {
+    let format_field = |(number, name, kind): &'static (u32, &'static str, Kind)| {
         let mut values = fields(message).filter(|field| field.number == *number).map(|field| match kind {
             Kind::Text if field.value > field.bytes.len() as u64 => format!("\"{}...\"", field.bytes.escape_ascii()),
             Kind::Text => format!("\"{}\"", field.bytes.escape_ascii()),
             Kind::Number => field.value.cast_signed().to_string(),
             Kind::Hex => format!("{:016x}", field.value),
-            Kind::Flag => (field.value != 0).to_string(),
-            Kind::One(names) => {
-                let name = usize::try_from(field.value).ok().and_then(|place| names.get(place));
+            Kind::Bool => (field.value != 0).to_string(),
+            Kind::Enum(names) => {
+                let name = usize::try_from(field.value).ok().and_then(|index| names.get(index));
                 name.map_or_else(|| field.value.to_string(), |name| (*name).to_owned())
             }
             Kind::Size => field.value.to_string(),
-            Kind::Inside(shape) => inside(shape, field.bytes, depth + 1),
+            Kind::Nested(shape) => format_nested(shape, field.bytes, depth + 1),
         });
         let first = values.next()?;
         Some(match kind {
-            Kind::Inside(_) => {
+            Kind::Nested(_) => {
                 format!("{name}:<{}>", std::iter::once(first).chain(values).collect::<Vec<_>>().join(" "))
             }
             _ => format!("{name}:{first}"),
         })
     };
-    shape.0.iter().filter_map(shown).collect::<Vec<_>>().join(" ")
+    shape.0.iter().filter_map(format_field).collect::<Vec<_>>().join(" ")
 }
 
-/// How often a message has a field.
+/// Counts the occurrences of a field.
 pub fn count(message: &[u8], number: u32) -> usize {
     fields(message).filter(|field| field.number == number).count()
 }
@@ -188,7 +188,7 @@ pub fn number(message: &[u8], number: u32) -> u64 {
     fields(message).filter(|field| field.number == number).last().map_or(0, |field| field.value)
 }
 
-/// Whether a transaction has only ranges, as far as it is there.
+/// Whether the available part of a transaction contains only ranges.
 pub fn only_reads(txn: &[u8]) -> bool {
     let operations = fields(txn).filter(|field| matches!(field.number, 2 | 3));
     operations.flat_map(|operation| fields(operation.bytes)).all(|operation| operation.number == 1)
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_may_end_anywhere() {
+    fn truncated_messages_are_formatted() {
         let message = txn().encode_to_vec();
         for end in 0..message.len() {
             let text = text(&TXN, &message[..end]);
@@ -271,7 +271,7 @@ mod tests {
         }
         let put = PutRequest { key: "long".into(), ..PutRequest::default() }.encode_to_vec();
         assert_eq!(text(&PUT, &put[..4]), r#"key:"lo...""#);
-        // What is no message at all is no reason to fail.
+        // Malformed input must not cause a panic.
         for odd in [&[0xff][..], &[0x0a], &[0x0a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01], &[0x0b]] {
             assert!(!text(&TXN, odd).contains("secret"));
         }

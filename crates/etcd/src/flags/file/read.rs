@@ -1,16 +1,16 @@
-//! From a path to text: the file as people save it, with a byte-order mark, in UTF-16 or with Windows' line ends.
+//! Reads and decodes the configuration file. Accepts a byte-order mark, UTF-16 and Windows line endings.
 
 use std::io::{Error, ErrorKind, Read};
 
-/// More is no configuration but another file.
+/// A larger file is assumed not to be a configuration file.
 const BYTES_MAX: u64 = 1 << 20;
-/// The kernel's tables, in which the address of the machine is looked up, have a line for each route.
+/// The limit for the routing tables in `/proc`, which have one line per route.
 const TABLE_BYTES_MAX: u64 = 256 << 20;
 
 /// The content of a configuration file.
 ///
 /// # Errors
-/// The reason why it cannot be read, with what to do, and without the path.
+/// The reason and a suggested fix, without the path.
 pub fn read(path: &str) -> Result<Vec<u8>, String> {
     let bytes_max = if path.starts_with("/proc/") { TABLE_BYTES_MAX } else { BYTES_MAX };
     let mut content = Vec::new();
@@ -20,11 +20,11 @@ pub fn read(path: &str) -> Result<Vec<u8>, String> {
             Err(format!("it is larger than {bytes_max} bytes, so it is no configuration file; check the path"))
         }
         Ok(_) => Ok(content),
-        Err(error) => Err(explained(&error)),
+        Err(error) => Err(explain(&error)),
     }
 }
 
-fn explained(error: &Error) -> String {
+fn explain(error: &Error) -> String {
     match error.kind() {
         ErrorKind::NotFound => "there is no such file; check the path, and that its volume is mounted".to_owned(),
         ErrorKind::IsADirectory => "it is a directory; give the path of the file in it".to_owned(),
@@ -43,7 +43,7 @@ pub(super) fn decode(content: &[u8]) -> Result<String, (usize, String)> {
     let text = match content {
         [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xFE, 0xFF, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // No character of YAML is 0, so these are halves of letters.
+        // YAML contains no NUL characters, so a zero byte indicates UTF-16.
         [_, 0, ..] => utf16(content, u16::from_le_bytes),
         [0, _, ..] => utf16(content, u16::from_be_bytes),
         _ => match std::str::from_utf8(content) {
@@ -79,27 +79,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_cannot_be_read_says_what_to_do() {
+    fn read_errors_suggest_a_fix() {
         let directory = env!("CARGO_MANIFEST_DIR");
         assert!(read(&format!("{directory}/Cargo.toml")).unwrap().starts_with(b"[package]"));
-        for (path, words) in [
+        for (path, expected) in [
             (format!("{directory}/none.yml"), "there is no such file; check the path"),
             (directory.to_owned(), "it is a directory; give the path of the file in it"),
             (format!("{directory}/Cargo.toml/etcd.yml"), "Not a directory"),
             ("/dev/zero".to_owned(), "it is larger than 1048576 bytes"),
         ] {
             let reason = read(&path).unwrap_err();
-            assert!(reason.starts_with(words), "{path}: {reason}");
+            assert!(reason.starts_with(expected), "{path}: {reason}");
         }
-        let denied = explained(&ErrorKind::PermissionDenied.into());
+        let denied = explain(&ErrorKind::PermissionDenied.into());
         assert!(denied.contains("the user that runs etcd must be able to read it"), "{denied}");
     }
 
     #[test]
     fn text_in_another_encoding_is_refused_with_its_line() {
         assert_eq!(decode(b"a: 1\n# \xFCber\n").unwrap_err().0, 2);
-        assert_eq!(decode(b"\xFF\xFEa\0\n\0\x00\xD8").unwrap_err().0, 2, "half a letter");
-        assert_eq!(decode(b"\xFF\xFEa\0\n").unwrap_err().0, 1, "half a number");
+        assert_eq!(decode(b"\xFF\xFEa\0\n\0\x00\xD8").unwrap_err().0, 2, "unpaired surrogate");
+        assert_eq!(decode(b"\xFF\xFEa\0\n").unwrap_err().0, 1, "incomplete code unit");
         assert_eq!(decode(b""), Ok(String::new()));
     }
 }

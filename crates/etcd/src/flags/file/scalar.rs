@@ -1,11 +1,11 @@
-//! What a word means where no text is expected: YAML 1.1, as etcd reads it.
+//! Parses nulls, booleans and integers by the rules of YAML 1.1, as etcd does.
 
-/// Whether it stands for no value.
+/// Whether the scalar is null.
 pub(super) fn is_null(text: &str) -> bool {
     matches!(text, "" | "~" | "null" | "Null" | "NULL")
 }
 
-/// Booleans have more names than with flags.
+/// Parses a boolean. YAML has more spellings than the command line.
 pub(super) fn boolean(text: &str) -> Option<bool> {
     match text {
         "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => Some(true),
@@ -14,7 +14,7 @@ pub(super) fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// A whole number: in another base (0x10, 010), with `_` between digits, or written as 1e6.
+/// Parses an integer. Accepts other bases (0x10, 010), `_` between digits, and exponents (1e6).
 pub(super) fn integer(text: &str) -> Option<i128> {
     let plain = text.replace('_', "");
     let (sign, digits) = match plain.as_bytes().first()? {
@@ -38,11 +38,11 @@ pub(super) fn integer(text: &str) -> Option<i128> {
         let number = float(&plain).filter(|number| number.fract() == 0.0 && number.abs() < 1e18)?;
         return Some(number as i128);
     }
-    // Longer numbers are none of a flag.
+    // No flag accepts more than 64 bits.
     u64::from_str_radix(digits, radix).ok().map(|number| sign * i128::from(number))
 }
 
-/// Only digits, a point and an exponent: Rust also takes words such as `inf`.
+/// Accepts only digits, signs, a point and an exponent. Rust's parser also accepts `inf` and `nan`.
 fn float(text: &str) -> Option<f64> {
     let is_number = text.chars().all(|letter| matches!(letter, '0'..='9' | '.' | '+' | '-' | 'e' | 'E'));
     text.parse().ok().filter(|_| is_number)

@@ -15,7 +15,7 @@ fn read(content: impl AsRef<[u8]>) -> Result<(Config, Vec<Note>), String> {
     let arguments = ["--config-file", "etcd.yml"].map(str::to_owned);
     match parse_with(&arguments, &[], &|_| Ok(content.as_ref().to_vec())) {
         Ok(Action::Run(config, notes)) => Ok((*config, notes)),
-        Ok(other) => panic!("it should run, but: {other:?}"),
+        Ok(other) => panic!("expected Action::Run, got {other:?}"),
         Err(exit) => {
             assert_eq!(exit.code, 1);
             Err(exit.message)
@@ -27,14 +27,14 @@ fn config(text: &str) -> Config {
     read(text).unwrap_or_else(|reason| panic!("{text}: {reason}")).0
 }
 
-/// What the log says besides the two records of each start from a file, as `message key advice`.
-fn remarks(text: &str) -> Vec<String> {
+/// The log records after the two that every start from a file has, as `message: fields`.
+fn warnings(text: &str) -> Vec<String> {
     let (_, notes) = read(format!("name: m1\ndata-dir: d\n{text}")).unwrap_or_else(|reason| panic!("{text}: {reason}"));
-    let said = notes[2..].iter().map(|note| {
+    let messages = notes[2..].iter().map(|note| {
         let fields = note.fields.iter().map(|(_, value)| format!(" {}", value.as_str().unwrap_or_default()));
         format!("{}:{}", note.message, fields.collect::<String>())
     });
-    said.collect()
+    messages.collect()
 }
 
 fn with_ports(text: &str) -> String {
@@ -42,7 +42,7 @@ fn with_ports(text: &str) -> String {
 }
 
 #[test]
-fn samples_mean_what_they_say() {
+fn sample_files_are_parsed() {
     let [every_key, k3s, role, operator] = SAMPLES.map(|text| config(&with_ports(text)));
     assert_eq!((every_key.name.as_str(), every_key.initial_cluster_token.as_str()), ("m1", "etcd-cluster-1"));
     assert_eq!(every_key.retention, Some(Retention::Period(Duration::from_secs(3600))));
@@ -64,20 +64,20 @@ fn samples_mean_what_they_say() {
 }
 
 #[test]
-fn samples_may_be_saved_in_other_ways() {
+fn encoding_and_whitespace_do_not_matter() {
     for sample in SAMPLES.map(with_ports) {
         let expected = config(&sample);
         let utf16 = |unit: fn(u16) -> [u8; 2]| sample.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
         let marked = |mark: &[u8], text: &[u8]| [mark, text].concat();
         let forms = [
             ("a byte-order mark", marked(b"\xEF\xBB\xBF", sample.as_bytes())),
-            ("Windows' line ends", sample.replace('\n', "\r\n").into_bytes()),
+            ("Windows line endings", sample.replace('\n', "\r\n").into_bytes()),
             ("UTF-16", marked(b"\xFF\xFE", &utf16(u16::to_le_bytes))),
-            ("UTF-16, the other way round", marked(b"\xFE\xFF", &utf16(u16::to_be_bytes))),
+            ("UTF-16, big-endian", marked(b"\xFE\xFF", &utf16(u16::to_be_bytes))),
             ("UTF-16 without a mark", utf16(u16::to_le_bytes)),
             ("spaces at the ends of lines", sample.replace('\n', "  \n").into_bytes()),
-            ("tabs behind values", sample.replace('\n', "\t\n").into_bytes()),
-            ("no last line end", sample.trim_end().as_bytes().to_vec()),
+            ("trailing tabs", sample.replace('\n', "\t\n").into_bytes()),
+            ("no final newline", sample.trim_end().as_bytes().to_vec()),
         ];
         for (form, content) in forms {
             assert_eq!(read(content).map(|(config, _)| config), Ok(expected.clone()), "{form}: {sample}");
@@ -89,7 +89,7 @@ fn samples_may_be_saved_in_other_ways() {
 fn a_damaged_file_is_read_or_refused_with_its_name() {
     const LETTERS: &[u8] = b"\t:{}[]\"'#&*!|>-?,%@`\n\0\xFF";
     for sample in SAMPLES.map(with_ports) {
-        // Every place would take half a minute.
+        // Testing every offset would take half a minute.
         for at in (0..sample.len()).step_by(13) {
             let mut damaged = sample.clone().into_bytes();
             damaged[at] = LETTERS[at % LETTERS.len()];
@@ -103,7 +103,7 @@ fn a_damaged_file_is_read_or_refused_with_its_name() {
 }
 
 #[test]
-fn each_kind_of_value_may_be_written_in_its_forms() {
+fn values_have_several_spellings() {
     let same = |texts: &[&str], is_right: &dyn Fn(&Config) -> bool| {
         for text in texts {
             assert!(is_right(&config(text)), "{text}");
@@ -164,7 +164,7 @@ max-txn-ops: 2",
 }
 
 #[test]
-fn a_section_can_be_taken_over_and_changed() {
+fn sections_can_be_merged_and_overridden() {
     let text = "client-transport-security: &tls {cert-file: a, key-file: b}\n\
                 peer-transport-security:\n  <<: *tls\n  key-file: c";
     let security = config(text).security;
@@ -176,18 +176,18 @@ fn a_section_can_be_taken_over_and_changed() {
                 peer-transport-security: {<<: [*one, *two]}";
     let peers = config(text).security.peers;
     let files = [peers.certificate, peers.key, peers.authorities];
-    assert_eq!(files.map(|file| file.unwrap().display().to_string()), ["a", "b", "d"], "the first of a key counts");
+    assert_eq!(files.map(|file| file.unwrap().display().to_string()), ["a", "b", "d"], "the first value wins");
 }
 
 #[test]
-fn settings_that_etcd_has_only_in_the_file_count() {
+fn etcds_file_only_settings_are_supported() {
     let clients =
         config("client-transport-security: {allowed-cn: [a], skip-client-san-verification: true}").security.clients;
     assert_eq!((clients.allowed_names, clients.checks_address), (vec!["a".to_owned()], false));
 }
 
 #[test]
-fn what_is_not_meant_so_is_remarked_on() {
+fn likely_mistakes_cause_warnings() {
     for (text, expected) in [
         ("", ""),
         ("discovery:\ngrpc-additional-server-options: []\ndiscovery-fallback: proxy", ""),
@@ -229,9 +229,12 @@ fn what_is_not_meant_so_is_remarked_on() {
             "advertise-client-urls is missing in the configuration file; clients are told the default:",
         ),
     ] {
-        let said = remarks(text);
-        assert_eq!(said.is_empty(), expected.is_empty(), "{text}: {said:?}");
-        assert!(said.first().is_none_or(|said| said.trim_end().starts_with(expected)), "{text}: {said:?}");
+        let messages = warnings(text);
+        assert_eq!(messages.is_empty(), expected.is_empty(), "{text}: {messages:?}");
+        assert!(
+            messages.first().is_none_or(|messages| messages.trim_end().starts_with(expected)),
+            "{text}: {messages:?}"
+        );
     }
     for text in ["", "\n# Nothing yet.\n", "---", "null"] {
         let (_, notes) = read(text).unwrap();
@@ -240,7 +243,7 @@ fn what_is_not_meant_so_is_remarked_on() {
 }
 
 #[test]
-fn flags_and_variables_do_not_count_beside_a_file() {
+fn a_file_overrides_flags_and_variables() {
     let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let variables = [("ETCD_MAX_WALS", "x"), ("ETCD_CONFIG_FILE", "etcd.yml"), ("ETCD_NAME", ""), ("ETCD_ODD", "1")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -253,11 +256,11 @@ fn flags_and_variables_do_not_count_beside_a_file() {
     assert_eq!((config.name.as_str(), config.pre_vote), ("etcd.yml", true));
     assert_eq!(config.raft_timeouts.0, Duration::from_secs(9), "as with etcd");
     assert_eq!(notes[1].fields, [("ignored", serde_json::json!(["--name", "--pre-vote", "ETCD_MAX_WALS"]))]);
-    assert_eq!(run("--config-file=other.yml").0.name, "other.yml", "the flag is asked before the variable");
+    assert_eq!(run("--config-file=other.yml").0.name, "other.yml", "the flag overrides the variable");
 }
 
 /// A file, and the message after its path.
-const WRONG: [(&str, &str); 39] = [
+const INVALID: [(&str, &str); 39] = [
     // Not YAML.
     ("name: m1\n\tdata-dir: d", ":2: the line is indented with a tab; YAML takes only spaces"),
     ("peer-transport-security:\n\tcert-file: a", ":2: the line is indented with a tab; YAML takes only spaces"),
@@ -348,7 +351,7 @@ const WRONG: [(&str, &str); 39] = [
         "listen-client-urls: http://m1.example:2379",
         ": expected IP in URL for binding (http://m1.example:2379) (--listen-client-urls) (listen-client-urls in line 1)",
     ),
-    // Not there yet.
+    // Not supported yet.
     ("discovery-srv: example.com", ": --discovery-srv is not supported yet (discovery-srv in line 1)"),
     ("discovery-config:\n  token: x\n", ": --discovery-token is not supported yet (discovery-config.token in line 2)"),
     // Secrets stay out of messages.
@@ -359,8 +362,8 @@ const WRONG: [(&str, &str); 39] = [
 ];
 
 #[test]
-fn what_cannot_be_read_names_file_line_key_and_what_to_do() {
-    for (text, expected) in WRONG {
+fn errors_name_the_file_line_key_and_fix() {
+    for (text, expected) in INVALID {
         let Err(message) = read(text) else { panic!("{text} should be refused") };
         assert!(message.starts_with(&format!("etcd.yml{expected}")), "{text}: {message}");
         assert!(!message.contains("hunter2"), "{message}");
@@ -371,7 +374,7 @@ fn what_cannot_be_read_names_file_line_key_and_what_to_do() {
 }
 
 #[test]
-fn a_member_that_listens_everywhere_advertises_where_the_machine_is_reached() {
+fn a_wildcard_listener_advertises_the_default_address() {
     let text = "name: m1\nlisten-peer-urls: http://0.0.0.0:1\nlisten-client-urls: http://0.0.0.0:2";
     let run = |knows_host: bool| {
         let files = |path: &str| match path {
@@ -390,15 +393,15 @@ fn a_member_that_listens_everywhere_advertises_where_the_machine_is_reached() {
 }
 
 #[test]
-fn the_file_of_the_manual_can_be_used() {
+fn the_documented_example_is_valid() {
     let manual = include_str!("../../../../../docs/configuration.md");
     let text = manual.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     let (config, notes) = read(text).unwrap();
     assert_eq!((config.name.as_str(), config.keepalive.0), ("m1", Duration::from_secs(600)));
-    assert_eq!(notes.len(), 2, "nothing to remark: {notes:?}");
+    assert_eq!(notes.len(), 2, "unexpected warnings: {notes:?}");
 }
 
-/// A value that differs from the default, where the flag allows one by itself.
+/// A value that differs from the default, if one is valid without other flags.
 fn sample(flag: &Flag) -> &'static str {
     match (flag.name, flag.kind) {
         ("experimental-enable-lease-checkpoint-persist" | "enable-log-rotation", _) => "false",
@@ -433,7 +436,7 @@ fn each_flag_means_the_same_on_the_command_line_in_the_environment_and_in_the_fi
         other => panic!("{arguments:?} {variables:?} {text}: {other:?}"),
     };
     let mut count = 0;
-    for flag in FLAGS.iter().filter(|flag| flag.status != Status::Later) {
+    for flag in FLAGS.iter().filter(|flag| flag.status != Status::Unsupported) {
         let Some(key) = super::keys(flag).next() else { continue };
         let settings = || base.into_iter().chain([(flag.name, sample(flag))]);
         let arguments: Vec<String> = settings().map(|(name, value)| format!("--{name}={value}")).collect();

@@ -1,6 +1,6 @@
-//! YAML as a tree whose nodes know their lines. JSON is YAML too.
+//! Parses YAML, and therefore JSON, into a tree with line numbers.
 //!
-//! Keeps the text of each value, since only the flag that it is for says how to read it.
+//! Scalars keep their text, because their type depends on the flag.
 
 use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput};
 use std::borrow::Cow;
@@ -16,13 +16,13 @@ pub(super) struct Node {
 
 #[derive(Debug)]
 pub(super) enum Value {
-    /// Without quotes a text can also mean a number, a boolean or nothing.
+    /// An unquoted scalar can also be a number, a boolean or null.
     Scalar {
         text: String,
         is_quoted: bool,
     },
     List(Vec<Rc<Node>>),
-    /// In the order of the file, also with keys that stand there twice.
+    /// In file order, including duplicate keys.
     Map(Vec<Entry>),
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Entry {
     pub node: Rc<Node>,
 }
 
-/// What a text holds.
+/// A parsed document.
 pub(super) struct Document {
     /// None: nothing but comments.
     pub root: Option<Rc<Node>>,
@@ -42,7 +42,7 @@ pub(super) struct Document {
     pub next: Option<usize>,
 }
 
-/// A line, and what is wrong there.
+/// A line number and an error message.
 pub(super) type Problem = (usize, String);
 
 /// Reads the first document of a text.
@@ -64,7 +64,7 @@ pub(super) fn parse(text: &str) -> Result<Document, Problem> {
 
 struct Events<'a> {
     parser: Parser<'a, StrInput<'a>>,
-    /// Values that can be repeated, by the parser's number. Shared, so that repeating them takes no space.
+    /// Anchored nodes by the parser's anchor id. They are shared, so aliases use no extra memory.
     anchors: BTreeMap<usize, Rc<Node>>,
 }
 
@@ -116,7 +116,7 @@ impl<'a> Events<'a> {
         loop {
             let (event, span) = self.next()?;
             if event == Event::MappingEnd {
-                // Keys of the map itself count more than those that `<<` takes from another one.
+                // The map's own keys override those merged with `<<`.
                 merged.retain(|entry: &Entry| map.iter().all(|own: &Entry| own.key != entry.key));
                 map.append(&mut merged);
                 return Ok(map);
@@ -146,7 +146,7 @@ impl<'a> Events<'a> {
     }
 }
 
-/// Adds keys of another map. Of maps with the same key the first one counts.
+/// Merges the keys of another map. The first occurrence of a key wins.
 fn merge(merged: &mut Vec<Entry>, entries: &[Entry]) {
     for entry in entries {
         if merged.iter().all(|known| known.key != entry.key) {

@@ -1,7 +1,7 @@
-//! Pages for finding faults, below `/debug/` on the client ports.
+//! Diagnostic pages below `/debug/` on the client ports.
 //!
-//! As with etcd, `/debug/vars` is always there, profiles with `--enable-pprof` or while everything is logged, and the lists
-//! of slow requests and of warnings only while everything is logged. No page has a value, a token or a password.
+//! As in etcd, `/debug/vars` is always available. Profiles need `--enable-pprof` or the log level debug. The lists of
+//! slow requests and warnings need the log level debug. No page contains a stored value, a token or a password.
 
 mod profile;
 mod sampling;
@@ -38,9 +38,9 @@ written in Go.
 ";
 
 /// Profiles that only a Go program has.
-const OF_GO: [&str; 7] = ["allocs", "block", "goroutine", "heap", "mutex", "threadcreate", "trace"];
+const GO_PROFILES: [&str; 7] = ["allocs", "block", "goroutine", "heap", "mutex", "threadcreate", "trace"];
 
-/// The page of a path; `None` if it is none of these, or is not shown now.
+/// Serves a debug page. Returns `None` if the path is unknown or the page is disabled.
 pub(super) async fn answer(handle: &Handle, head: &Parts) -> Option<Response<Bytes>> {
     let path = head.uri.path();
     let has_profiles = handle.settings().enable_pprof || level::is_debug();
@@ -60,33 +60,33 @@ async fn profiles(name: &str, query: Option<&str>) -> Response<Bytes> {
         "" => {
             let mut response = text(INDEX.to_owned());
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
-            without_guessing(response)
+            with_nosniff(response)
         }
-        // The profile has its names itself.
-        "symbol" => without_guessing(text("num_symbols: 0\n".to_owned())),
-        "cmdline" => without_guessing(text(vars::command_line().join("\0"))),
+        // Profiles already contain their symbols.
+        "symbol" => with_nosniff(text("num_symbols: 0\n".to_owned())),
+        "cmdline" => with_nosniff(text(vars::command_line().join("\0"))),
         "profile" => {
             let seconds = query_values(query.unwrap_or_default(), "seconds").next();
-            profile::answer(seconds.as_deref()).await.unwrap_or_else(|(status, words)| refused(status, &words))
+            profile::answer(seconds.as_deref()).await.unwrap_or_else(|(status, message)| pprof_error(status, &message))
         }
-        name if OF_GO.contains(&name) => {
-            let words = format!(
+        name if GO_PROFILES.contains(&name) => {
+            let message = format!(
                 "There is no profile {name:?}: only a Go runtime has it, and this process is not written in Go. \
                  /debug/pprof/profile is the CPU profile."
             );
-            refused(StatusCode::NOT_FOUND, &words)
+            pprof_error(StatusCode::NOT_FOUND, &message)
         }
-        _ => refused(StatusCode::NOT_FOUND, "Unknown profile"),
+        _ => pprof_error(StatusCode::NOT_FOUND, "Unknown profile"),
     }
 }
 
-fn refused(status: StatusCode, words: &str) -> Response<Bytes> {
-    let mut response = error(status, words);
+fn pprof_error(status: StatusCode, message: &str) -> Response<Bytes> {
+    let mut response = error(status, message);
     response.headers_mut().insert(GO_PPROF, HeaderValue::from_static("1"));
     response
 }
 
-fn without_guessing(mut response: Response<Bytes>) -> Response<Bytes> {
+fn with_nosniff(mut response: Response<Bytes>) -> Response<Bytes> {
     response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }

@@ -1,6 +1,6 @@
 //! `/debug/pprof/profile`: a CPU profile in the format of `go tool pprof` (`profile.proto` of google/pprof).
 
-use super::sampling::{self, HERTZ, Place, Samples};
+use super::sampling::{self, HERTZ, Samples, Symbol};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -12,30 +12,30 @@ use std::io::Write;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-/// Where the request names no time, as with Go.
+/// The default duration, as in Go.
 const SECONDS_DEFAULT: u64 = 30;
 /// The longest profile.
 const SECONDS_MAX: u64 = 300;
 
-/// Samples for some seconds, and answers with the profile. Ends early when the client leaves.
+/// Samples for the given time and returns the profile. Stops early if the client disconnects.
 ///
 /// # Errors
 /// A status and the reason.
 pub(super) async fn answer(seconds: Option<&str>) -> Result<Response<Bytes>, (StatusCode, String)> {
     let seconds = seconds.and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0).unwrap_or(SECONDS_DEFAULT);
     if seconds > SECONDS_MAX {
-        let words = format!("A profile takes {SECONDS_MAX} seconds at most: seconds={seconds} is too long.");
-        return Err((StatusCode::BAD_REQUEST, words));
+        let message = format!("A profile takes {SECONDS_MAX} seconds at most: seconds={seconds} is too long.");
+        return Err((StatusCode::BAD_REQUEST, message));
     }
-    // Its end is dropped with this future.
-    let (_wanted, client) = channel();
+    // Dropping this future drops the sender, which cancels the sampling.
+    let (_cancel_on_drop, client) = channel();
     let sampled = tokio::task::spawn_blocking(move || {
         let samples = sampling::sample(Duration::from_secs(seconds), client)?;
         compress(&profile(&samples).encode_to_vec()).map_err(|error| error.to_string())
     });
-    let failed = |words| (StatusCode::INTERNAL_SERVER_ERROR, format!("Could not enable CPU profiling: {words}"));
+    let failed = |message| (StatusCode::INTERNAL_SERVER_ERROR, format!("Could not enable CPU profiling: {message}"));
     let body = sampled.await.map_err(|error| failed(error.to_string()))?.map_err(failed)?;
-    let mut response = super::without_guessing(Response::new(Bytes::from(body)));
+    let mut response = super::with_nosniff(Response::new(Bytes::from(body)));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     headers.insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"profile\""));
@@ -48,59 +48,59 @@ fn compress(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     encoder.finish()
 }
 
-/// The only one.
+/// The id of the only mapping.
 const MAPPING: u64 = 1;
 
-/// Texts and functions are referred to by their places in these tables.
+/// The string and function tables. The profile refers to their entries by index.
 #[derive(Default)]
 struct Tables {
     texts: Vec<String>,
-    text_places: HashMap<String, i64>,
+    text_indexes: HashMap<String, i64>,
     functions: Vec<Function>,
-    function_places: HashMap<(String, String), u64>,
+    function_ids: HashMap<(String, String), u64>,
 }
 
 impl Tables {
     fn text(&mut self, text: &str) -> i64 {
-        if let Some(place) = self.text_places.get(text) {
-            return *place;
+        if let Some(index) = self.text_indexes.get(text) {
+            return *index;
         }
-        let place = self.texts.len() as i64;
+        let index = self.texts.len() as i64;
         self.texts.push(text.to_owned());
-        self.text_places.insert(text.to_owned(), place);
-        place
+        self.text_indexes.insert(text.to_owned(), index);
+        index
     }
 
-    fn line(&mut self, place: &Place) -> Line {
-        let key = (place.function.clone(), place.file.clone());
-        let function_id = match self.function_places.get(&key) {
+    fn line(&mut self, symbol: &Symbol) -> Line {
+        let key = (symbol.function.clone(), symbol.file.clone());
+        let function_id = match self.function_ids.get(&key) {
             Some(id) => *id,
             None => {
                 let id = self.functions.len() as u64 + 1;
-                let (name, filename) = (self.text(&place.function), self.text(&place.file));
+                let (name, filename) = (self.text(&symbol.function), self.text(&symbol.file));
                 self.functions.push(Function { id, name, filename });
-                self.function_places.insert(key, id);
+                self.function_ids.insert(key, id);
                 id
             }
         };
-        Line { function_id, line: place.line.into() }
+        Line { function_id, line: symbol.line.into() }
     }
 }
 
 fn profile(samples: &Samples) -> Profile {
     let mut tables = Tables::default();
-    // The first text has to be empty.
+    // The first string must be empty.
     tables.text("");
     let mut value_type = |kind: &str, unit: &str| ValueType { kind: tables.text(kind), unit: tables.text(unit) };
     let (count, time) = (value_type("samples", "count"), value_type("cpu", "nanoseconds"));
     let thread = tables.text("thread");
     let program = tables.text(env!("CARGO_PKG_NAME"));
     let period = 1_000_000_000 / i64::from(HERTZ);
-    let locations = samples.places.iter().map(|(address, places)| Location {
+    let locations = samples.symbols.iter().map(|(address, symbols)| Location {
         id: *address,
         mapping_id: MAPPING,
         address: *address,
-        line: places.iter().map(|place| tables.line(place)).collect(),
+        line: symbols.iter().map(|symbol| tables.line(symbol)).collect(),
     });
     let location = locations.collect();
     let sample = samples.stacks.iter().map(|stack| Sample {
@@ -225,7 +225,7 @@ struct Function {
     id: u64,
     #[prost(int64, tag = "2")]
     name: i64,
-    // Without a system's name, which is field 3, the tool takes the name as it is.
+    // Without `system_name` (field 3), the tool uses the name unchanged.
     #[prost(int64, tag = "4")]
     filename: i64,
 }
@@ -237,17 +237,17 @@ mod tests {
 
     #[test]
     fn samples_become_a_profile() {
-        let place = |function: &str, line| Place { function: function.to_owned(), file: "a.rs".to_owned(), line };
+        let symbol = |function: &str, line| Symbol { function: function.to_owned(), file: "a.rs".to_owned(), line };
         let stack =
             |addresses: &[u64], count| Stack { addresses: addresses.to_vec(), thread: "edge".to_owned(), count };
         let samples = Samples {
-            places: [(7, vec![place("inlined", 1), place("outer", 2)]), (9, vec![place("outer", 3)])].into(),
+            symbols: [(7, vec![symbol("inlined", 1), symbol("outer", 2)]), (9, vec![symbol("outer", 3)])].into(),
             stacks: vec![stack(&[7, 9], 2), stack(&[9], 1)],
             began_nanos: 5,
             duration_nanos: 6,
         };
         let profile = profile(&samples);
-        let text = |place: i64| profile.string_table[usize::try_from(place).unwrap()].as_str();
+        let text = |index: i64| profile.string_table[usize::try_from(index).unwrap()].as_str();
         assert_eq!(text(0), "");
         assert_eq!((text(profile.sample_type[1].kind), text(profile.sample_type[1].unit)), ("cpu", "nanoseconds"));
         assert_eq!(profile.sample[0].value, [2, 20_000_000]);

@@ -9,15 +9,15 @@ use raft::{Role, Stream};
 use rustix::process::{Resource, getrlimit};
 use serde_json::{Map, Value, json};
 
-/// Pauses of a garbage collector that Go remembers. There is no collector here, so all of them are 0.
+/// The length of Go's GC pause history. There is no garbage collector here, so all entries are 0.
 const PAUSES: usize = 256;
 
 pub(super) async fn answer(handle: &Handle) -> Response<Bytes> {
     let handle = handle.clone();
-    // Core may be at work, and that may wait for the disk.
+    // This may block while Core waits for the disk.
     let status = tokio::task::spawn_blocking(move || handle.raft_status()).await;
     let Ok(status) = status else {
-        return super::error(StatusCode::INTERNAL_SERVER_ERROR, "the member stops");
+        return super::error(StatusCode::INTERNAL_SERVER_ERROR, "the member is shutting down");
     };
     let memory = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
@@ -76,7 +76,7 @@ fn memstats(status: &str) -> Value {
     Value::Object(stats)
 }
 
-/// As etcd's raft library writes it.
+/// Formats the status as etcd's raft library does.
 fn raft_status(status: &raft::Status) -> Value {
     let hex = |id: u64| format!("{id:x}");
     let role = match status.role {
@@ -87,7 +87,7 @@ fn raft_status(status: &raft::Status) -> Value {
     };
     let progress = status.peers.iter().map(|(id, peer)| {
         let state = match peer.stream {
-            // A leader sends itself nothing, so this is etcd's word and no state.
+            // A leader does not replicate to itself, but etcd reports this state for it.
             _ if *id == status.id => "StateReplicate",
             Stream::Probe => "StateProbe",
             Stream::Replicate => "StateReplicate",
@@ -122,17 +122,17 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_what_the_kernel_counts() {
+    fn memory_statistics_come_from_the_kernel() {
         let stats = memstats("Name:\tetcd\nVmStk:\t     132 kB\nVmRSS:\t   12000 kB\nRssAnon:\t    7000 kB\n");
         for (name, kilobytes) in [("Alloc", 7000), ("HeapInuse", 7000), ("Sys", 12_000), ("StackInuse", 132)] {
             assert_eq!(stats[name], json!(kilobytes * 1024), "{name}");
         }
         assert_eq!(stats["NumGC"], json!(0));
-        assert!(stats.get("Mallocs").is_none(), "they are not counted");
+        assert!(stats.get("Mallocs").is_none(), "allocations are not counted");
     }
 
     #[test]
-    fn the_state_of_raft_has_etcds_form() {
+    fn the_raft_status_has_etcds_format() {
         let status = raft::Status { id: 255, vote: 16, role: Role::Leader, commit: 7, ..raft::Status::default() };
         let shown = raft_status(&status);
         assert_eq!((&shown["id"], &shown["vote"]), (&json!("ff"), &json!("10")));

@@ -1,55 +1,55 @@
-//! Watch streams: what Hub says of them, and how long telling takes.
+//! Watch metrics: Hub's statistics and the time to send responses.
 
 use super::histogram::Histogram;
-use super::maker::Maker;
 use super::raise;
+use super::registry::Registry;
 use super::table::TABLE;
 use member::hub::Response;
 use prometheus::{IntCounter, IntGauge};
 use std::sync::Arc;
 use std::time::Instant;
 
-pub(super) struct Watching {
+pub(super) struct Watches {
     events: IntCounter,
     pending_events: IntGauge,
     slow_watchers: IntGauge,
     watchers: IntGauge,
     streams: IntGauge,
-    told_events: Arc<Histogram>,
-    told_event: Arc<Histogram>,
-    told_control: Arc<Histogram>,
-    told_progress: Arc<Histogram>,
+    send_events: Arc<Histogram>,
+    send_per_event: Arc<Histogram>,
+    send_control: Arc<Histogram>,
+    send_progress: Arc<Histogram>,
 }
 
-impl Watching {
-    pub(super) fn new(make: &Maker) -> Watching {
-        Watching {
-            events: make.counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member."),
-            pending_events: make
+impl Watches {
+    pub(super) fn new(registry: &Registry) -> Watches {
+        Watches {
+            events: registry.counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member."),
+            pending_events: registry
                 .gauge("etcd_debugging_mvcc_pending_events_total", "Total number of pending events to be sent."),
-            slow_watchers: make
+            slow_watchers: registry
                 .gauge("etcd_debugging_mvcc_slow_watcher_total", "Total number of unsynced slow watchers."),
-            watchers: make.gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers."),
-            streams: make.gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams."),
-            told_events: make.seconds(
+            watchers: registry.gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers."),
+            streams: registry.gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams."),
+            send_events: registry.seconds(
                 "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
                 "The total duration in seconds of running through the send loop watch stream response all events.",
                 0.001,
                 14,
             ),
-            told_event: make.seconds(
+            send_per_event: registry.seconds(
                 "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
                 "The average duration in seconds of running through the send loop watch stream response, per event.",
                 0.001,
                 14,
             ),
-            told_control: make.seconds(
+            send_control: registry.seconds(
                 "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
                 "The total duration in seconds of running through the send loop control stream response.",
                 0.001,
                 14,
             ),
-            told_progress: make.seconds(
+            send_progress: registry.seconds(
                 "etcd_debugging_server_watch_send_loop_progress_duration_seconds",
                 "The total duration in seconds of running through the progress loop control stream response.",
                 0.001,
@@ -59,26 +59,26 @@ impl Watching {
     }
 }
 
-/// The hub's numbers, as they are now.
+/// Records Hub's current statistics.
 pub fn hub(stats: member::hub::Stats) {
-    let watching = &TABLE.watching;
-    watching.streams.set(stats.streams as i64);
-    watching.watchers.set(stats.watchers as i64);
-    watching.slow_watchers.set(stats.behind as i64);
-    watching.pending_events.set(stats.pending as i64);
-    raise(&watching.events, stats.events);
+    let watches = &TABLE.watches;
+    watches.streams.set(stats.streams as i64);
+    watches.watchers.set(stats.watchers as i64);
+    watches.slow_watchers.set(stats.behind as i64);
+    watches.pending_events.set(stats.pending as i64);
+    raise(&watches.events, stats.events);
 }
 
-/// A response has gone to its client.
+/// Records the time to send a watch response.
 pub fn told(since: Instant, response: &Response) {
-    let watching = &TABLE.watching;
+    let watches = &TABLE.watches;
     let took = since.elapsed();
     if let Ok(events @ 1..) = u32::try_from(response.events.len()) {
-        watching.told_events.observe(took);
-        watching.told_event.observe(took / events);
+        watches.send_events.observe(took);
+        watches.send_per_event.observe(took / events);
     } else if response.created || response.canceled {
-        watching.told_control.observe(took);
+        watches.send_control.observe(took);
     } else {
-        watching.told_progress.observe(took);
+        watches.send_progress.observe(took);
     }
 }

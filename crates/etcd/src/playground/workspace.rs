@@ -1,58 +1,59 @@
-//! The directory of a playground: one user at a time, and what it was made with.
+//! The playground's directory. It is locked while in use, and records the flags that it was created with.
 
 use disk::{DirectoryLock, OsDisk};
 use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-/// The file that says what a directory was made with, in flags.
-const MADE_WITH: &str = "made-with";
+/// The file that records the [`Layout`], as flags.
+const LAYOUT_FILE: &str = "made-with";
 
 /// The file with the members' commands.
 const COMMANDS: &str = "commands";
-/// The link by which this program is `etcdctl`.
+/// The symlink that runs this program as `etcdctl`.
 const ETCDCTL: &str = "etcdctl";
 
-/// Names of others that are shown.
+/// The maximum number of unrelated files that an error lists.
 const SHOWN_MAX: usize = 3;
 
-/// What the members of a directory depend on.
+/// The flags that must stay the same for a directory.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Made {
-    /// How many members.
+pub(super) struct Layout {
+    /// The number of members.
     pub members: u16,
-    /// Client port of the first.
+    /// The client port of the first member.
     pub base_port: u16,
     /// Whether connections are encrypted.
     pub tls: bool,
 }
 
-impl Made {
-    fn parse(text: &str) -> Option<Made> {
+impl Layout {
+    fn parse(text: &str) -> Option<Layout> {
         let mut words: Vec<&str> = text.split_whitespace().collect();
         let tls = words.pop_if(|last| *last == "--tls").is_some();
         let ["--members", members, "--base-port", base_port] = words[..] else { return None };
-        Some(Made { members: members.parse().ok()?, base_port: base_port.parse().ok()?, tls })
+        Some(Layout { members: members.parse().ok()?, base_port: base_port.parse().ok()?, tls })
     }
 }
 
-impl fmt::Display for Made {
+impl fmt::Display for Layout {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let tls = if self.tls { " --tls" } else { "" };
         write!(out, "--members {} --base-port {}{tls}", self.members, self.base_port)
     }
 }
 
-/// A directory that is ours until this is dropped.
-pub(super) struct Home {
+/// A directory that is locked until this value is dropped.
+pub(super) struct Workspace {
     _lock: DirectoryLock,
     directory: PathBuf,
-    made: Made,
+    layout: Layout,
 }
 
-impl Home {
-    /// Takes the directory, made when missing. One in use, or made with other flags, is refused and left as it is.
-    pub fn open(directory: &Path, made: Made) -> Result<Home, String> {
+impl Workspace {
+    /// Locks the directory, and creates it if needed. Fails without changes if it is in use or was created with other
+    /// flags.
+    pub fn open(directory: &Path, layout: Layout) -> Result<Workspace, String> {
         let shown = directory.display();
         let lock = OsDisk::lock(directory).map_err(|error| match error.kind() {
             ErrorKind::ResourceBusy => format!(
@@ -60,28 +61,28 @@ impl Home {
             ),
             _ => format!("cannot use {shown} (--data-dir): {error}"),
         })?;
-        let home = Home { _lock: lock, directory: directory.to_owned(), made };
-        let path = home.made_with();
+        let workspace = Workspace { _lock: lock, directory: directory.to_owned(), layout };
+        let path = workspace.layout_path();
         let file = path.display();
         match std::fs::read_to_string(&path) {
-            Ok(text) => match Made::parse(&text) {
-                Some(before) if before == made => Ok(home),
+            Ok(text) => match Layout::parse(&text) {
+                Some(before) if before == layout => Ok(workspace),
                 Some(before) => Err(format!(
-                    "{shown} was made with {before}, not with {made}: give {before}, or another --data-dir"
+                    "{shown} was made with {before}, not with {layout}: give {before}, or another --data-dir"
                 )),
                 None => Err(format!(
-                    "{file} should say what the directory was made with, as \"{made}\", and says {text:?}: mend it, or give another --data-dir"
+                    "{file} should say what the directory was made with, as \"{layout}\", and says {text:?}: mend it, or give another --data-dir"
                 )),
             },
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let count = members_in(directory)?;
-                if count > 0 && count != made.members {
+                if count > 0 && count != layout.members {
                     return Err(format!(
                         "{shown} was made with --members {count}, not with --members {}: give --members {count}, or another --data-dir",
-                        made.members
+                        layout.members
                     ));
                 }
-                Ok(home)
+                Ok(workspace)
             }
             Err(error) => Err(format!("cannot read {file}: {error}")),
         }
@@ -89,21 +90,21 @@ impl Home {
 
     /// Where the certificates of a secured playground are.
     pub fn keys(&self) -> Result<PathBuf, String> {
-        // The commands to try work in any directory.
+        // The path is absolute, so that the example commands work in any directory.
         std::path::absolute(self.directory.join("tls")).map_err(|error| format!("cannot tell where this is: {error}"))
     }
 
-    /// Writes down what the directory was made with. This waits until its members have found each other: only then are the
-    /// flags known to be right, and a start that was refused for a port binds nobody to it.
-    pub fn remember(&self) -> Result<(), String> {
-        let file = self.made_with();
-        std::fs::write(&file, format!("{}\n", self.made))
+    /// Records the layout. Call this after the cluster has formed: only then are the flags known to work, and a start
+    /// that failed on a port does not tie the directory to it.
+    pub fn save_layout(&self) -> Result<(), String> {
+        let file = self.layout_path();
+        std::fs::write(&file, format!("{}\n", self.layout))
             .map_err(|error| format!("cannot write {}: {error}", file.display()))
     }
 
-    /// Whether its members have found each other once.
-    pub fn is_remembered(&self) -> bool {
-        self.made_with().exists()
+    /// Whether the cluster has formed before.
+    pub fn has_saved_layout(&self) -> bool {
+        self.layout_path().exists()
     }
 
     /// Where the members' commands are written.
@@ -111,34 +112,35 @@ impl Home {
         self.directory.join(COMMANDS)
     }
 
-    /// Makes the link by which this program is `etcdctl`, anew at each start since the program may have moved. Its whole path.
+    /// Creates the `etcdctl` symlink and returns its absolute path. It is recreated at each start, because the program
+    /// may have moved.
     pub fn etcdctl(&self) -> Result<PathBuf, String> {
         let link = self.directory.join(ETCDCTL);
-        let wrong = |error| format!("cannot make the link {}: {error}", link.display());
+        let failed = |error| format!("cannot make the link {}: {error}", link.display());
         if link.is_symlink() {
-            std::fs::remove_file(&link).map_err(wrong)?;
+            std::fs::remove_file(&link).map_err(failed)?;
         }
-        let program = std::env::current_exe().map_err(wrong)?;
-        std::os::unix::fs::symlink(program, &link).map_err(wrong)?;
-        std::path::absolute(&link).map_err(wrong)
+        let program = std::env::current_exe().map_err(failed)?;
+        std::os::unix::fs::symlink(program, &link).map_err(failed)?;
+        std::path::absolute(&link).map_err(failed)
     }
 
-    fn made_with(&self) -> PathBuf {
-        self.directory.join(MADE_WITH)
+    fn layout_path(&self) -> PathBuf {
+        self.directory.join(LAYOUT_FILE)
     }
 }
 
-/// How many members have a directory here. A directory with anything that is not a playground's is somebody else's.
+/// Counts the member directories. Fails if the directory contains unrelated files.
 fn members_in(directory: &Path) -> Result<u16, String> {
-    let wrong = |error| format!("cannot read {} (--data-dir): {error}", directory.display());
+    let failed = |error| format!("cannot read {} (--data-dir): {error}", directory.display());
     let (mut count, mut others) = (0, Vec::new());
-    for entry in std::fs::read_dir(directory).map_err(wrong)? {
-        let entry = entry.map_err(wrong)?;
+    for entry in std::fs::read_dir(directory).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let is_directory = entry.path().is_dir();
         match name.strip_prefix('m').map(|rest| rest.strip_suffix(".log").unwrap_or(rest).parse::<u16>()) {
             Some(Ok(_)) if is_directory != name.ends_with(".log") => count += u16::from(is_directory),
-            // A file system of its own has the latter.
+            // The root of a file system contains `lost+found`.
             _ if [COMMANDS, "lost+found"].contains(&name.as_str()) => {}
             _ if name == ETCDCTL && entry.path().is_symlink() => {}
             _ => others.push(name),

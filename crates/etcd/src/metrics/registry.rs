@@ -1,39 +1,39 @@
-//! Makes metrics and keeps them, so that all that is made is shown.
+//! Creates and registers metrics in one step, so that every metric is exported.
 
 use super::histogram::{Histogram, Histograms, Unit};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, exponential_buckets};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, exponential_buckets};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Everything that was made.
+/// All registered metrics.
 #[derive(Default)]
-pub(super) struct Maker {
-    registry: Registry,
+pub(super) struct Registry {
+    registry: prometheus::Registry,
     histograms: Mutex<Vec<Histograms>>,
 }
 
-impl Maker {
-    fn keep<C: Collector + Clone + 'static>(&self, made: prometheus::Result<C>) -> C {
-        let collector = made.expect("the table's names and labels are valid");
+impl Registry {
+    fn register<C: Collector + Clone + 'static>(&self, metric: prometheus::Result<C>) -> C {
+        let collector = metric.expect("the table's names and labels are valid");
         self.registry.register(Box::new(collector.clone())).expect("the table's names are distinct");
         collector
     }
 
     pub(super) fn counter(&self, name: &str, help: &str) -> IntCounter {
-        self.keep(IntCounter::new(name, help))
+        self.register(IntCounter::new(name, help))
     }
 
     pub(super) fn gauge(&self, name: &str, help: &str) -> IntGauge {
-        self.keep(IntGauge::new(name, help))
+        self.register(IntGauge::new(name, help))
     }
 
     pub(super) fn counters(&self, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
-        self.keep(IntCounterVec::new(Opts::new(name, help), labels))
+        self.register(IntCounterVec::new(Opts::new(name, help), labels))
     }
 
     pub(super) fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
-        self.keep(IntGaugeVec::new(Opts::new(name, help), labels))
+        self.register(IntGaugeVec::new(Opts::new(name, help), labels))
     }
 
     /// Durations in seconds. Upper bounds `first`·2^k, `count` of them.
@@ -52,7 +52,7 @@ impl Maker {
         self.histograms(name, help, &[], unit, first, count).with(&[])
     }
 
-    /// With labels, in the order of the alphabet. A row is shown once it has a value.
+    /// A histogram with labels, which must be sorted. A row is exported after its first observation.
     pub(super) fn histograms(
         &self,
         name: &'static str,
@@ -62,13 +62,13 @@ impl Maker {
         first: f64,
         count: usize,
     ) -> Histograms {
-        let bounds = exponential_buckets(first, 2.0, count).expect("the bounds grow");
-        let made = Histograms::new(name, help, labels, unit, bounds);
-        self.histograms.lock().unwrap_or_else(PoisonError::into_inner).push(made.clone());
-        made
+        let bounds = exponential_buckets(first, 2.0, count).expect("the bucket parameters are valid");
+        let metric = Histograms::new(name, help, labels, unit, bounds);
+        self.histograms.lock().unwrap_or_else(PoisonError::into_inner).push(metric.clone());
+        metric
     }
 
-    /// All as it is now.
+    /// The current values of all metrics.
     pub(super) fn families(&self) -> Vec<MetricFamily> {
         let mut families = self.registry.gather();
         let histograms = self.histograms.lock().unwrap_or_else(PoisonError::into_inner);

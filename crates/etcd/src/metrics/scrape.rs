@@ -1,34 +1,34 @@
-//! What is only known when it is asked for: gauges set from the member's present state.
+//! Serves a scrape. This is the only part of the metrics that queries the member.
 
 use super::table::Table;
-use super::{raise, whole};
+use super::{raise, saturating_i64};
 use crate::handle::Handle;
 use crate::rpc;
 use crate::version;
 use prometheus::IntGaugeVec;
 
-pub(super) fn take(handle: &Handle, table: &Table) {
-    let numbers = handle.status();
+pub(super) fn refresh(handle: &Handle, table: &Table) {
+    let status = handle.status();
     let view = handle.view();
     let settings = handle.settings();
     let me = hex(settings.member_id);
 
-    table.has_leader.set(i64::from(numbers.leader != 0));
-    table.is_leader.set(i64::from(numbers.leader == numbers.id));
-    table.is_learner.set(i64::from(numbers.is_learner));
-    raise(&table.leader_changes, numbers.leader_changes);
-    raise(&table.reads_failed, numbers.lost_rounds);
-    table.proposals_applied.set(whole(numbers.applied));
-    table.proposals_committed.set(whole(numbers.commit));
-    table.quota.set(settings.quota_bytes.map_or(0, whole));
-    only(&table.server_id, &[&me]);
-    only(&table.server_version, &[version::SERVER]);
+    table.has_leader.set(i64::from(status.leader != 0));
+    table.is_leader.set(i64::from(status.leader == status.id));
+    table.is_learner.set(i64::from(status.is_learner));
+    raise(&table.leader_changes, status.leader_changes);
+    raise(&table.reads_failed, status.lost_rounds);
+    table.proposals_applied.set(saturating_i64(status.applied));
+    table.proposals_committed.set(saturating_i64(status.commit));
+    table.quota.set(settings.quota_bytes.map_or(0, saturating_i64));
+    set_info(&table.server_id, &[&me]);
+    set_info(&table.server_version, &[version::SERVER]);
     if let Some(version) = view.roster().cluster_version() {
-        only(&table.cluster_version, &[major_minor(version)]);
+        set_info(&table.cluster_version, &[major_minor(version)]);
     }
 
-    table.size.set(whole(view.size_bytes()));
-    table.size_in_use.set(whole(view.size_in_use_bytes()));
+    table.size.set(saturating_i64(view.size_bytes()));
+    table.size_in_use.set(saturating_i64(view.size_in_use_bytes()));
     table.current_revision.set(view.revision());
     table.compact_revision.set(view.compacted());
     raise(&table.ranges, table.ranges_applied.get() + table.ranges_read.get());
@@ -39,16 +39,16 @@ pub(super) fn take(handle: &Handle, table: &Table) {
         table.alarms.with_label_values(&[hex(alarm.member), kind]).set(1);
     }
 
-    table.network.take(handle);
+    table.network.refresh(handle);
 }
 
-/// One row with a 1: the fact is in the label.
-fn only(gauges: &IntGaugeVec, labels: &[&str]) {
+/// Sets a single row to 1. Its labels carry the information.
+fn set_info(gauges: &IntGaugeVec, labels: &[&str]) {
     gauges.reset();
     gauges.with_label_values(labels).set(1);
 }
 
-/// A member's id as labels have it.
+/// Formats a member id as a label value.
 pub(super) fn hex(id: u64) -> String {
     format!("{id:x}")
 }
