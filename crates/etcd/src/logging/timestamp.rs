@@ -1,33 +1,16 @@
-//! Moments as text: RFC 3339, in UTC.
+//! Formats time stamps as RFC 3339, in UTC.
 
+use jiff::civil::date;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// `2026-01-02T15:04:05.000000Z`, with this many digits after the point.
-pub fn rfc3339(moment: SystemTime, digits: usize) -> String {
-    let since = moment.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let (days, second) = (since.as_secs() / 86_400, since.as_secs() % 86_400);
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
-    if digits > 0 {
-        let fraction = format!("{:09}", since.subsec_nanos());
-        text.push('.');
-        text.push_str(&fraction[..digits.min(9)]);
-    }
-    text.push('Z');
-    text
-}
-
-/// Year, month and day of a number of days since 1970-01-01, by eras of 400 years that begin in March.
-fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let (era, of_era) = (days / 146_097, days % 146_097);
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * shifted + 2) / 5 + 1;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
+/// Formats `2026-01-02T15:04:05.000000Z`, truncated to `digits` fractional digits (at most 9).
+///
+/// The time is clamped to the years 1970 to 9999.
+pub fn rfc3339(time: SystemTime, digits: usize) -> String {
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    // jiff's `Timestamp` ends before 9999-12-31T23:59:59Z, which certificates use to mean "never expires".
+    let utc = date(1970, 1, 1).at(0, 0, 0, 0).saturating_add(since_epoch);
+    format!("{utc:.digits$}Z")
 }
 
 #[cfg(test)]
@@ -43,5 +26,8 @@ mod tests {
         assert_eq!(rfc3339(at(951_782_399, 999_999), 3), "2000-02-28T23:59:59.999Z");
         assert_eq!(rfc3339(at(951_782_400, 0), 0), "2000-02-29T00:00:00Z");
         assert_eq!(rfc3339(at(4_107_542_400, 0), 0), "2100-03-01T00:00:00Z");
+        assert_eq!(rfc3339(at(1, 5), 9), "1970-01-01T00:00:01.000005000Z");
+        assert_eq!(rfc3339(at(253_402_300_799, 999_999), 0), "9999-12-31T23:59:59Z");
+        assert_eq!(rfc3339(UNIX_EPOCH - Duration::from_secs(1), 0), "1970-01-01T00:00:00Z");
     }
 }
