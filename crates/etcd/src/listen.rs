@@ -10,53 +10,35 @@
 
 mod accept;
 pub(crate) mod first;
+mod limits;
 mod pages;
 pub(crate) mod rejected;
+mod shutdown;
 
 use crate::edge::Edge;
 use crate::grpc::{self, Limits};
-use crate::handle::{Handle, Settings};
-use crate::http::Listener;
+use crate::handle::Handle;
+use crate::http::{Listener, serve_non_grpc};
 use crate::line::Line;
 use crate::rpc::Router;
 use crate::slow;
 use accept::accept;
 use first::Accepted;
+use shutdown::shutdown_signal;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+pub use accept::Endpoint;
 pub use first::Speech;
-
-/// The allowance for gRPC overhead on top of `--max-request-bytes`.
-const OVERHEAD_BYTES: usize = 512 * 1024;
-
-/// A listening socket and its TLS mode.
-#[derive(Debug)]
-pub struct Endpoint {
-    /// A port or a unix socket.
-    pub listener: tls::Listener,
-    /// With TLS or without.
-    pub speech: Speech,
-}
-
-/// The gRPC limits for clients of this member.
-pub(crate) fn limits(settings: &Settings) -> Limits {
-    Limits {
-        message_bytes_max: settings.max_request_bytes + OVERHEAD_BYTES,
-        streams_max: settings.max_concurrent_streams,
-        keepalive_interval: settings.keepalive.0,
-        keepalive_timeout: settings.keepalive.1,
-        ..Limits::default()
-    }
-}
+pub(crate) use limits::client_limits;
 
 /// Serves clients until `stopped` is true or its sender is dropped.
 pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
-    let limits = limits(handle.settings());
+    let limits = client_limits(handle.settings());
     until_ready(&handle, stopped.clone()).await;
-    let router = Arc::new(Router::new(handle.clone()));
+    let router = Arc::new(Router::new(handle.clone(), serve_non_grpc));
     accept(endpoint, &edge, limits.handshake_timeout, stopped, move |accepted, stopped| {
         let (router, handle) = (router.clone(), handle.clone());
         async move {
@@ -105,10 +87,4 @@ async fn until_ready(handle: &Handle, stopped: watch::Receiver<bool>) {
         _ = tokio::time::timeout(handle.settings().request_timeout, ready) => {}
         () = shutdown_signal(stopped) => {}
     }
-}
-
-/// Resolves when the member stops.
-async fn shutdown_signal(mut stopped: watch::Receiver<bool>) {
-    // An error means that the sender was dropped, which also signals shutdown.
-    let _ = stopped.wait_for(|stopped| *stopped).await;
 }

@@ -2,6 +2,7 @@
 //!
 //! Each member is a separate process with ordinary flags, so it behaves as in production.
 
+use self::member::{Member, PARENT_PID_VARIABLE};
 use crate::ask;
 use crate::dial::Dialer;
 use clap::{Parser, builder::PossibleValuesParser, builder::TypedValueParser};
@@ -15,13 +16,13 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
-use tokio::process::Child;
 use tokio::signal::unix::SignalKind;
 use workspace::{Layout, Workspace};
 
 mod commands;
 mod greeting;
 mod keys;
+mod member;
 mod workspace;
 
 /// Ports between one member and the next.
@@ -34,8 +35,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How much of a log's tail is searched for the reason of an exit.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
-/// The environment variable that passes the playground's pid to its members.
-const PARENT_PID_VARIABLE: &str = "QUORATE_PLAYGROUND_PID";
 
 #[derive(Parser)]
 #[command(
@@ -57,25 +56,6 @@ struct Arguments {
     /// Use mutual TLS on all connections, with generated certificates
     #[arg(long)]
     tls: bool,
-}
-
-/// One member of the playground.
-struct Member {
-    name: String,
-    client_port: u16,
-    peer_port: u16,
-    data: PathBuf,
-    log: PathBuf,
-    /// The byte offset in the log at which the current run starts.
-    log_start: u64,
-    child: Option<Child>,
-}
-
-impl Member {
-    /// The pid, or 0 if the member is not running.
-    fn pid(&self) -> u32 {
-        self.child.as_ref().and_then(Child::id).unwrap_or(0)
-    }
 }
 
 /// Makes a playground member receive SIGTERM when the playground exits for any reason. Every `etcd` process calls this

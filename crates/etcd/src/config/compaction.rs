@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::text;
 use crate::flags::{Value, Values, parse_duration};
 
 /// History that is kept; older revisions are compacted.
@@ -30,13 +29,13 @@ pub(super) fn display(values: &Values) -> String {
 }
 
 fn is_by_revision(values: &Values) -> bool {
-    text(values, "auto-compaction-mode") == "revision"
+    values.text("auto-compaction-mode") == "revision"
 }
 
 /// A bare number is hours or revisions. A duration is nanoseconds, in either mode.
 fn nanoseconds(values: &Values) -> Result<i64, String> {
     const HOUR_NANOSECONDS: i64 = 3_600_000_000_000;
-    let given = text(values, "auto-compaction-retention");
+    let given = values.text("auto-compaction-retention");
     let number = match given.parse::<i64>() {
         _ if given.is_empty() => Some(0),
         Ok(revisions) if is_by_revision(values) => Some(revisions),

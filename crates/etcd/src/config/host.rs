@@ -1,14 +1,14 @@
 //! Detects this machine's default IP address. A member advertises it if it listens on `0.0.0.0` and has no advertised
 //! URL configured.
 
-use super::{Url, urls};
+use super::Url;
 use crate::flags::{Read, Values};
 use crate::logging::{Level, Note};
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The advertised URLs of `flag`. If the flag is unset, the detected address replaces `localhost`.
 pub(super) fn advertised(values: &Values, flag: &str, listen_flag: &str, notes: &mut Vec<Note>) -> Vec<Url> {
-    let given = urls(values, flag);
+    let given = values.urls(flag);
     let (Some(host), Some(port)) = (values.host(), wildcard_port(values, flag, listen_flag)) else { return given };
     let Ok(url) = Url::parse(&format!("http://{host}:{port}")) else { return given };
     notes.push(Note::new(Level::Info, "detected default host for advertise").with("host", host.to_string()));
@@ -23,7 +23,7 @@ pub(crate) fn is_needed(values: &Values) -> bool {
 
 /// The port, if the member listens at all addresses of the machine and no URL to advertise is given.
 fn wildcard_port(values: &Values, flag: &str, listen_flag: &str) -> Option<String> {
-    let listened = urls(values, listen_flag);
+    let listened = values.urls(listen_flag);
     let first = listened.first().filter(|url| url.host() == "0.0.0.0" && !values.is_given(flag))?;
     Some(first.port().to_owned())
 }

@@ -3,7 +3,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{Config, Url, compaction, gates, text, url};
+use super::{Config, Url, compaction, gates, url};
 use crate::flags::{Value, Values, table};
 use crate::logging::{Level, Note};
 use crate::version;
@@ -80,7 +80,7 @@ fn flag_json(name: &str, values: &Values) -> Json {
         Value::Int(value) => json!(value),
         Value::Uint(value) => json!(value),
         Value::List(items) if name != "discovery-endpoints" => json!(items),
-        _ if name == "feature-gates" => json!(gates::display(&text(values, name))),
+        _ if name == "feature-gates" => json!(gates::display(&values.text(name))),
         _ if name == "auto-compaction-retention" => json!(compaction::display(values)),
         value => {
             let text = value.to_string();

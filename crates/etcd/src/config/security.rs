@@ -1,6 +1,5 @@
 //! TLS settings from the flags. The files are read later, at startup ([`crate::secure`]).
 
-use super::{boolean, text, uint};
 use crate::flags::{Value, Values};
 use std::path::PathBuf;
 use tls::Version;
@@ -64,7 +63,7 @@ impl Side {
 impl Security {
     /// Rejects the same settings as etcd, even if TLS is not used.
     pub(super) fn new(values: &Values) -> Result<Security, String> {
-        let (min, max) = (text(values, "tls-min-version"), text(values, "tls-max-version"));
+        let (min, max) = (values.text("tls-min-version"), values.text("tls-max-version"));
         let version = |text: &str| if text == "TLS1.2" { Version::Tls12 } else { Version::Tls13 };
         // An empty string selects the newest version.
         let versions = (version(&min), version(&max));
@@ -89,12 +88,12 @@ impl Security {
                 client_certificate: path(values, "client-cert-file"),
                 client_key: path(values, "client-key-file"),
                 authorities: path(values, "trusted-ca-file"),
-                needs_certificate: boolean(values, "client-cert-auth"),
+                needs_certificate: values.boolean("client-cert-auth"),
                 revoked: path(values, "client-crl-file"),
                 allowed_names: list(values, "client-cert-allowed-cn"),
                 allowed_hosts: list(values, "client-cert-allowed-hostname"),
-                is_generated: boolean(values, "auto-tls"),
-                checks_address: !boolean(values, "skip-client-san-verification"),
+                is_generated: values.boolean("auto-tls"),
+                checks_address: !values.boolean("skip-client-san-verification"),
             },
             peers: Side {
                 prefix: "peer-",
@@ -103,16 +102,16 @@ impl Security {
                 client_certificate: path(values, "peer-client-cert-file"),
                 client_key: path(values, "peer-client-key-file"),
                 authorities: path(values, "peer-trusted-ca-file"),
-                needs_certificate: boolean(values, "peer-client-cert-auth"),
+                needs_certificate: values.boolean("peer-client-cert-auth"),
                 revoked: path(values, "peer-crl-file"),
                 allowed_names: list(values, "peer-cert-allowed-cn"),
                 allowed_hosts: list(values, "peer-cert-allowed-hostname"),
-                is_generated: boolean(values, "peer-auto-tls"),
-                checks_address: !boolean(values, "peer-skip-client-san-verification"),
+                is_generated: values.boolean("peer-auto-tls"),
+                checks_address: !values.boolean("peer-skip-client-san-verification"),
             },
             versions,
             cipher_suites,
-            generated_years: match uint(values, "self-signed-cert-validity") {
+            generated_years: match values.uint("self-signed-cert-validity") {
                 // In etcd's configuration file, 0 means unset.
                 0 if values.is_from_file() => 1,
                 years => years,
@@ -127,7 +126,7 @@ impl Security {
 
 /// Returns `None` for an empty string.
 fn path(values: &Values, name: &str) -> Option<PathBuf> {
-    Some(text(values, name)).filter(|path| !path.is_empty()).map(PathBuf::from)
+    Some(values.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 fn list(values: &Values, name: &str) -> Vec<String> {

@@ -1,5 +1,6 @@
 use super::*;
 use crate::flags::{Action, Exit, parse};
+use crate::logging::{Level, Note};
 use std::net::SocketAddr;
 
 fn run(line: &str) -> Result<(Config, Vec<Note>), Exit> {

@@ -9,11 +9,11 @@ mod read;
 mod scalar;
 mod yaml;
 
-use super::table::{FLAGS, Flag, Key};
+use super::table::{FLAGS, Flag, keys};
 use super::value::{Kind, Value};
 use super::{Values, hint};
 use crate::logging::{Level, Note};
-pub use read::read;
+pub use read::{Read, read};
 use std::collections::BTreeMap;
 use yaml::{Document, Entry, Node, Value as Tree};
 
@@ -146,16 +146,6 @@ impl Settings {
             locations => format!("{}: {reason} ({})", self.path, locations.join(", ")),
         }
     }
-}
-
-/// The keys of a flag: its own, and those that etcd 3.5 and 3.6 had.
-pub(super) fn keys(flag: &Flag) -> impl Iterator<Item = &'static str> {
-    let (key, aliases) = match flag.key {
-        Key::Same => (Some(flag.name), flag.aliases),
-        Key::At(key) => (Some(key), [].as_slice()),
-        Key::Absent => (None, [].as_slice()),
-    };
-    key.into_iter().chain(aliases.iter().copied())
 }
 
 /// Whether `text` contains `--flag` as a whole name, not as a prefix of a longer one.

@@ -1,7 +1,6 @@
 //! Hints for mistyped flags and keys. etcd's error states the problem, and the hint suggests a fix.
 
-use super::file::keys;
-use super::table::{FLAGS, Flag};
+use super::table::{FLAGS, Flag, keys};
 use super::value::Kind;
 
 /// Flags that were removed from etcd.

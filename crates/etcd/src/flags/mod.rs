@@ -15,16 +15,19 @@ mod args;
 pub mod file;
 mod help;
 mod hint;
+mod literals;
 pub mod table;
 mod value;
+mod values;
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::net::IpAddr;
 
+pub use file::Read;
+pub(crate) use literals::{parse_bool, parse_duration};
 pub use table::{FLAGS, Flag, Group, Key, Status};
 pub use value::{Kind, Value};
-pub(crate) use value::{parse_bool, parse_duration};
+pub use values::Values;
 
 use crate::config::{Config, host};
 use crate::logging::{Level, Note};
@@ -96,44 +99,6 @@ impl Exit {
         Exit { code: 1, message, text: String::new(), notes }
     }
 }
-
-/// Every flag's value, and which were given rather than left at their default.
-#[derive(Debug, Clone)]
-pub struct Values {
-    given: BTreeMap<&'static str, Value>,
-    is_from_file: bool,
-    host: Option<IpAddr>,
-}
-
-impl Values {
-    /// This machine's default address, if it is needed and was detected.
-    pub fn host(&self) -> Option<IpAddr> {
-        self.host
-    }
-
-    /// Whether the values come from a configuration file, for which some of etcd's defaults differ.
-    pub fn is_from_file(&self) -> bool {
-        self.is_from_file
-    }
-
-    /// Whether the command line, the environment or the configuration file set this flag.
-    pub fn is_given(&self, name: &str) -> bool {
-        self.given.contains_key(name)
-    }
-
-    /// The value given, else the default.
-    pub fn get(&self, name: &str) -> Value {
-        if let Some(value) = self.given.get(name) {
-            return value.clone();
-        }
-        let flag = table::find(name);
-        assert!(flag.is_some(), "no row in the flag table for {name}");
-        flag.map(Flag::default_value).unwrap_or(Value::Text(String::new()))
-    }
-}
-
-/// The content of the file with this path, or why it cannot be read.
-pub type Read<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
 /// Like [`parse_with`], without access to files.
 pub fn parse(arguments: &[String], environment: &[(String, String)]) -> Result<Action, Exit> {

@@ -145,6 +145,16 @@ pub fn variable_of(name: &str) -> String {
     format!("ETCD_{}", name.to_ascii_uppercase().replace('-', "_"))
 }
 
+/// The keys of a flag: its own, and those that etcd 3.5 and 3.6 had.
+pub(super) fn keys(flag: &Flag) -> impl Iterator<Item = &'static str> {
+    let (key, aliases) = match flag.key {
+        Key::Same => (Some(flag.name), flag.aliases),
+        Key::At(key) => (Some(key), [].as_slice()),
+        Key::Absent => (None, [].as_slice()),
+    };
+    key.into_iter().chain(aliases.iter().copied())
+}
+
 /// The row of a flag, by its name or one of its former names.
 pub fn find(name: &str) -> Option<&'static Flag> {
     FLAGS.iter().find(|flag| flag.names().any(|known| known == name))

@@ -298,7 +298,7 @@ fn durations_use_go_syntax() {
         ("1d", None),
     ];
     for (text, expected) in cases {
-        assert_eq!(value::parse_duration(text), expected, "{text:?}");
+        assert_eq!(parse_duration(text), expected, "{text:?}");
     }
     for text in ["0s", "1h0m0s", "1h30m0.5s", "1m0s", "20s", "1.5s", "100ms", "1.25ms", "3µs", "7ns", "-2s"] {
         let value = Kind::Duration.parse(text).map(|value| value.to_string());

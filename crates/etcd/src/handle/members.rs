@@ -197,7 +197,7 @@ impl Handle {
         let outcome = self.try_promotion(id).await;
         match &outcome {
             Err(Error::Unavailable(Unavailable::NotLeader)) => {}
-            outcome => metrics::promoted(outcome.as_ref().err().map(PromoteError::from)),
+            outcome => metrics::promoted(outcome.as_ref().err().map(|error| PromoteError::from(error).to_string())),
         }
         outcome
     }

@@ -1,7 +1,7 @@
 //! `/health`: checks alarms, the leader and a linearizable read, and reports the first failure.
 
 use super::page::{error, text};
-use super::query_values;
+use super::query::query_values;
 use crate::handle::Handle;
 use crate::metrics;
 use bytes::Bytes;

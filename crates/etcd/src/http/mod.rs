@@ -11,6 +11,7 @@ mod hosts;
 mod page;
 mod paths;
 mod probes;
+mod query;
 mod services;
 
 use crate::grpc::HttpBody;
@@ -19,6 +20,7 @@ use crate::{metrics, version};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use futures_util::future::BoxFuture;
 use gateway::Gateway;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use http::request::Parts;
@@ -52,7 +54,7 @@ impl Site {
     /// `is_tls` is whether the connection uses TLS.
     pub fn new(listener: Listener, handle: Handle, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
-        let gateway = has_gateway.then(|| services::gateway(&handle));
+        let gateway = has_gateway.then(|| services::gateway(&handle, serve_non_grpc));
         Site { listener, handle, is_tls, gateway }
     }
 
@@ -86,6 +88,11 @@ impl Site {
         }
         response
     }
+}
+
+/// Handles a request that arrives on a gRPC connection but is not gRPC. Only TLS connections allow such requests.
+pub(crate) fn serve_non_grpc(handle: Handle, request: Request<HttpBody>) -> BoxFuture<'static, Response<HttpBody>> {
+    Box::pin(async move { Site::new(Listener::Client, handle, true).answer(request).await })
 }
 
 fn full_body(bytes: Bytes) -> HttpBody {
@@ -155,44 +162,9 @@ fn gzip(text: &[u8]) -> Option<Vec<u8>> {
     encoder.finish().ok()
 }
 
-/// The values of a query's parameter of this name, as Go reads a query.
-fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = String> + 'a {
-    query.split('&').filter_map(move |pair| {
-        let (found, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (unescape(found)? == name).then(|| unescape(value)).flatten()
-    })
-}
-
-/// Decodes `%XX` and `+`. Returns `None` for malformed input.
-fn unescape(text: &str) -> Option<String> {
-    let mut plain = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        plain.push(match byte {
-            b'+' => b' ',
-            b'%' => {
-                let mut digit = || char::from(bytes.next()?).to_digit(16);
-                (digit()? * 16 + digit()?) as u8
-            }
-            byte => byte,
-        });
-    }
-    String::from_utf8(plain).ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn queries() {
-        let query = "exclude=NOSPACE&serializable=true&exclude=COR%52UPT&bad=%4&flag";
-        let values = |name| query_values(query, name).collect::<Vec<_>>();
-        assert_eq!(values("exclude"), ["NOSPACE", "CORRUPT"]);
-        assert_eq!(values("flag"), [""]);
-        assert!(values("bad").is_empty());
-        assert!(values("verbose").is_empty());
-    }
 
     #[test]
     fn gzip_depends_on_accept_encoding() {

@@ -24,8 +24,7 @@ pub(super) fn json(body: String) -> Response<Bytes> {
 pub(super) fn error(status: StatusCode, message: &str) -> Response<Bytes> {
     let mut response = text(format!("{message}\n"));
     *response.status_mut() = status;
-    response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    response
+    with_nosniff(response)
 }
 
 /// 404
@@ -47,5 +46,11 @@ pub(super) fn redirect(path: &str) -> Response<Bytes> {
     if let Ok(path) = HeaderValue::from_str(path) {
         response.headers_mut().insert(LOCATION, path);
     }
+    response
+}
+
+/// Stops browsers from guessing the content type.
+pub(super) fn with_nosniff(mut response: Response<Bytes>) -> Response<Bytes> {
+    response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }

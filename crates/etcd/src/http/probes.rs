@@ -4,7 +4,7 @@
 //! restart, and a member cannot start on a full disk.
 
 use super::page::{error, not_found, text};
-use super::query_values;
+use super::query::query_values;
 use crate::handle::Handle;
 use crate::metrics;
 use crate::run::fail::FULL;

@@ -2,8 +2,8 @@
 
 use crate::grpc;
 use crate::handle::Handle;
-use crate::listen::limits;
-use crate::rpc::Router;
+use crate::listen::client_limits;
+use crate::rpc::{HttpHandler, Router};
 use bytes::Bytes;
 use gateway::Gateway;
 use std::future::{Future, pending, poll_fn};
@@ -15,14 +15,14 @@ const DUPLEX_BYTES: usize = 64 * 1024;
 
 /// Creates a gateway. Its first request opens an in-memory gRPC connection to the services, which is served on the
 /// calling thread until the gateway is dropped. At shutdown, the services end their own calls.
-pub(super) fn gateway(handle: &Handle) -> Gateway {
+pub(super) fn gateway(handle: &Handle, http: HttpHandler) -> Gateway {
     let handle = handle.clone();
-    let limits = limits(handle.settings());
+    let limits = client_limits(handle.settings());
     Gateway::new(limits.message_bytes_max, move || {
         let (near, far) = tokio::io::duplex(DUPLEX_BYTES);
         let handle = handle.clone();
         tokio::spawn(async move {
-            let router = Arc::new(Router::new(handle.clone()));
+            let router = Arc::new(Router::new(handle.clone(), http));
             let mut serving = pin!(grpc::serve_connection(far, Bytes::new(), router, limits, pending()));
             poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))).await;
         });

@@ -2,7 +2,7 @@
 
 use super::first::{Accepted, Speech, detect};
 use super::rejected::Rejections;
-use super::{Endpoint, shutdown_signal};
+use super::shutdown::shutdown_signal;
 use crate::edge::Edge;
 use crate::logging::throttle::Throttle;
 use crate::metrics;
@@ -20,6 +20,15 @@ const UNDECIDED_TLS_MAX: usize = 1024;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A pause when no connection can be accepted, as when file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// A listening socket and its TLS mode.
+#[derive(Debug)]
+pub struct Endpoint {
+    /// A port or a unix socket.
+    pub listener: tls::Listener,
+    /// With TLS or without.
+    pub speech: Speech,
+}
 
 /// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
 pub(super) async fn accept<F, S>(

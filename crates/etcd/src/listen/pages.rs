@@ -1,6 +1,6 @@
 //! Serves an HTTP connection that is not gRPC.
 
-use super::shutdown_signal;
+use super::shutdown::shutdown_signal;
 use crate::grpc::Limits;
 use crate::handle::Handle;
 use crate::http::{Listener, Site};

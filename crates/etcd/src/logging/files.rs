@@ -5,8 +5,9 @@
 //! full, is dropped. The next line that is written is followed by the number of dropped ones.
 
 use super::journal::Journal;
+use super::level::Level;
+use super::record::{Line, Note, line_of};
 use super::rotating::Rotating;
-use super::{Level, Line, Note, line_of};
 use std::fs::File;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,8 +1,8 @@
 //! The systemd journal (`--log-outputs systemd/journal`), over its own protocol: one datagram for each record, with the
 //! fields that etcd sends.
 
-use super::Line;
 use super::level::Level;
+use super::record::Line;
 use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix, sendmsg_addr};

@@ -13,81 +13,23 @@ mod journal;
 pub mod level;
 pub mod outputs;
 pub mod recent;
+mod record;
 mod rotating;
 pub mod rotation;
+mod settings;
 pub mod throttle;
 pub mod timestamp;
 
-use std::fmt::Write as _;
 use std::io::Write as _;
-use std::sync::OnceLock;
 use std::time::SystemTime;
 
-use serde_json::{Value, json};
-use tracing::field::{Field, Visit};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 pub use level::Level;
-use outputs::Outputs;
-
-/// How a record is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names are self-explanatory")]
-pub enum Format {
-    Json,
-    Console,
-}
-
-/// Logging settings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Settings {
-    /// Records below it are not written, unless that is changed with [`level::set`].
-    pub level: Level,
-    /// The line format.
-    pub format: Format,
-    /// The standard streams to write to, in addition to files and the journal.
-    pub outputs: Outputs,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Settings { level: Level::Info, format: Format::Json, outputs: Outputs { stderr: true, stdout: false } }
-    }
-}
-
-/// A deferred log record, for code that must not do I/O.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Note {
-    /// The severity.
-    pub level: Level,
-    /// The message.
-    pub message: String,
-    /// The fields, in order.
-    pub fields: Vec<(&'static str, Value)>,
-    caller: String,
-}
-
-impl Note {
-    /// A note without fields.
-    #[track_caller]
-    pub fn new(level: Level, message: &str) -> Note {
-        let location = std::panic::Location::caller();
-        Note {
-            level,
-            message: message.to_owned(),
-            fields: Vec::new(),
-            caller: caller(location.file(), location.line()),
-        }
-    }
-
-    /// Adds a field.
-    pub fn with(mut self, name: &'static str, value: impl Into<Value>) -> Note {
-        self.fields.push((name, value.into()));
-        self
-    }
-}
-
-static SETTINGS: OnceLock<Settings> = OnceLock::new();
+pub use record::Note;
+use record::{Record, caller, line_of};
+use settings::SETTINGS;
+pub use settings::{Format, Outputs, Settings};
 
 /// Sets up logging for the process. Only the first call has an effect.
 pub fn install(settings: Settings) {
@@ -107,17 +49,6 @@ pub fn emit(note: &Note) {
     }
 }
 
-fn line_of(note: &Note) -> Line {
-    let record = Record {
-        level: note.level,
-        logger: None,
-        caller: note.caller.clone(),
-        message: note.message.clone(),
-        fields: note.fields.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
-    };
-    record.line(SETTINGS.get().copied().unwrap_or_default().format, SystemTime::now())
-}
-
 /// Waits briefly until queued lines are written. Call this before the process exits.
 pub fn flush() {
     files::flush();
@@ -126,111 +57,6 @@ pub fn flush() {
 /// Writes a plain-text line to stderr. Errors are ignored.
 pub fn plain(text: &str) {
     let _ = std::io::stderr().lock().write_all(format!("{text}\n").as_bytes());
-}
-
-/// `dir/file.rs:line`, as zap shortens it.
-fn caller(file: &str, line: u32) -> String {
-    let mut parts = file.rsplit(['/', '\\']);
-    let name = parts.next().unwrap_or("unknown");
-    match parts.next() {
-        Some(folder) => format!("{folder}/{name}:{line}"),
-        None => format!("{name}:{line}"),
-    }
-}
-
-/// A formatted line with its newline, and the metadata that the journal needs.
-struct Line {
-    level: Level,
-    caller: String,
-    text: String,
-}
-
-/// A log record before formatting.
-struct Record {
-    level: Level,
-    logger: Option<String>,
-    caller: String,
-    message: String,
-    fields: Vec<(String, Value)>,
-}
-
-impl Record {
-    fn line(self, format: Format, time: SystemTime) -> Line {
-        let ts = timestamp::rfc3339(time, 6);
-        let text = match format {
-            Format::Json => self.json(&ts),
-            Format::Console => self.console(&ts),
-        };
-        Line { level: self.level, caller: self.caller, text }
-    }
-
-    fn json(&self, ts: &str) -> String {
-        let mut line = format!(r#"{{"level":"{}","ts":"{ts}""#, self.level.name());
-        if let Some(logger) = &self.logger {
-            let _ = write!(line, r#","logger":{}"#, json!(logger));
-        }
-        let _ = write!(line, r#","caller":{},"msg":{}"#, json!(self.caller), json!(self.message));
-        for (name, value) in &self.fields {
-            let _ = write!(line, ",{}:{value}", json!(name));
-        }
-        line.push_str("}\n");
-        line
-    }
-
-    fn console(&self, ts: &str) -> String {
-        let mut line = format!("{ts}\t{}", self.level.name());
-        if let Some(logger) = &self.logger {
-            let _ = write!(line, "\t{logger}");
-        }
-        let _ = write!(line, "\t{}\t{}", self.caller, self.message);
-        if !self.fields.is_empty() {
-            let pairs: Vec<String> =
-                self.fields.iter().map(|(name, value)| format!("{}: {value}", json!(name))).collect();
-            let _ = write!(line, "\t{{{}}}", pairs.join(", "));
-        }
-        line.push('\n');
-        line
-    }
-}
-
-/// A field name in etcd's style: `local-member-id`.
-fn name_of(field: &Field) -> String {
-    field.name().replace('_', "-")
-}
-
-impl Visit for Record {
-    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        let text = format!("{value:?}");
-        match text.starts_with('[').then(|| serde_json::from_str(&text)) {
-            Some(Ok(list)) if field.name() != "message" => self.fields.push((name_of(field), list)),
-            _ => self.record_str(field, &text),
-        }
-    }
-
-    fn record_str(&mut self, field: &Field, value: &str) {
-        match field.name() {
-            "message" => self.message = value.to_owned(),
-            "logger" => self.logger = Some(value.to_owned()),
-            "level" => self.level = Level::parse(value).unwrap_or(self.level),
-            _ => self.fields.push((name_of(field), json!(value))),
-        }
-    }
-
-    fn record_i64(&mut self, field: &Field, value: i64) {
-        self.fields.push((name_of(field), json!(value)));
-    }
-
-    fn record_u64(&mut self, field: &Field, value: u64) {
-        self.fields.push((name_of(field), json!(value)));
-    }
-
-    fn record_bool(&mut self, field: &Field, value: bool) {
-        self.fields.push((name_of(field), json!(value)));
-    }
-
-    fn record_f64(&mut self, field: &Field, value: f64) {
-        self.fields.push((name_of(field), json!(value)));
-    }
 }
 
 /// Turns tracing's events into lines.
@@ -274,6 +100,7 @@ fn is_ours(target: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
     use std::sync::{Arc, Mutex};
 
     fn record() -> Record {

@@ -2,21 +2,15 @@
 
 use super::files::{self, Sink};
 use super::journal::{self, Journal};
+use super::recent;
+use super::record::Line;
 use super::rotating::Rotating;
 use super::rotation::Rotation;
-use super::{Line, recent};
+use super::settings::Outputs;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
-
-/// The standard streams.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names are self-explanatory")]
-pub struct Outputs {
-    pub stderr: bool,
-    pub stdout: bool,
-}
 
 /// The outputs that have to be opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! The last warnings and errors of the log, for `/debug/events`.
 
-use super::{Level, Line};
+use super::level::Level;
+use super::record::Line;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 

@@ -2,14 +2,15 @@
 //! adds latency histograms.
 
 use super::histogram::{Histogram, Histograms, Unit};
-use super::registry::Registry;
-use super::table::TABLE;
+use super::registry::{REGISTRY, Registry};
 use crate::grpc::{Code, Status};
 use prometheus::proto::MetricFamily;
 use prometheus::{DEFAULT_BUCKETS, IntCounter};
 use proto::methods::{METHODS, Method, path};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use tokio::time::Instant;
+
+pub(super) static CALLS: LazyLock<Calls> = LazyLock::new(|| Calls::new(&REGISTRY));
 
 /// One row of counters per method, indexed like [`METHODS`].
 pub(super) struct Calls {
@@ -36,7 +37,7 @@ struct Handling {
 }
 
 impl Calls {
-    pub(super) fn new(registry: &Registry) -> Calls {
+    fn new(registry: &Registry) -> Calls {
         let of_method = ["grpc_method", "grpc_service", "grpc_type"];
         let started =
             registry.counters("grpc_server_started_total", "Total number of RPCs started on the server.", &of_method);
@@ -133,22 +134,22 @@ pub struct Counted {
 impl Counted {
     /// Records the start of a call of the method at `index` in [`METHODS`].
     pub fn begin(index: usize, deadline: Option<Instant>) -> Counted {
-        let row = &TABLE.calls.rows[index];
+        let row = &CALLS.rows[index];
         row.started.inc();
-        let handling = TABLE.calls.handling.get().map(|handling| (&*handling.rows[index], Instant::now()));
+        let handling = CALLS.handling.get().map(|handling| (&*handling.rows[index], Instant::now()));
         Counted { row, handling, deadline, has_ended: false }
     }
 
     /// Records a received message.
     pub fn received(&self, bytes: usize) {
         self.row.received.inc();
-        TABLE.calls.received_bytes.inc_by(bytes as u64);
+        CALLS.received_bytes.inc_by(bytes as u64);
     }
 
     /// Records a sent message.
     pub fn sent(&self, bytes: usize) {
         self.row.sent.inc();
-        TABLE.calls.sent_bytes.inc_by(bytes as u64);
+        CALLS.sent_bytes.inc_by(bytes as u64);
     }
 
     /// Records an error while receiving from a stream. Cancellations, timeouts and disconnects do not count.

@@ -1,13 +1,13 @@
 //! Disk metrics: the write-ahead log, the revision log, snapshots, and the sweep after a compaction.
 
 use super::histogram::{Histogram, Unit};
-use super::registry::Registry;
-use super::table::TABLE;
-use super::{raise, saturating_i64};
+use super::registry::{REGISTRY, Registry, raise, saturating_i64};
 use prometheus::{IntCounter, IntGauge};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
+
+pub(super) static DISK: LazyLock<Disk> = LazyLock::new(|| Disk::new(&REGISTRY));
 
 pub(super) struct Disk {
     wal_write: Arc<Histogram>,
@@ -31,7 +31,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn new(registry: &Registry) -> Disk {
+    fn new(registry: &Registry) -> Disk {
         // There is no defragmentation, so these metrics stay zero.
         registry.gauge(
             "etcd_disk_defrag_inflight",
@@ -145,46 +145,46 @@ impl WalWrite {
     pub fn end(self, stats: member::log::Stats) {
         let now = Instant::now();
         let written = self.written.unwrap_or(now);
-        TABLE.disk.wal_write.observe(written - self.started);
+        DISK.wal_write.observe(written - self.started);
         if self.written.is_some() {
-            TABLE.disk.wal_fsync.observe(now - written);
+            DISK.wal_fsync.observe(now - written);
             crate::slow::synced(now - written);
         }
-        TABLE.disk.wal_written.set(saturating_i64(stats.written_bytes));
+        DISK.wal_written.set(saturating_i64(stats.written_bytes));
     }
 }
 
 /// Records a flush of the store's staged frames, unless there were none.
 pub fn flushed(since: Instant, stats: &store::Stats) {
-    if TABLE.disk.frames.swap(stats.frames, Ordering::Relaxed) != stats.frames {
+    if DISK.frames.swap(stats.frames, Ordering::Relaxed) != stats.frames {
         let took = since.elapsed();
-        TABLE.disk.commit_write.observe(took);
-        TABLE.disk.commit.observe(took);
+        DISK.commit_write.observe(took);
+        DISK.commit.observe(took);
     }
 }
 
 /// Records a sync of the revision log. Like a snapshot in etcd, it allows the write-ahead log to be truncated.
 pub fn saved(since: Instant) {
     let took = since.elapsed();
-    for histogram in [&TABLE.disk.commit, &TABLE.disk.save_fsync, &TABLE.disk.save] {
+    for histogram in [&DISK.commit, &DISK.save_fsync, &DISK.save] {
         histogram.observe(took);
     }
 }
 
 /// Records that a snapshot from a peer was stored. Its sync started at `written`.
 pub fn received(since: Instant, written: Instant) {
-    TABLE.disk.receive_fsync.observe(written.elapsed());
-    TABLE.disk.receive.observe(since.elapsed());
+    DISK.receive_fsync.observe(written.elapsed());
+    DISK.receive.observe(since.elapsed());
 }
 
 /// Records that a snapshot was written for a peer or a client.
 pub fn sent(since: Instant) {
-    TABLE.disk.send.observe(since.elapsed());
+    DISK.send.observe(since.elapsed());
 }
 
 /// Records one step of the sweep after a compaction.
 pub fn swept(since: Instant, has_more: bool, stats: &store::Stats) {
-    let disk = &TABLE.disk;
+    let disk = &*DISK;
     let took = since.elapsed();
     disk.compaction_step.observe(took);
     raise(&disk.compaction_keys, stats.dropped);

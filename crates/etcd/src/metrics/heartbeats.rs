@@ -1,10 +1,12 @@
 //! Heartbeats that a leader sends late.
 
-use super::registry::Registry;
-use super::table::TABLE;
+use super::registry::{REGISTRY, Registry};
 use prometheus::IntCounter;
 use raft::{Message, MessageKind};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+pub(super) static HEARTBEATS: LazyLock<Heartbeats> = LazyLock::new(|| Heartbeats::new(&REGISTRY));
 
 pub(super) struct Heartbeats {
     late: IntCounter,
@@ -13,7 +15,7 @@ pub(super) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub(super) fn new(registry: &Registry) -> Heartbeats {
+    fn new(registry: &Registry) -> Heartbeats {
         Heartbeats {
             late: registry.counter(
                 "etcd_server_heartbeat_send_failures_total",
@@ -43,12 +45,12 @@ impl Heartbeats {
 
 /// Records a tick of Core. If it is more than one heartbeat interval late, the next heartbeats count as late.
 pub fn ticked(is_late: bool) {
-    TABLE.heartbeats.ticked(is_late);
+    HEARTBEATS.ticked(is_late);
 }
 
 /// Counts the late heartbeats among outgoing messages.
 pub fn sending(messages: &[Message]) {
-    TABLE.heartbeats.sending(messages);
+    HEARTBEATS.sending(messages);
 }
 
 #[cfg(test)]

@@ -19,57 +19,37 @@ mod table;
 mod watches;
 
 use crate::config::Config;
-use crate::handle::Handle;
-use crate::peer::PromoteError;
-use crate::secure::expiry;
+use calls::CALLS;
 use member::core::TurnedBack;
 use member::ids::ReadId;
-use prometheus::{Encoder, TextEncoder};
-use std::sync::PoisonError;
+use registry::{raise, saturating_i64};
+use requests::REQUESTS;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use store::LeaseChange;
 use table::TABLE;
 
 pub use heartbeats::{sending, ticked};
 pub use requests::{Pending, Read, Reading, read};
+pub use scrape::{TEXT, render};
 pub use watches::{hub, told};
 
-/// The content type of [`render`].
-pub const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-
-/// The maximum number of distinct `client-api-version` labels. Clients control the value.
-const API_VERSIONS_MAX: usize = 32;
-
-/// Renders all metrics as text, with the current state of the member.
-pub fn render(handle: &Handle) -> Vec<u8> {
-    TABLE.scrapes_in_flight.inc();
-    {
-        // Concurrent scrapes would add the same increase twice.
-        let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        scrape::refresh(handle, &TABLE);
-    }
-    let mut families = TABLE.registry.families();
-    families.extend(TABLE.calls.handling());
-    families.extend(process::families());
-    families.extend(expiry::families());
-    families.sort_by(|a, b| a.name().cmp(b.name()));
-    let mut text = Vec::new();
-    // Writing into memory does not fail, and the table's names are valid.
-    TextEncoder::new().encode(&families, &mut text).expect("metrics are printable");
-    TABLE.scrapes_in_flight.dec();
-    TABLE.scrapes.inc();
-    text
-}
-
-/// Registers all metrics, so that the first call does not pay for it.
+/// Registers all metrics, so that unused ones are exported and the first call does not pay for it.
 pub fn touch() {
-    std::sync::LazyLock::force(&TABLE);
+    LazyLock::force(&TABLE);
+    LazyLock::force(&CALLS);
+    LazyLock::force(&REQUESTS);
+    LazyLock::force(&disk::DISK);
+    LazyLock::force(&heartbeats::HEARTBEATS);
+    LazyLock::force(&network::NETWORK);
+    LazyLock::force(&watches::WATCHES);
 }
 
 /// Applies the configuration at startup. `--metrics=extensive` enables the latency histograms of calls.
 pub fn begin(config: &Config) {
+    touch();
     if config.metrics_extensive {
-        TABLE.calls.enable_latency();
+        CALLS.enable_latency();
     }
     requests::set_slow_threshold(config.warning_apply_duration);
     for (name, stage, is_on) in &config.feature_gates {
@@ -79,7 +59,7 @@ pub fn begin(config: &Config) {
 
 /// Records a batch that the store has applied.
 pub fn applied(took: Duration, entries: &[store::Entry], applied: &store::Applied, stats: &store::Stats) {
-    TABLE.requests.applied(took, entries, &applied.refused);
+    REQUESTS.applied(took, entries, &applied.refused);
     raise(&TABLE.puts, stats.puts);
     TABLE.put_bytes.set(saturating_i64(stats.put_bytes));
     raise(&TABLE.deletes, stats.deletes);
@@ -106,7 +86,7 @@ pub fn keeper(stats: member::keeper::Stats) {
 
 /// Records internal proposals that timed out.
 pub fn proposals_failed(count: usize) {
-    TABLE.requests.failed(count as u64);
+    REQUESTS.failed(count as u64);
 }
 
 /// Records a range read from a View.
@@ -136,10 +116,10 @@ pub fn reads_given_up(reads: &[(ReadId, TurnedBack)]) {
 }
 
 /// Records the result of a learner promotion on the leader.
-pub fn promoted(error: Option<PromoteError>) {
+pub fn promoted(error: Option<String>) {
     match error {
         None => TABLE.promoted.inc(),
-        Some(reason) => TABLE.not_promoted.with_label_values(&[reason.to_string()]).inc(),
+        Some(reason) => TABLE.not_promoted.with_label_values(&[reason]).inc(),
     }
 }
 
@@ -189,16 +169,4 @@ impl Drop for Now {
     fn drop(&mut self) {
         self.0.dec();
     }
-}
-
-/// Raises a counter to a component's total. Calls for the same counter must not be concurrent.
-fn raise(counter: &prometheus::IntCounter, count: u64) {
-    let more = count.saturating_sub(counter.get());
-    if more > 0 {
-        counter.inc_by(more);
-    }
-}
-
-fn saturating_i64(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }

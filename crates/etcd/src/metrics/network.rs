@@ -1,23 +1,21 @@
 //! Metrics of peer connections and snapshot transfers.
 
 use super::histogram::{Histograms, Unit};
-use super::raise;
-use super::registry::Registry;
-use super::scrape::hex;
-use super::table::TABLE;
-use crate::handle::Handle;
+use super::registry::{REGISTRY, Registry};
 use prometheus::{IntCounterVec, IntGaugeVec};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+pub(super) static NETWORK: LazyLock<Network> = LazyLock::new(|| Network::new(&REGISTRY));
+
 pub(super) struct Network {
-    known: IntGaugeVec,
-    active: IntGaugeVec,
-    disconnected: IntCounterVec,
-    sent_bytes: IntCounterVec,
-    received_bytes: IntCounterVec,
-    sent_failures: IntCounterVec,
-    received_failures: IntCounterVec,
+    pub(super) known: IntGaugeVec,
+    pub(super) active: IntGaugeVec,
+    pub(super) disconnected: IntCounterVec,
+    pub(super) sent_bytes: IntCounterVec,
+    pub(super) received_bytes: IntCounterVec,
+    pub(super) sent_failures: IntCounterVec,
+    pub(super) received_failures: IntCounterVec,
     round_trips: Histograms,
     sending: Snapshots,
     receiving: Snapshots,
@@ -32,7 +30,7 @@ struct Snapshots {
 }
 
 impl Network {
-    pub(super) fn new(registry: &Registry) -> Network {
+    fn new(registry: &Registry) -> Network {
         let pair = ["Local", "Remote"];
         Network {
             known: registry.gauges("etcd_network_known_peers", "The current number of known peers.", &pair),
@@ -126,35 +124,11 @@ impl Network {
             },
         }
     }
-
-    /// Copies the current membership and the counters of the peer connections.
-    pub(super) fn refresh(&self, handle: &Handle) {
-        let local = hex(handle.settings().member_id);
-        self.known.reset();
-        self.active.reset();
-        for member in handle.view().roster().members() {
-            self.known.with_label_values(&[&local, &hex(member.id)]).set(1);
-        }
-        handle.peers().for_each_counters(|id, counters| {
-            let remote = hex(id);
-            let pair = [&local, &remote];
-            self.active.with_label_values(&pair).set(i64::from(handle.peers().active_since(id).is_some()));
-            // Export the zeros too: Prometheus sees no increase in the first sample of a series.
-            let export = |family: &IntCounterVec, labels: &[&String], count: &AtomicU64| {
-                raise(&family.with_label_values(labels), count.load(Ordering::Relaxed));
-            };
-            export(&self.disconnected, &pair, &counters.disconnects);
-            export(&self.sent_bytes, &[&remote], &counters.sent_bytes);
-            export(&self.received_bytes, &[&remote], &counters.received_bytes);
-            export(&self.sent_failures, &[&remote], &counters.sent_failures);
-            export(&self.received_failures, &[&remote], &counters.received_failures);
-        });
-    }
 }
 
 /// Records the round-trip time of a probe.
 pub fn round_trip(to: u64, took: Duration) {
-    TABLE.network.round_trips.with(&[&hex(to)]).observe(took);
+    NETWORK.round_trips.with(&[&hex(to)]).observe(took);
 }
 
 /// A snapshot transfer in flight. Dropping it without `end` records a failure.
@@ -168,12 +142,12 @@ pub struct Transfer {
 impl Transfer {
     /// Starts a transfer to `remote`.
     pub fn to(remote: u64) -> Transfer {
-        Transfer::begin(&TABLE.network.sending, remote)
+        Transfer::begin(&NETWORK.sending, remote)
     }
 
     /// Starts a transfer from `remote`.
     pub fn from(remote: u64) -> Transfer {
-        Transfer::begin(&TABLE.network.receiving, remote)
+        Transfer::begin(&NETWORK.receiving, remote)
     }
 
     fn begin(snapshots: &'static Snapshots, remote: u64) -> Transfer {
@@ -201,4 +175,9 @@ impl Drop for Transfer {
             snapshots.failed.with_label_values(&[&*remote]).inc();
         }
     }
+}
+
+/// Formats a member id as a label value.
+pub(super) fn hex(id: u64) -> String {
+    format!("{id:x}")
 }

@@ -4,7 +4,9 @@ use super::histogram::{Histogram, Histograms, Unit};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, exponential_buckets};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::default);
 
 /// All registered metrics.
 #[derive(Default)]
@@ -76,4 +78,16 @@ impl Registry {
         families.retain(|family| !family.get_metric().is_empty());
         families
     }
+}
+
+/// Raises a counter to a component's total. Calls for the same counter must not be concurrent.
+pub(super) fn raise(counter: &IntCounter, count: u64) {
+    let more = count.saturating_sub(counter.get());
+    if more > 0 {
+        counter.inc_by(more);
+    }
+}
+
+pub(super) fn saturating_i64(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -1,12 +1,11 @@
 //! Request metrics by type: total latency, apply latency and failed proposals.
 
 use super::histogram::{Histogram, Unit};
-use super::registry::Registry;
-use super::table::TABLE;
+use super::registry::{REGISTRY, Registry};
 use crate::handle::{Error, Unavailable};
 use prometheus::{IntCounter, IntGauge};
 use prost::encoding::{decode_key, skip_field};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 use store::{Entry, EntryKind, Reply};
 
@@ -85,6 +84,8 @@ fn row_of(data: &[u8]) -> usize {
 /// Failed and successful, by kind.
 type Rows = Vec<[Arc<Histogram>; 2]>;
 
+pub(super) static REQUESTS: LazyLock<Requests> = LazyLock::new(|| Requests::new(&REGISTRY));
+
 pub(super) struct Requests {
     seconds: Rows,
     applying: Rows,
@@ -95,7 +96,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn new(registry: &Registry) -> Requests {
+    fn new(registry: &Registry) -> Requests {
         let seconds = registry.histograms(
             "etcd_server_request_duration_seconds",
             "Response latency distribution in seconds for each type.",
@@ -147,7 +148,7 @@ pub struct Pending {
 impl Pending {
     /// Records the start of a proposal.
     pub fn begin(request: &[u8]) -> Pending {
-        TABLE.requests.pending.inc();
+        REQUESTS.pending.inc();
         Pending { kind: row_of(request), started: Instant::now(), is_answered: false }
     }
 
@@ -165,15 +166,15 @@ impl Pending {
     }
 
     fn observe(&self, success: bool) {
-        TABLE.requests.seconds[self.kind][usize::from(success)].observe(self.started.elapsed());
+        REQUESTS.seconds[self.kind][usize::from(success)].observe(self.started.elapsed());
     }
 }
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        TABLE.requests.pending.dec();
+        REQUESTS.pending.dec();
         if !self.is_answered {
-            TABLE.requests.failed.inc();
+            REQUESTS.failed.inc();
             self.observe(false);
         }
     }
@@ -195,9 +196,9 @@ pub fn read(kind: Read, since: Instant, success: bool) {
         Read::Txn => READONLY_TXN,
     };
     let took = since.elapsed();
-    TABLE.requests.seconds[kind][usize::from(success)].observe(took);
+    REQUESTS.seconds[kind][usize::from(success)].observe(took);
     if is_slow(took) {
-        TABLE.requests.slow.inc();
+        REQUESTS.slow.inc();
     }
 }
 

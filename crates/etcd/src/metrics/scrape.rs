@@ -1,13 +1,45 @@
 //! Serves a scrape. This is the only part of the metrics that queries the member.
 
-use super::table::Table;
-use super::{raise, saturating_i64};
+use super::calls::CALLS;
+use super::network::{NETWORK, Network, hex};
+use super::registry::{REGISTRY, raise, saturating_i64};
+use super::table::{TABLE, Table};
+use super::{process, touch};
 use crate::handle::Handle;
 use crate::rpc;
+use crate::secure::expiry;
 use crate::version;
-use prometheus::IntGaugeVec;
+use prometheus::{Encoder, IntCounterVec, IntGaugeVec, TextEncoder};
+use std::sync::PoisonError;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(super) fn refresh(handle: &Handle, table: &Table) {
+/// The content type of [`render`].
+pub const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// Renders all metrics as text, with the current state of the member.
+pub fn render(handle: &Handle) -> Vec<u8> {
+    touch();
+    TABLE.scrapes_in_flight.inc();
+    {
+        // Concurrent scrapes would add the same increase twice.
+        let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        refresh(handle, &TABLE);
+    }
+    let mut families = REGISTRY.families();
+    families.extend(CALLS.handling());
+    families.extend(process::families());
+    families.extend(expiry::families());
+    families.sort_by(|a, b| a.name().cmp(b.name()));
+    let mut text = Vec::new();
+    // Writing into memory does not fail, and the table's names are valid.
+    TextEncoder::new().encode(&families, &mut text).expect("metrics are printable");
+    TABLE.scrapes_in_flight.dec();
+    TABLE.scrapes.inc();
+    text
+}
+
+/// Sets the metrics that mirror the member's current state.
+fn refresh(handle: &Handle, table: &Table) {
     let status = handle.status();
     let view = handle.view();
     let settings = handle.settings();
@@ -39,18 +71,37 @@ pub(super) fn refresh(handle: &Handle, table: &Table) {
         table.alarms.with_label_values(&[hex(alarm.member), kind]).set(1);
     }
 
-    table.network.refresh(handle);
+    refresh_network(handle, &NETWORK);
+}
+
+/// Copies the current membership and the counters of the peer connections.
+fn refresh_network(handle: &Handle, network: &Network) {
+    let local = hex(handle.settings().member_id);
+    network.known.reset();
+    network.active.reset();
+    for member in handle.view().roster().members() {
+        network.known.with_label_values(&[&local, &hex(member.id)]).set(1);
+    }
+    handle.peers().for_each_counters(|id, counters| {
+        let remote = hex(id);
+        let pair = [&local, &remote];
+        network.active.with_label_values(&pair).set(i64::from(handle.peers().active_since(id).is_some()));
+        // Export the zeros too: Prometheus sees no increase in the first sample of a series.
+        let export = |family: &IntCounterVec, labels: &[&String], count: &AtomicU64| {
+            raise(&family.with_label_values(labels), count.load(Ordering::Relaxed));
+        };
+        export(&network.disconnected, &pair, &counters.disconnects);
+        export(&network.sent_bytes, &[&remote], &counters.sent_bytes);
+        export(&network.received_bytes, &[&remote], &counters.received_bytes);
+        export(&network.sent_failures, &[&remote], &counters.sent_failures);
+        export(&network.received_failures, &[&remote], &counters.received_failures);
+    });
 }
 
 /// Sets a single row to 1. Its labels carry the information.
 fn set_info(gauges: &IntGaugeVec, labels: &[&str]) {
     gauges.reset();
     gauges.with_label_values(labels).set(1);
-}
-
-/// Formats a member id as a label value.
-pub(super) fn hex(id: u64) -> String {
-    format!("{id:x}")
 }
 
 /// `3.7.0` → `3.7`.

@@ -1,28 +1,17 @@
 //! The metrics that have no module of their own. Names, types, labels and buckets are etcd's.
 
-use super::API_VERSIONS_MAX;
-use super::calls::Calls;
-use super::disk::Disk;
-use super::heartbeats::Heartbeats;
 use super::histogram::{Histogram, Unit};
-use super::network::Network;
-use super::registry::Registry;
-use super::requests::Requests;
-use super::watches::Watches;
+use super::registry::REGISTRY;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock, Mutex, RwLock};
 
+/// The maximum number of distinct `client-api-version` labels. Clients control the value.
+const API_VERSIONS_MAX: usize = 32;
+
 pub(super) static TABLE: LazyLock<Table> = LazyLock::new(Table::new);
 
 pub(super) struct Table {
-    pub(super) calls: Calls,
-    pub(super) requests: Requests,
-    pub(super) heartbeats: Heartbeats,
-    pub(super) disk: Disk,
-    pub(super) watches: Watches,
-    pub(super) network: Network,
-
     pub(super) client_requests: IntCounterVec,
     pub(super) client_requests_unary: IntCounter,
     pub(super) client_requests_stream: IntCounter,
@@ -82,12 +71,11 @@ pub(super) struct Table {
     pub(super) scrapes_in_flight: IntGauge,
     /// Held while a scrape raises counters to the components' totals.
     pub(super) scrape_lock: Mutex<()>,
-    pub(super) registry: Registry,
 }
 
 impl Table {
     fn new() -> Table {
-        let registry = Registry::default();
+        let registry = &*REGISTRY;
         // Authentication is not implemented. This is etcd's value when it is unused.
         registry.gauge("etcd_debugging_auth_revision", "The current revision of auth store.").set(1);
         let unexported = |name: &str| IntCounter::new(name, "not exported").expect("the name is valid");
@@ -112,12 +100,6 @@ impl Table {
             20,
         );
         Table {
-            calls: Calls::new(&registry),
-            requests: Requests::new(&registry),
-            heartbeats: Heartbeats::new(&registry),
-            disk: Disk::new(&registry),
-            watches: Watches::new(&registry),
-            network: Network::new(&registry),
             client_requests_unary: client_requests.with_label_values(&["unary", "unknown"]),
             client_requests_stream: client_requests.with_label_values(&["stream", "unknown"]),
             client_requests,
@@ -253,7 +235,6 @@ impl Table {
             scrape_lock: Mutex::default(),
             scrapes_in_flight: registry
                 .gauge("promhttp_metric_handler_requests_in_flight", "Current number of scrapes being served."),
-            registry,
         }
     }
 

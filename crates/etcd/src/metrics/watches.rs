@@ -1,13 +1,13 @@
 //! Watch metrics: Hub's statistics and the time to send responses.
 
 use super::histogram::Histogram;
-use super::raise;
-use super::registry::Registry;
-use super::table::TABLE;
+use super::registry::{REGISTRY, Registry, raise};
 use member::hub::Response;
 use prometheus::{IntCounter, IntGauge};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Instant;
+
+pub(super) static WATCHES: LazyLock<Watches> = LazyLock::new(|| Watches::new(&REGISTRY));
 
 pub(super) struct Watches {
     events: IntCounter,
@@ -22,7 +22,7 @@ pub(super) struct Watches {
 }
 
 impl Watches {
-    pub(super) fn new(registry: &Registry) -> Watches {
+    fn new(registry: &Registry) -> Watches {
         Watches {
             events: registry.counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member."),
             pending_events: registry
@@ -61,7 +61,7 @@ impl Watches {
 
 /// Records Hub's current statistics.
 pub fn hub(stats: member::hub::Stats) {
-    let watches = &TABLE.watches;
+    let watches = &*WATCHES;
     watches.streams.set(stats.streams as i64);
     watches.watchers.set(stats.watchers as i64);
     watches.slow_watchers.set(stats.behind as i64);
@@ -71,7 +71,7 @@ pub fn hub(stats: member::hub::Stats) {
 
 /// Records the time to send a watch response.
 pub fn told(since: Instant, response: &Response) {
-    let watches = &TABLE.watches;
+    let watches = &*WATCHES;
     let took = since.elapsed();
     if let Ok(events @ 1..) = u32::try_from(response.events.len()) {
         watches.send_events.observe(took);

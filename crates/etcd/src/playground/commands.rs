@@ -1,8 +1,8 @@
 //! The command lines of the playground's members. They are also written to a file for reference.
 
 use super::keys::Keys;
+use super::member::{Member, PARENT_PID_VARIABLE};
 use super::workspace::Workspace;
-use super::{Member, PARENT_PID_VARIABLE};
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};

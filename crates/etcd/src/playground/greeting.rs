@@ -1,8 +1,8 @@
 //! The text that is printed when the cluster is ready: endpoints, files, and example commands that can be pasted into a
 //! shell.
 
-use super::Member;
 use super::commands::{Commands, quoted};
+use super::member::Member;
 use std::path::Path;
 
 /// The default client port of `etcdctl`.

@@ -31,7 +31,6 @@ mod tests;
 
 use crate::grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
 use crate::handle::Handle;
-use crate::http::{Listener, Site};
 use crate::metrics;
 use crate::metrics::calls::Counted;
 use crate::slow::Call;
@@ -52,12 +51,17 @@ pub(crate) use maintenance::alarm_name;
 pub struct Router {
     handle: Handle,
     admission: Admission,
+    http: HttpHandler,
 }
+
+/// Handles the requests of a gRPC connection that are not gRPC.
+pub type HttpHandler =
+    fn(Handle, ::http::Request<HttpBody>) -> Pin<Box<dyn Future<Output = ::http::Response<HttpBody>> + Send>>;
 
 impl Router {
     /// The services of the member behind `handle`.
-    pub fn new(handle: Handle) -> Router {
-        Router { admission: Admission::new(handle.clone()), handle }
+    pub fn new(handle: Handle, http: HttpHandler) -> Router {
+        Router { admission: Admission::new(handle.clone()), handle, http }
     }
 
     async fn answer(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
@@ -237,7 +241,6 @@ impl Service for Router {
 
     async fn plain(&self, request: ::http::Request<HttpBody>) -> ::http::Response<HttpBody> {
         metrics::touch();
-        // Only connections with TLS bring such requests.
-        Site::new(Listener::Client, self.handle.clone(), true).answer(request).await
+        (self.http)(self.handle.clone(), request).await
     }
 }

@@ -1,7 +1,7 @@
-//! Events on this member that explain slow requests: slow syncs, elections, slow requests before them.
+//! Logs slow syncs and applies, and keeps the latest of each to explain slow requests.
 
-use super::{due, emit, format_duration};
-use crate::handle::Handle;
+use super::text;
+use super::warnings::{apply_note, due, emit, format_duration};
 use crate::logging::{Level, Note};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 const SLOW_SYNC: Duration = Duration::from_millis(50);
 /// A sync that takes longer is logged, as etcd does it.
 const LOGGED_SYNC: Duration = Duration::from_secs(1);
+
+/// The length of the entry prefix that is logged.
+const ENTRY_BYTES: usize = 1024;
 
 /// The latest slow operation of one kind: its end time, duration and description.
 type Last = Mutex<Option<(Instant, Duration, String)>>;
@@ -35,29 +38,27 @@ fn record_slow_sync(took: Duration) {
     }
 }
 
-/// Records a slow apply of a batch that contained this request.
-pub(super) fn record_apply(took: Duration, request: &str) {
-    record(&APPLY, took, request.to_owned());
+/// Logs a batch of entries that took longer than `expected` to apply. Entries are not timed individually, so the
+/// largest one is logged.
+#[cold]
+pub fn applied(took: Duration, expected: Duration, entries: &[store::Entry]) {
+    let Some(longest) = entries.iter().max_by_key(|entry| entry.data.len()) else { return };
+    let request = text::text(&text::ENTRY, &longest.data[..longest.data.len().min(ENTRY_BYTES)]);
+    record(&APPLY, took, request.clone());
+    if let Some(suppressed) = due(Level::Warn, "apply") {
+        emit(apply_note(took, expected, "", &request, "", None).with("requests", entries.len()), suppressed);
+    }
 }
 
 fn record(last: &Last, took: Duration, detail: String) {
     *last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), took, detail));
 }
 
-/// The known causes of delays since `started`.
-pub(super) fn since(handle: &Handle, started: Instant) -> Vec<String> {
-    let last = |last: &Last, text: &str| {
+/// Describes the latest slow sync and apply, if they ended after `started`.
+pub(super) fn since(started: Instant) -> impl Iterator<Item = String> {
+    [(&SYNC, "syncing the write-ahead log"), (&APPLY, "applying")].into_iter().filter_map(move |(last, operation)| {
         let last = last.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, took, detail) = last.as_ref().filter(|(ended, ..)| *ended >= started)?;
-        Some(format!("{text} took {} {detail}", format_duration(*took)).trim_end().to_owned())
-    };
-    let when = |condition: bool, text: &str| condition.then(|| text.to_owned());
-    let causes = [
-        when(!handle.has_leader(), "there is no leader"),
-        when(handle.elected_since(started), "a leader was elected"),
-        when(handle.is_full(), "the disk is full"),
-        last(&SYNC, "syncing the write-ahead log"),
-        last(&APPLY, "applying"),
-    ];
-    causes.into_iter().flatten().collect()
+        Some(format!("{operation} took {} {detail}", format_duration(*took)).trim_end().to_owned())
+    })
 }

@@ -1,6 +1,6 @@
 //! The last slow calls of each method that were logged, for `/debug/requests`.
 
-use super::format_duration;
+use super::warnings::format_duration;
 use crate::logging::timestamp;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;

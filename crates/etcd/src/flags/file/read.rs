@@ -1,11 +1,14 @@
 //! Reads and decodes the configuration file. Accepts a byte-order mark, UTF-16 and Windows line endings.
 
-use std::io::{Error, ErrorKind, Read};
+use std::io::{Error, ErrorKind, Read as _};
 
 /// A larger file is assumed not to be a configuration file.
 const BYTES_MAX: u64 = 1 << 20;
 /// The limit for the routing tables in `/proc`, which have one line per route.
 const TABLE_BYTES_MAX: u64 = 256 << 20;
+
+/// A file reader such as [`read`]. Tests pass their own.
+pub type Read<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
 /// The content of a configuration file.
 ///

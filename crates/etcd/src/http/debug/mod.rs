@@ -7,13 +7,13 @@ mod profile;
 mod sampling;
 mod vars;
 
-use super::page::{error, method_not_allowed, text};
-use super::query_values;
+use super::page::{error, method_not_allowed, text, with_nosniff};
+use super::query::query_values;
 use crate::handle::Handle;
 use crate::logging::{level, recent};
 use crate::slow;
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, X_CONTENT_TYPE_OPTIONS};
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
 
@@ -83,11 +83,6 @@ async fn profiles(name: &str, query: Option<&str>) -> Response<Bytes> {
 fn pprof_error(status: StatusCode, message: &str) -> Response<Bytes> {
     let mut response = error(status, message);
     response.headers_mut().insert(GO_PPROF, HeaderValue::from_static("1"));
-    response
-}
-
-fn with_nosniff(mut response: Response<Bytes>) -> Response<Bytes> {
-    response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 

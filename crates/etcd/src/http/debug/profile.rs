@@ -1,6 +1,7 @@
 //! `/debug/pprof/profile`: a CPU profile in the format of `go tool pprof` (`profile.proto` of google/pprof).
 
 use super::sampling::{self, HERTZ, Samples, Symbol};
+use crate::http::page::with_nosniff;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -35,7 +36,7 @@ pub(super) async fn answer(seconds: Option<&str>) -> Result<Response<Bytes>, (St
     });
     let failed = |message| (StatusCode::INTERNAL_SERVER_ERROR, format!("Could not enable CPU profiling: {message}"));
     let body = sampled.await.map_err(|error| failed(error.to_string()))?.map_err(failed)?;
-    let mut response = super::with_nosniff(Response::new(Bytes::from(body)));
+    let mut response = with_nosniff(Response::new(Bytes::from(body)));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     headers.insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"profile\""));

@@ -1,7 +1,7 @@
 //! `/debug/vars`: what Go's `expvar` publishes in etcd, as far as this process has it.
 
-use super::super::page::json;
 use crate::handle::Handle;
+use crate::http::page::{error, json};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
@@ -17,7 +17,7 @@ pub(super) async fn answer(handle: &Handle) -> Response<Bytes> {
     // This may block while Core waits for the disk.
     let status = tokio::task::spawn_blocking(move || handle.raft_status()).await;
     let Ok(status) = status else {
-        return super::error(StatusCode::INTERNAL_SERVER_ERROR, "the member is shutting down");
+        return error(StatusCode::INTERNAL_SERVER_ERROR, "the member is shutting down");
     };
     let memory = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
