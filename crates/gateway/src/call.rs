@@ -1,6 +1,7 @@
 //! A gRPC call over HTTP/2: messages in both directions and the status at the end.
 //!
-//! Neither side is held in memory beyond one message and HTTP/2's windows: who does not read makes the server wait.
+//! Each direction buffers at most one message plus the HTTP/2 window. A client that does not read applies backpressure
+//! to the server.
 
 use crate::failure::{Failure, INTERNAL, UNAVAILABLE, UNKNOWN};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -28,7 +29,7 @@ pub(crate) fn begin(
     let (response, body) = connection.send_request(request, false).map_err(broken)?;
     Ok((
         Sender(body),
-        Receiver { response: Some(response), body: None, received: BytesMut::new(), left: None, status: None },
+        Receiver { response: Some(response), body: None, received: BytesMut::new(), remaining: None, status: None },
     ))
 }
 
@@ -40,7 +41,7 @@ fn broken(error: h2::Error) -> Failure {
 pub(crate) struct Sender(SendStream<Bytes>);
 
 impl Sender {
-    /// Waits until the server has room for more, or has ended the call.
+    /// Waits until the stream has send capacity, or the server has ended the call.
     pub async fn ready(&mut self) {
         self.0.reserve_capacity(1);
         while self.0.capacity() == 0 {
@@ -50,7 +51,7 @@ impl Sender {
         }
     }
 
-    /// Sends one request. Why a call has ended is for the receiver to tell.
+    /// Sends one request. If the call has ended, the [`Receiver`] reports why.
     pub fn send(&mut self, message: &[u8]) {
         let mut framed = BytesMut::with_capacity(PREFIX_BYTES + message.len());
         framed.put_u8(0);
@@ -59,7 +60,7 @@ impl Sender {
         let _ended = self.0.send_data(framed.freeze(), false);
     }
 
-    /// There are no further requests.
+    /// Closes the request stream.
     pub fn end(&mut self) {
         let _ended = self.0.send_data(Bytes::new(), true);
     }
@@ -67,54 +68,54 @@ impl Sender {
 
 /// The responses of a call.
 pub(crate) struct Receiver {
-    /// Until the head of the answer has come.
+    /// Set until the response headers arrive.
     response: Option<ResponseFuture>,
     body: Option<RecvStream>,
     received: BytesMut,
-    /// Bytes that are missing of the message that has begun.
-    left: Option<usize>,
-    /// From an answer that is only a head.
+    /// The unread bytes of the current message.
+    remaining: Option<usize>,
+    /// The status of a trailers-only response.
     status: Option<HeaderMap>,
 }
 
 impl Receiver {
-    /// The length of the next response, or what is left of it; none when the call has ended well. May be dropped and
-    /// called again.
+    /// The length of the next response, or of its unread part. Returns `None` if the call ended successfully.
+    /// Cancel-safe.
     pub async fn size(&mut self) -> Result<Option<usize>, Failure> {
-        while self.left.is_none() {
+        while self.remaining.is_none() {
             if let Some(&[compressed, a, b, c, d]) = self.received.first_chunk::<PREFIX_BYTES>() {
                 if compressed != 0 {
                     return Err(Failure::new(INTERNAL, "a response is compressed, which was not asked for"));
                 }
                 self.received.advance(PREFIX_BYTES);
-                self.left = Some(u32::from_be_bytes([a, b, c, d]) as usize);
+                self.remaining = Some(u32::from_be_bytes([a, b, c, d]) as usize);
             } else if !self.receive().await? {
                 return self.end().await.map(|()| None);
             }
         }
-        Ok(self.left)
+        Ok(self.remaining)
     }
 
-    /// The next response as a whole; none when the call has ended well. May be dropped and called again.
+    /// The next complete response, or `None` if the call ended successfully. Cancel-safe.
     pub async fn message(&mut self) -> Result<Option<Bytes>, Failure> {
         let Some(size) = self.size().await? else { return Ok(None) };
         while self.received.len() < size {
             self.received.reserve(size - self.received.len());
             self.receive_more().await?;
         }
-        self.left = None;
+        self.remaining = None;
         Ok(Some(self.received.split_to(size).freeze()))
     }
 
-    /// The next bytes of the response that has begun.
-    pub async fn piece(&mut self) -> Result<Bytes, Failure> {
-        let left = self.left.ok_or_else(|| Failure::new(INTERNAL, "there is no response to read"))?;
-        if self.received.is_empty() && left > 0 {
+    /// The next chunk of the current response.
+    pub async fn chunk(&mut self) -> Result<Bytes, Failure> {
+        let remaining = self.remaining.ok_or_else(|| Failure::new(INTERNAL, "there is no response to read"))?;
+        if self.received.is_empty() && remaining > 0 {
             self.receive_more().await?;
         }
-        let piece = self.received.split_to(left.min(self.received.len())).freeze();
-        self.left = Some(left - piece.len()).filter(|left| *left > 0);
-        Ok(piece)
+        let chunk = self.received.split_to(remaining.min(self.received.len())).freeze();
+        self.remaining = Some(remaining - chunk.len()).filter(|remaining| *remaining > 0);
+        Ok(chunk)
     }
 
     async fn receive_more(&mut self) -> Result<(), Failure> {
@@ -124,7 +125,7 @@ impl Receiver {
         }
     }
 
-    /// Takes what has come. False when there is no more.
+    /// Buffers the next data frame. Returns false at the end of the stream.
     async fn receive(&mut self) -> Result<bool, Failure> {
         if let Some(response) = &mut self.response {
             let (head, body) = response.await.map_err(broken)?.into_parts();
@@ -133,10 +134,10 @@ impl Receiver {
             self.body = Some(body);
         }
         let Some(body) = &mut self.body else { return Ok(false) };
-        let Some(piece) = body.data().await else { return Ok(false) };
-        let piece = piece.map_err(broken)?;
-        body.flow_control().release_capacity(piece.len()).map_err(broken)?;
-        self.received.extend_from_slice(&piece);
+        let Some(chunk) = body.data().await else { return Ok(false) };
+        let chunk = chunk.map_err(broken)?;
+        body.flow_control().release_capacity(chunk.len()).map_err(broken)?;
+        self.received.extend_from_slice(&chunk);
         Ok(true)
     }
 
@@ -163,7 +164,7 @@ fn outcome(trailers: &HeaderMap) -> Result<(), Failure> {
     }
 }
 
-/// Undoes the escapes of paths and of gRPC's messages. What is malformed stays as it is.
+/// Decodes percent escapes in paths and gRPC status messages. Malformed escapes are kept.
 pub(crate) fn percent_decode(text: &str) -> String {
     let mut decoded = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

@@ -1,8 +1,8 @@
 //! JSON to message, as Go's protojson reads it.
 //!
-//! Fields go by their name in the protocol (`range_end`) or in lowerCamelCase. Unknown fields and unknown names of enum
-//! values are ignored, `null` stands for an absent field. The reader of `prost-reflect` would do, but for three things:
-//! it does not name the field that is wrong, takes a field twice, and refuses base64 with line breaks.
+//! Fields use their protobuf name (`range_end`) or lowerCamelCase. Unknown fields and unknown enum names are ignored,
+//! and `null` means absent. The deserializer of `prost-reflect` is not used for three reasons: its errors do not name
+//! the field, it accepts duplicate fields, and it rejects base64 with line breaks.
 
 use crate::failure::{Failure, INVALID_ARGUMENT};
 use base64::Engine;
@@ -13,22 +13,22 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 use std::cell::Cell;
 use std::fmt;
 
-/// Values of one request, at any depth: more than transactions of ten thousand operations have. In memory, a small value
-/// takes a hundred times as much as in JSON.
+/// The maximum number of values in a request, at any depth. It allows transactions of ten thousand operations. A small
+/// value takes a hundred times more space in memory than in JSON.
 const VALUES_MAX: usize = 100_000;
 
-/// Values that a request may still have.
-type Left = Cell<usize>;
+/// The number of further values that a request may contain.
+type Remaining = Cell<usize>;
 
 /// Reads one JSON object.
 pub(crate) fn decode(kind: &MessageDescriptor, json: &[u8]) -> Result<DynamicMessage, Failure> {
     let mut reader = serde_json::Deserializer::from_slice(json);
-    let left = Cell::new(VALUES_MAX);
-    let message = Message(kind, &left).deserialize(&mut reader).and_then(|message| reader.end().map(|()| message));
+    let remaining = Cell::new(VALUES_MAX);
+    let message = Message(kind, &remaining).deserialize(&mut reader).and_then(|message| reader.end().map(|()| message));
     message.map_err(|error| Failure::new(INVALID_ARGUMENT, format!("invalid {}: {error}", kind.name())))
 }
 
-struct Message<'a>(&'a MessageDescriptor, &'a Left);
+struct Message<'a>(&'a MessageDescriptor, &'a Remaining);
 
 impl<'de> DeserializeSeed<'de> for Message<'_> {
     type Value = DynamicMessage;
@@ -70,7 +70,7 @@ impl<'de> Visitor<'de> for Message<'_> {
 }
 
 /// The value of a field; none if it is `null` or an unknown name.
-struct Field<'a>(&'a FieldDescriptor, &'a Left);
+struct Field<'a>(&'a FieldDescriptor, &'a Remaining);
 
 impl<'de> DeserializeSeed<'de> for Field<'_> {
     type Value = Option<Value>;
@@ -103,7 +103,7 @@ impl<'de> Visitor<'de> for Field<'_> {
     }
 }
 
-struct List<'a>(&'a FieldDescriptor, &'a Left);
+struct List<'a>(&'a FieldDescriptor, &'a Remaining);
 
 impl<'de> Visitor<'de> for List<'_> {
     type Value = Value;
@@ -122,16 +122,16 @@ impl<'de> Visitor<'de> for List<'_> {
 }
 
 /// One value of a field's type.
-struct Single<'a>(&'a FieldDescriptor, &'a Left);
+struct Single<'a>(&'a FieldDescriptor, &'a Remaining);
 
 impl<'de> DeserializeSeed<'de> for Single<'_> {
     type Value = Option<Value>;
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Value>, D::Error> {
-        let Some(left) = self.1.get().checked_sub(1) else {
+        let Some(remaining) = self.1.get().checked_sub(1) else {
             return Err(D::Error::custom(format!("there are more than {VALUES_MAX} values")));
         };
-        self.1.set(left);
+        self.1.set(remaining);
         match self.0.kind() {
             Kind::Message(kind) => {
                 Message(&kind, self.1).deserialize(json).map(|message| Some(Value::Message(message)))
@@ -142,12 +142,12 @@ impl<'de> DeserializeSeed<'de> for Single<'_> {
 }
 
 impl Single<'_> {
-    fn found<E: Error>(self, value: Option<Value>) -> Result<Option<Value>, E> {
-        value.map(Some).ok_or_else(|| self.wrong())
+    fn or_type_error<E: Error>(self, value: Option<Value>) -> Result<Option<Value>, E> {
+        value.map(Some).ok_or_else(|| self.type_error())
     }
 
-    fn wrong<E: Error>(&self) -> E {
-        E::custom(format!("the field {:?} must be {}", self.0.name(), form(&self.0.kind())))
+    fn type_error<E: Error>(&self) -> E {
+        E::custom(format!("the field {:?} must be {}", self.0.name(), expected_type(&self.0.kind())))
     }
 }
 
@@ -155,45 +155,45 @@ impl Visitor<'_> for Single<'_> {
     type Value = Option<Value>;
 
     fn expecting(&self, text: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(text, "{} for the field {:?}", form(&self.0.kind()), self.0.name())
+        write!(text, "{} for the field {:?}", expected_type(&self.0.kind()), self.0.name())
     }
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<Option<Value>, E> {
         let value = matches!(self.0.kind(), Kind::Bool).then_some(Value::Bool(value));
-        self.found(value)
+        self.or_type_error(value)
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<Option<Value>, E> {
         let value = number(&self.0.kind(), value.into());
-        self.found(value)
+        self.or_type_error(value)
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<Option<Value>, E> {
         let value = number(&self.0.kind(), value.into());
-        self.found(value)
+        self.or_type_error(value)
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Option<Value>, E> {
-        let value = whole(value).and_then(|value| number(&self.0.kind(), value));
-        self.found(value)
+        let value = float_to_integer(value).and_then(|value| number(&self.0.kind(), value));
+        self.or_type_error(value)
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Option<Value>, E> {
         let value = match self.0.kind() {
             Kind::String => Some(Value::String(text.to_owned())),
             Kind::Bytes => bytes(text).map(|bytes| Value::Bytes(bytes.into())),
-            // As in Go, the name of no value leaves the field as it is.
+            // As in Go, an unknown name leaves the field unchanged.
             Kind::Enum(kind) => {
                 return Ok(kind.get_value_by_name(text).map(|value| Value::EnumNumber(value.number())));
             }
             kind => quoted(text).and_then(|value| number(&kind, value)),
         };
-        self.found(value)
+        self.or_type_error(value)
     }
 }
 
-/// How a value is written in JSON.
-fn form(kind: &Kind) -> &'static str {
+/// Describes the expected JSON type, for error messages.
+fn expected_type(kind: &Kind) -> &'static str {
     match kind {
         Kind::Bool => "true or false",
         Kind::String => "a string",
@@ -222,11 +222,12 @@ fn quoted(text: &str) -> Option<i128> {
     let is_bare = !text.contains(|letter: char| letter.is_whitespace());
     let number: serde_json::Number = serde_json::from_str(text).ok().filter(|_| is_bare)?;
     let whole_number = number.as_i64().map(i128::from).or_else(|| number.as_u64().map(i128::from));
-    whole_number.or_else(|| whole(number.as_f64()?))
+    whole_number.or_else(|| float_to_integer(number.as_f64()?))
 }
 
-/// Numbers such as 1e3 and 2.0 are integers too. What lies below all integers is rounded to the least of them, and refused.
-fn whole(value: f64) -> Option<i128> {
+/// Accepts floats such as 1e3 and 2.0 as integers. `i64::MIN` is rejected, because slightly smaller numbers round to
+/// it.
+fn float_to_integer(value: f64) -> Option<i128> {
     (value.fract() == 0.0 && value > i64::MIN as f64).then_some(value as i128)
 }
 

@@ -27,7 +27,7 @@ impl Failure {
         Failure { code, message: message.into() }
     }
 
-    /// The status of an answer that is nothing but this failure.
+    /// The HTTP status of this failure.
     pub fn status(&self) -> StatusCode {
         let number = match self.code {
             0 => 200,
@@ -43,15 +43,15 @@ impl Failure {
             16 => 401,
             _ => 500,
         };
-        StatusCode::from_u16(number).expect("all of them have three digits")
+        StatusCode::from_u16(number).expect("the status codes are valid")
     }
 
-    /// The answer to a call with one response.
+    /// The response body of a failed unary call.
     pub fn body(&self) -> Bytes {
         json!({ "code": self.code, "message": self.message }).to_string().into()
     }
 
-    /// A line of a streamed answer, its last.
+    /// The last line of a failed streaming response.
     pub fn line(&self) -> Bytes {
         format!("{}\n", json!({ "error": { "code": self.code, "message": self.message } })).into()
     }

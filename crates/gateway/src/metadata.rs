@@ -7,9 +7,9 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
-/// What is behind this prefix is the name of the metadata.
+/// The rest of a header name with this prefix is the metadata key.
 const PREFIX: &str = "grpc-metadata-";
-/// Names that belong to gRPC or to HTTP/2, and are no metadata.
+/// Names that gRPC or HTTP/2 reserve.
 const RESERVED: [&str; 12] = [
     "content-type",
     "user-agent",
@@ -35,7 +35,7 @@ pub(crate) fn metadata(headers: &HeaderMap) -> Result<HeaderMap, Failure> {
         let nanoseconds = nanoseconds(&text)
             .ok_or_else(|| Failure::new(INVALID_ARGUMENT, format!("invalid grpc-timeout: {text}")))?;
         match u128::try_from(nanoseconds) {
-            // No time at all means no timeout, as with etcd.
+            // Zero means no timeout, as in etcd.
             Ok(0) => {}
             Ok(nanoseconds) => drop(metadata.insert(TIMEOUT, encoded_timeout(nanoseconds))),
             Err(_) => return Err(Failure::new(DEADLINE_EXCEEDED, "context deadline exceeded")),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_becomes_metadata() {
+    fn selected_headers_become_metadata() {
         let found = of(&[
             ("accept", "*/*"),
             ("authorization", "Bearer a.b"),

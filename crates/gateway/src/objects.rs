@@ -1,19 +1,19 @@
 //! Finds the JSON objects of a request body while it arrives.
 //!
-//! Looks only for where an object ends; whether it is JSON is the decoder's question. Each byte is looked at once.
+//! Only finds object boundaries; the decoder validates the JSON. Each byte is scanned once.
 
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
 
 pub(crate) struct Objects {
     received: BytesMut,
-    /// How much of `received` was looked at.
-    seen: usize,
-    /// Objects and arrays that are open at `seen`.
+    /// The number of bytes of `received` that were scanned.
+    scanned: usize,
+    /// Objects and arrays that are open at `scanned`.
     depth: usize,
-    /// `seen` is inside of a string,
+    /// Whether `scanned` is inside a string.
     in_string: bool,
-    /// and behind a backslash.
+    /// Whether `scanned` follows a backslash in a string.
     is_escaped: bool,
     bytes_max: usize,
 }
@@ -21,17 +21,17 @@ pub(crate) struct Objects {
 impl Objects {
     /// One object may have `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Objects {
-        Objects { received: BytesMut::new(), seen: 0, depth: 0, in_string: false, is_escaped: false, bytes_max }
+        Objects { received: BytesMut::new(), scanned: 0, depth: 0, in_string: false, is_escaped: false, bytes_max }
     }
 
-    /// Takes the next piece of the body.
-    pub fn push(&mut self, piece: &[u8]) {
-        self.received.extend_from_slice(piece);
+    /// Appends a chunk of the body.
+    pub fn push(&mut self, chunk: &[u8]) {
+        self.received.extend_from_slice(chunk);
     }
 
-    /// The next object, if all of it is here. Fails when something else is, or when it is too long.
+    /// The next object, if it is complete. Fails if the input is not an object or is too long.
     pub fn next(&mut self) -> Result<Option<Bytes>, Failure> {
-        if self.seen == 0 {
+        if self.scanned == 0 {
             let blank = self.received.iter().take_while(|byte| byte.is_ascii_whitespace()).count();
             self.received.advance(blank);
         }
@@ -44,8 +44,8 @@ impl Objects {
                 return Err(Failure::new(INVALID_ARGUMENT, text));
             }
         }
-        while let Some(byte) = self.received.get(self.seen) {
-            self.seen += 1;
+        while let Some(byte) = self.received.get(self.scanned) {
+            self.scanned += 1;
             match byte {
                 _ if self.is_escaped => self.is_escaped = false,
                 b'\\' if self.in_string => self.is_escaped = true,
@@ -56,8 +56,8 @@ impl Objects {
                 _ => {}
             }
             if self.depth == 0 {
-                let object = self.received.split_to(self.seen).freeze();
-                self.seen = 0;
+                let object = self.received.split_to(self.scanned).freeze();
+                self.scanned = 0;
                 return if object.len() > self.bytes_max { Err(self.too_long()) } else { Ok(Some(object)) };
             }
         }
@@ -83,14 +83,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_are_found_however_the_body_is_cut() {
+    fn objects_are_found_at_any_chunk_size() {
         let body = br#" {"a":"}\"{"} {"b":[{},{"c":"\\"}]}
 {}  "#;
         for size in 1..=body.len() {
             let mut objects = Objects::new(100);
             let mut found = Vec::new();
-            for piece in body.chunks(size) {
-                objects.push(piece);
+            for chunk in body.chunks(size) {
+                objects.push(chunk);
                 while let Some(object) = objects.next().unwrap() {
                     found.push(object);
                 }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_is_refused() {
+    fn invalid_and_oversized_bodies_are_rejected() {
         let failure = |body: &[u8], bytes_max| {
             let mut objects = Objects::new(bytes_max);
             objects.push(body);

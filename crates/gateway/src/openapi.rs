@@ -52,7 +52,7 @@ fn operation(method: &Method, count: usize, schemas: &mut Map<String, Value>) ->
     };
     let requests = match method.client_streaming {
         false => "One JSON object.",
-        true => "Any number of JSON objects, one behind the other.",
+        true => "Any number of consecutive JSON objects.",
     };
     json!({
         "operationId": format!("{service}_{}{number}", method.name),
@@ -125,7 +125,7 @@ fn value(kind: &Kind, schemas: &mut Map<String, Value>) -> Value {
 mod tests {
     use super::*;
 
-    /// Every reference in the document leads somewhere.
+    /// Checks that every reference resolves.
     fn check(part: &Value, schemas: &Map<String, Value>) {
         match part {
             Value::Object(fields) => {

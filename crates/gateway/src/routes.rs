@@ -1,4 +1,4 @@
-//! Which path leads to which RPC: the HTTP annotations of etcd's services.
+//! Maps paths to RPCs, following the HTTP annotations of etcd's services.
 
 use crate::call::percent_decode;
 use proto::methods::{METHODS, Method, path};
@@ -58,7 +58,7 @@ pub(crate) const ROUTES: &[(&str, &str)] = &[
     ("/v3/election/resign", path::ELECTION_RESIGN),
 ];
 
-/// The RPC behind a path, which may have escapes.
+/// The RPC of a path, which may be percent-encoded.
 pub(crate) fn find(path: &str) -> Option<&'static Method> {
     let path = percent_decode(path);
     let (_, rpc) = ROUTES.iter().find(|(route, _)| *route == path)?;

@@ -3,7 +3,7 @@
 use crate::decode::decode;
 use crate::encode::encode;
 use crate::failure::INVALID_ARGUMENT;
-use crate::pieces::Pieces;
+use crate::incremental::IncrementalEncoder;
 use crate::routes::{ROUTES, find};
 use crate::schema::{POOL, types};
 use fastrand::Rng;
@@ -60,7 +60,7 @@ fn bytes_come_in_all_forms_of_base64() {
 }
 
 #[test]
-fn fields_go_by_both_names_and_values_of_enums_too() {
+fn fields_and_enums_accept_both_spellings() {
     assert_eq!(range(r#"{"range_end":"YQ==","sort_order":"DESCEND"}"#), range(r#"{"rangeEnd":"YQ","sortOrder":2}"#));
     let put: PutRequest = read("PutRequest", r#"{"prevKv":true,"unknown":{"a":[1]},"value":null}"#).unwrap();
     assert_eq!(put, PutRequest { prev_kv: true, ..PutRequest::default() });
@@ -77,10 +77,10 @@ fn transactions_nest() {
     assert!(txn.compare[0].target_union.is_some(), "a version of 0 is a version");
 }
 
-/// The words are part of the contract: they name the field and the place.
+/// The messages are part of the contract: they name the field and the position.
 #[test]
-fn what_is_wrong_is_named() {
-    for (json, words) in [
+fn errors_name_the_field_and_position() {
+    for (json, expected) in [
         (r#"{"key":1}"#, r#"the field "key" must be a string in base64 at line 1 column 8"#),
         (r#"{"key":"a"}"#, r#"the field "key" must be a string in base64 at line 1 column 10"#),
         (r#"{"key":"*"}"#, r#"the field "key" must be a string in base64 at line 1 column 10"#),
@@ -91,7 +91,7 @@ fn what_is_wrong_is_named() {
         (r#"{"key":"","key":""}"#, r#"the field "key" is there twice at line 1 column 15"#),
     ] {
         let error = read::<RangeRequest>("RangeRequest", json).unwrap_err();
-        assert_eq!(error, format!("invalid RangeRequest: {words}"), "{json}");
+        assert_eq!(error, format!("invalid RangeRequest: {expected}"), "{json}");
     }
     for json in ["{", "{\"key\"}", "{}x", "{\"key\":}", "{\"limit\":[1]}", "{\"key\":\"\u{1}\"}"] {
         let error = read::<RangeRequest>("RangeRequest", json).unwrap_err();
@@ -138,7 +138,7 @@ fn responses_are_written_as_etcd_writes_them() {
     assert_eq!(json("AlarmResponse", alarms.encode_to_vec()), expected);
 }
 
-/// Any message of the routes' types survives the way to JSON and back.
+/// Every request and response type survives a round trip through JSON.
 #[test]
 fn messages_survive_json() {
     for (route, _) in ROUTES {
@@ -157,9 +157,9 @@ fn messages_survive_json() {
     }
 }
 
-/// A long response has the same JSON, however it is cut.
+/// The JSON does not depend on the chunk boundaries.
 #[test]
-fn pieces_make_the_whole() {
+fn incremental_encoding_matches_buffered_encoding() {
     let mut rng = Rng::with_seed(7);
     for (route, _) in ROUTES {
         let (_, kind) = types(find(route).unwrap());
@@ -167,16 +167,16 @@ fn pieces_make_the_whole() {
             let message = arbitrary(&kind, &mut rng, DEPTH_MAX).encode_to_vec();
             let mut whole = Vec::new();
             encode(&kind, message.clone().into(), &mut whole).unwrap();
-            let mut pieces = Pieces::new(kind.clone(), message.len());
+            let mut encoder = IncrementalEncoder::new(kind.clone(), message.len());
             let mut json = Vec::new();
             let mut rest = &message[..];
             while !rest.is_empty() {
-                let (piece, tail) = rest.split_at(rng.usize(1..=rest.len()));
-                json.extend(pieces.push(piece).unwrap());
+                let (chunk, tail) = rest.split_at(rng.usize(1..=rest.len()));
+                json.extend(encoder.push(chunk).unwrap());
                 rest = tail;
             }
             if !message.is_empty() {
-                assert!(pieces.is_complete());
+                assert!(encoder.is_complete());
                 assert_eq!(String::from_utf8_lossy(&json), String::from_utf8_lossy(&whole));
             }
         }

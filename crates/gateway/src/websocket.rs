@@ -1,7 +1,7 @@
-//! WebSocket: every message of the client is a piece of the request body, every line of the answer a message.
+//! WebSocket transport. Each client message is a chunk of the request body, and each response line is one message.
 
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
-use crate::{Body, Gateway, full, refusal};
+use crate::{Body, Gateway, error_response, full};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{Bytes, BytesMut};
@@ -23,11 +23,11 @@ use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 /// RFC 6455, section 1.3.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const BUFFER_BYTES: usize = 8 * 1024;
-/// A message is sent as a whole.
+/// The limit for a unary response, which is buffered and sent as one message.
 const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Whether the headers ask for a WebSocket.
-pub(crate) fn is_asked_for(headers: &HeaderMap) -> bool {
+pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
     has_token(headers, CONNECTION, "upgrade") && has_token(headers, UPGRADE, "websocket")
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn accept(gateway: Gateway, mut request: Request<Body>) -> Response<B
     let is_known = request.headers().get(SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13");
     let (Some(key), true, &Method::GET) = (key, is_known, request.method()) else {
         let text = "a WebSocket is opened by GET with Sec-WebSocket-Version: 13 and a Sec-WebSocket-Key";
-        return refusal(&Failure::new(INVALID_ARGUMENT, text));
+        return error_response(&Failure::new(INVALID_ARGUMENT, text));
     };
     let mut response = Response::new(full(Bytes::new()));
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
@@ -71,7 +71,7 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
 
 /// Ends when the call has ended or the client has closed the WebSocket.
 async fn serve(gateway: Gateway, head: http::request::Parts, upgraded: OnUpgrade) {
-    // A client that has gone needs no answer, here and below.
+    // Errors here and below mean that the client has disconnected, so they are not reported.
     let Ok(upgraded) = upgraded.await else { return };
     let message_bytes_max = Some(gateway.0.json_bytes_max);
     let config = WebSocketConfig::default()
@@ -81,17 +81,17 @@ async fn serve(gateway: Gateway, head: http::request::Parts, upgraded: OnUpgrade
         .max_frame_size(message_bytes_max);
     let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
     let (mut outgoing, mut incoming) = socket.split();
-    let (pieces, received) = mpsc::channel(1);
+    let (chunks, received) = mpsc::channel(1);
     let reading = async {
         while let Some(Ok(message)) = incoming.next().await {
             if message.is_text() || message.is_binary() {
-                let _not_needed = pieces.send(message.into_data()).await;
+                let _not_needed = chunks.send(message.into_data()).await;
             }
         }
     };
     let body = stream::unfold(received, |mut received: mpsc::Receiver<Bytes>| async {
-        let piece = received.recv().await?;
-        Some((Ok(Frame::data(piece)), received))
+        let chunk = received.recv().await?;
+        Some((Ok(Frame::data(chunk)), received))
     });
     let mut request = Request::from_parts(head, StreamBody::new(body).boxed_unsync());
     *request.method_mut() = Method::POST;
@@ -101,7 +101,7 @@ async fn serve(gateway: Gateway, head: http::request::Parts, upgraded: OnUpgrade
         while let Some(Ok(frame)) = answer.frame().await {
             let Ok(data) = frame.into_data() else { continue };
             line.extend_from_slice(&data);
-            // A line of a stream is there at once. The response of a single call is collected here.
+            // Each line of a stream arrives in one frame. Only unary responses accumulate here.
             if line.len() > LINE_BYTES_MAX && !line.ends_with(b"\n") {
                 let text = format!("the response is longer than {LINE_BYTES_MAX} bytes; ask without a WebSocket");
                 line = BytesMut::from(&Failure::new(RESOURCE_EXHAUSTED, text).body()[..]);
@@ -150,8 +150,8 @@ mod tests {
                 (UPGRADE, HeaderValue::from_static(upgrade)),
             ])
         };
-        assert!(is_asked_for(&headers("keep-alive, Upgrade", "websocket")));
-        assert!(!is_asked_for(&headers("keep-alive", "websocket")));
-        assert!(!is_asked_for(&headers("Upgrade", "h2c")));
+        assert!(is_requested(&headers("keep-alive, Upgrade", "websocket")));
+        assert!(!is_requested(&headers("keep-alive", "websocket")));
+        assert!(!is_requested(&headers("Upgrade", "h2c")));
     }
 }

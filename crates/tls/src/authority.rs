@@ -1,4 +1,4 @@
-//! An authority that signs certificates for members and clients: for trying things out, and for tests.
+//! A certificate authority for the playground and for tests.
 
 use crate::identity::{Pair, identity};
 use crate::self_signed::{alternative_names, write};
@@ -9,9 +9,9 @@ use rcgen::{
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// How long what it signs is valid.
-const VALID: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-/// Clocks may differ by so much.
+/// The validity period of certificates and revocation lists.
+const VALIDITY: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+/// The tolerated clock skew.
 const SKEW: Duration = Duration::from_secs(60 * 60);
 
 /// Signs certificates. Its key is never written.
@@ -27,47 +27,47 @@ impl std::fmt::Debug for Authority {
 }
 
 impl Authority {
-    /// Makes an authority, and its certificate `ca.pem` in this directory.
+    /// Creates a CA and writes its certificate to `ca.pem` in this directory.
     ///
     /// # Errors
-    /// In words that name the file.
+    /// If the certificate cannot be generated or written.
     pub fn new(directory: &Path, name: &str) -> Result<Authority, String> {
         let mut parameters = parameters(name, &[])?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().map_err(words)?;
-        let issuer = CertifiedIssuer::self_signed(parameters, key).map_err(words)?;
+        let key = KeyPair::generate().map_err(generation_error)?;
+        let issuer = CertifiedIssuer::self_signed(parameters, key).map_err(generation_error)?;
         let authority = Authority { issuer, directory: directory.to_owned() };
         write(&authority.certificate(), &authority.issuer.pem(), 0o644)?;
         Ok(authority)
     }
 
-    /// Its own certificate, which the others trust.
+    /// The path of the CA certificate.
     pub fn certificate(&self) -> PathBuf {
         self.directory.join("ca.pem")
     }
 
-    /// A certificate `name.pem` with its key `name-key.pem`, for a server at these hosts and for a client of that name.
+    /// Issues `name.pem` and `name-key.pem`, valid as a server for `hosts` and as a client called `name`.
     ///
     /// # Errors
-    /// In words that name the file.
+    /// If the certificate cannot be generated or written.
     pub fn sign(&self, name: &str, hosts: &[String]) -> Result<Pair, String> {
         let mut parameters = parameters(name, hosts)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().map_err(words)?;
-        let certificate = parameters.signed_by(&key, &self.issuer).map_err(words)?;
-        let place = |end: &str| self.directory.join(format!("{name}{end}"));
-        let pair = Pair { certificate: place(".pem"), key: place("-key.pem") };
+        let key = KeyPair::generate().map_err(generation_error)?;
+        let certificate = parameters.signed_by(&key, &self.issuer).map_err(generation_error)?;
+        let path = |end: &str| self.directory.join(format!("{name}{end}"));
+        let pair = Pair { certificate: path(".pem"), key: path("-key.pem") };
         write(&pair.certificate, &certificate.pem(), 0o644)?;
         write(&pair.key, &key.serialize_pem(), 0o600)?;
         Ok(pair)
     }
 
-    /// The list `crl.pem` of certificates that are no longer valid, in place of the one before.
+    /// Writes the revocation list `crl.pem`, replacing any previous one.
     ///
     /// # Errors
-    /// In words that name the file.
+    /// If a certificate cannot be read, or the list cannot be generated or written.
     pub fn revoke(&self, pairs: &[&Pair]) -> Result<PathBuf, String> {
         let now = SystemTime::now();
         let revoked = pairs.iter().map(|pair| {
@@ -83,20 +83,20 @@ impl Authority {
         });
         let parameters = CertificateRevocationListParams {
             this_update: now.into(),
-            next_update: (now + VALID).into(),
+            next_update: (now + VALIDITY).into(),
             crl_number: SerialNumber::from(1),
             issuing_distribution_point: None,
             revoked_certs: revoked.collect::<Result<_, String>>()?,
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let list = parameters.signed_by(&self.issuer).map_err(words)?;
+        let list = parameters.signed_by(&self.issuer).map_err(generation_error)?;
         let path = self.directory.join("crl.pem");
-        write(&path, &list.pem().map_err(words)?, 0o644)?;
+        write(&path, &list.pem().map_err(generation_error)?, 0o644)?;
         Ok(path)
     }
 }
 
-fn words(error: rcgen::Error) -> String {
+fn generation_error(error: rcgen::Error) -> String {
     format!("cannot make a certificate: {error}")
 }
 
@@ -107,6 +107,6 @@ fn parameters(name: &str, hosts: &[String]) -> Result<CertificateParams, String>
     parameters.distinguished_name.push(DnType::CommonName, name);
     let now = SystemTime::now();
     parameters.not_before = (now - SKEW).into();
-    parameters.not_after = (now + VALID).into();
+    parameters.not_after = (now + VALIDITY).into();
     Ok(parameters)
 }

@@ -1,8 +1,8 @@
-//! Handshakes of connections that were dialled.
+//! TLS handshakes of outgoing connections.
 
+use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
-use crate::lane::Lane;
 use crate::protocol::Protocol;
 use crate::socket::Socket;
 use crate::stream::Stream;
@@ -16,12 +16,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How this side speaks TLS to those it dials.
+/// TLS settings for outgoing connections.
 #[derive(Clone, Debug, Default)]
 pub struct ClientSettings {
-    /// What servers are shown that ask for a certificate.
+    /// The client certificate, sent if the server requests one.
     pub pair: Option<Pair>,
-    /// Whose certificates servers must have. None: all are accepted, which protects from listeners only.
+    /// The trusted server certificates. `None` accepts all, which protects only against passive eavesdropping.
     pub servers: Option<Trust>,
     /// The name that the certificate must have, instead of the host that was dialled.
     pub server_name: Option<String>,
@@ -31,7 +31,7 @@ pub struct ClientSettings {
     pub speaks: Vec<&'static str>,
 }
 
-/// Does the client's side of handshakes. Files that change count from the next one on.
+/// Performs client handshakes. Changed files take effect with the next handshake.
 pub struct Client {
     pair: Option<(Pair, Identity)>,
     servers: Option<Arc<Trusted>>,
@@ -50,7 +50,7 @@ impl Client {
     /// Reads the files.
     ///
     /// # Errors
-    /// In words that name the file and what is the matter with it.
+    /// A message that names the file and the problem.
     pub fn new(settings: ClientSettings) -> Result<Client, String> {
         let identity = settings.pair.as_ref().map(identity::identity).transpose()?;
         Ok(Client {
@@ -62,20 +62,20 @@ impl Client {
         })
     }
 
-    /// When the certificates end: those that servers are shown, and the authorities of theirs.
+    /// The expiry times of the client certificate chain and of the trusted CAs.
     pub fn expiries(&self) -> Vec<Expiry> {
         let own = self.pair.iter().flat_map(|(pair, identity)| identity::expiries(pair, identity));
         own.chain(self.servers.iter().flat_map(|trusted| trusted.expiries())).collect()
     }
 
-    /// Speaks to the server behind the socket, `patience` at most. `host` is a name or an address without port.
+    /// Performs the handshake within `time_limit`. `host` is a name or an IP address without a port.
     ///
     /// # Errors
-    /// Why there is no connection. With TLS 1.3 a server's refusal of our certificate only shows when something is read.
-    pub async fn connect(&self, socket: Socket, host: &str, patience: Duration) -> Result<Stream, HandshakeError> {
+    /// If the handshake fails. With TLS 1.3, a rejected client certificate is reported only by the first read.
+    pub async fn connect(&self, socket: Socket, host: &str, time_limit: Duration) -> Result<Stream, HandshakeError> {
         let failed = |error: std::io::Error| HandshakeError::Failed(error);
         let bare = host.trim_start_matches('[').trim_end_matches(']');
-        // A name that DNS does not allow can still be dialled, as the hosts file may have it; it is not sent then.
+        // The hosts file may contain names that are invalid in DNS. They can be dialled, but are not sent as SNI.
         let (server, is_named) = match ServerName::try_from(self.server_name.as_deref().unwrap_or(bare).to_owned()) {
             Ok(server) => (server, true),
             Err(_) => (ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into()), false),
@@ -83,13 +83,14 @@ impl Client {
         let name = self.server_name.clone().or_else(|| (!is_named).then(|| bare.to_owned()));
         let verifier = Verifier::new(self.protocol.provider.clone(), self.servers.clone(), name);
         let config = self.config(verifier.clone()).map_err(|error| failed(std::io::Error::other(error)))?;
-        let connecting = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(server, Lane::new(socket));
-        match timeout(patience, connecting).await {
-            Err(_) => Err(HandshakeError::Late(patience)),
+        let connecting =
+            tokio_rustls::TlsConnector::from(Arc::new(config)).connect(server, BufferedSocket::new(socket));
+        match timeout(time_limit, connecting).await {
+            Err(_) => Err(HandshakeError::Late(time_limit)),
             Ok(Ok(stream)) => Ok(Stream::encrypted(stream.into())),
             Ok(Err(error)) => Err(match verifier.refusal() {
                 Some(refusal) => HandshakeError::Refused(refusal),
-                None => HandshakeError::Failed(ended(explain(error))),
+                None => HandshakeError::Failed(explain_close(explain(error))),
             }),
         }
     }
@@ -109,8 +110,8 @@ impl Client {
     }
 }
 
-/// Names the moment at which a server has closed the connection: mostly it is one without TLS.
-fn ended(error: io::Error) -> io::Error {
+/// Explains a connection that was closed during the handshake. The usual cause is a server without TLS.
+fn explain_close(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     match error.kind() {
         kind @ (BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof) => {

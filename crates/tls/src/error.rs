@@ -1,31 +1,31 @@
-//! Why a connection has no TLS, in words that name the cause and the side that has to act.
+//! Handshake errors. The messages name the cause and the side that must fix it.
 
 use crate::verify::Refusal;
 use rustls::AlertDescription;
 use std::io;
 use std::time::Duration;
 
-/// Why a handshake did not end well.
+/// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// The other side's certificate is refused here.
+    /// The remote certificate was rejected.
     #[error("{0}")]
     Refused(Refusal),
-    /// The other side does not speak TLS, or refuses what it was shown.
+    /// The remote side does not use TLS, or rejected the handshake.
     #[error("{0}")]
     Failed(io::Error),
-    /// It did not finish in time.
+    /// The handshake timed out.
     #[error("TLS handshake did not end within {} s", .0.as_secs())]
     Late(Duration),
 }
 
-/// A client whose handshake did not end well.
+/// A failed handshake of an incoming connection.
 #[derive(Debug, thiserror::Error)]
 #[error("{cause}")]
 pub struct Rejected {
-    /// The name that it wanted to reach. None if it has not said one, as with an address.
+    /// The requested server name (SNI). `None` if the client sent none, as when it dials an IP address.
     pub server_name: Option<String>,
-    /// Why there is no connection.
+    /// Why the handshake failed.
     pub cause: HandshakeError,
 }
 
@@ -35,11 +35,11 @@ impl From<HandshakeError> for Rejected {
     }
 }
 
-/// Puts an error of the TLS library into words that say what to do. Other errors pass.
+/// Replaces common rustls errors with actionable messages. Other errors are unchanged.
 pub(crate) fn explain(error: io::Error) -> io::Error {
-    let words = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        Some(rustls::Error::AlertReceived(alert)) => match alert_words(*alert) {
-            Some(words) => format!("the other side refuses: {words}"),
+    let message = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        Some(rustls::Error::AlertReceived(alert)) => match describe_alert(*alert) {
+            Some(message) => format!("the other side refuses: {message}"),
             None => format!("the other side refuses with TLS alert {alert:?}"),
         },
         Some(rustls::Error::NoCertificatesPresented) => {
@@ -47,14 +47,14 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
         }
         Some(rustls::Error::NoApplicationProtocol) => "no application protocol in common".to_owned(),
         Some(rustls::Error::InvalidMessage(_)) => "the other side does not speak TLS".to_owned(),
-        Some(rustls::Error::PeerIncompatible(why)) => format!("no version or cipher suite in common ({why:?})"),
+        Some(rustls::Error::PeerIncompatible(reason)) => format!("no version or cipher suite in common ({reason:?})"),
         _ => return error,
     };
-    io::Error::new(error.kind(), words)
+    io::Error::new(error.kind(), message)
 }
 
 /// What an alert means for this side.
-fn alert_words(alert: AlertDescription) -> Option<&'static str> {
+fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateRequired => "it requires a certificate, and none was sent",
         AlertDescription::BadCertificate => {

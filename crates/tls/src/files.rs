@@ -1,7 +1,7 @@
-//! What stands in files, read again when they change.
+//! Values that are parsed from files and reloaded when the files change.
 //!
-//! The files are looked at whenever the value is needed, which is once for each handshake. A value that cannot be read is
-//! never put in place of one that could: while a certificate has been replaced and its key has not, the old pair stays.
+//! The files are checked on every access, which is once per handshake. A failed reload keeps the previous value. For
+//! example, the old pair stays in use while the certificate has been replaced and its key has not.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-/// A file that changed less than this before it was read may change again without a new time.
+/// A more recently modified file may change again without getting a new time stamp.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
 
-/// The pause between two lines that say the same.
-const SAY_AGAIN: Duration = Duration::from_secs(60 * 60);
+/// The minimum interval between identical warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
-/// Makes a value of the files' contents.
+/// Parses the files' contents.
 type Parse<T> = dyn Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync;
 
 /// A value made from files.
@@ -27,15 +27,15 @@ pub(crate) struct FromFiles<T> {
 
 struct State<T> {
     value: Arc<T>,
-    /// None: looked at too soon after a change to be sure.
-    seen: Option<Vec<Mark>>,
-    /// Why the files cannot be used as they are now, and when that was said.
-    trouble: Option<(String, Instant)>,
+    /// `None` if a file was missing or modified too recently.
+    seen: Option<Vec<Fingerprint>>,
+    /// The last reload error, and when it was logged.
+    last_error: Option<(String, Instant)>,
 }
 
-/// What tells one state of a file from another.
+/// The metadata that identifies a version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Mark {
+struct Fingerprint {
     device: u64,
     inode: u64,
     bytes: u64,
@@ -43,9 +43,9 @@ struct Mark {
     changed: (i64, i64),
 }
 
-impl Mark {
-    fn of(found: &Metadata) -> Mark {
-        Mark {
+impl Fingerprint {
+    fn of(found: &Metadata) -> Fingerprint {
+        Fingerprint {
             device: found.dev(),
             inode: found.ino(),
             bytes: found.len(),
@@ -59,39 +59,41 @@ impl<T> FromFiles<T> {
     /// Reads the files for the first time.
     ///
     /// # Errors
-    /// In words that name the file.
+    /// A message that names the file.
     pub fn read(
         paths: Vec<PathBuf>,
         parse: impl Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync + 'static,
     ) -> Result<FromFiles<T>, String> {
-        let seen = marks(&paths);
+        let seen = fingerprints(&paths);
         let value = Arc::new(parse(&contents(&paths)?)?);
-        let state = Mutex::new(State { value, seen, trouble: None });
+        let state = Mutex::new(State { value, seen, last_error: None });
         Ok(FromFiles { paths, parse: Box::new(parse), state })
     }
 
-    /// The value of the files as they are now, or as they last could be used.
+    /// The current value, or the last valid one if reloading fails.
     pub fn get(&self) -> Arc<T> {
         let mut state = self.state();
-        let seen = marks(&self.paths);
-        let is_known = seen.is_some() && seen == state.seen;
-        if is_known && state.trouble.as_ref().is_none_or(|(_, said)| said.elapsed() < SAY_AGAIN) {
+        let seen = fingerprints(&self.paths);
+        let is_unchanged = seen.is_some() && seen == state.seen;
+        if is_unchanged && state.last_error.as_ref().is_none_or(|(_, logged_at)| logged_at.elapsed() < WARNING_INTERVAL)
+        {
             return state.value.clone();
         }
         state.seen = seen;
         match contents(&self.paths).and_then(|read| (self.parse)(&read)) {
             Ok(value) => {
                 state.value = Arc::new(value);
-                state.trouble = None;
+                state.last_error = None;
             }
             Err(reason) => {
-                let is_said = |(known, said): &(String, Instant)| *known == reason && said.elapsed() < SAY_AGAIN;
-                if !state.trouble.as_ref().is_some_and(is_said) {
+                let is_logged =
+                    |(known, logged_at): &(String, Instant)| *known == reason && logged_at.elapsed() < WARNING_INTERVAL;
+                if !state.last_error.as_ref().is_some_and(is_logged) {
                     tracing::warn!(
                         error = reason,
                         "changed TLS files cannot be used; what was read before stays in use"
                     );
-                    state.trouble = Some((reason, Instant::now()));
+                    state.last_error = Some((reason, Instant::now()));
                 }
             }
         }
@@ -99,20 +101,20 @@ impl<T> FromFiles<T> {
     }
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
-        // The state is whole between any two of its changes.
+        // The state is consistent after every assignment, so poisoning is harmless.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What the files are like. None if one is missing, or may change again without showing it.
-fn marks(paths: &[PathBuf]) -> Option<Vec<Mark>> {
+/// The files' fingerprints. `None` if a file is missing or was modified too recently.
+fn fingerprints(paths: &[PathBuf]) -> Option<Vec<Fingerprint>> {
     let now = SystemTime::now();
-    let mark = |path: &PathBuf| {
+    let fingerprint = |path: &PathBuf| {
         let found = fs::metadata(path).ok()?;
         let age = now.duration_since(found.modified().ok()?).ok()?;
-        (age >= SETTLED_AFTER).then(|| Mark::of(&found))
+        (age >= SETTLED_AFTER).then(|| Fingerprint::of(&found))
     };
-    paths.iter().map(mark).collect()
+    paths.iter().map(fingerprint).collect()
 }
 
 fn contents(paths: &[PathBuf]) -> Result<Vec<Vec<u8>>, String> {
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_count_and_what_cannot_be_used_does_not() {
+    fn valid_changes_are_loaded_and_invalid_ones_ignored() {
         let directory = tempfile::tempdir().unwrap();
         let (one, two) = (directory.path().join("one"), directory.path().join("two"));
         put(&one, "a", 3 * SETTLED_AFTER);

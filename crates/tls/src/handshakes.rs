@@ -1,7 +1,7 @@
-//! Threads that do handshakes and nothing else.
+//! A thread pool for TLS handshakes.
 //!
-//! A handshake computes for up to a few milliseconds. On the threads that serve connections it would hold up all others;
-//! here a crowd of new connections only waits for itself.
+//! A handshake takes up to a few milliseconds of CPU time. A separate pool keeps a burst of new connections from
+//! delaying established ones.
 
 use crate::client::Client;
 use crate::error::{HandshakeError, Rejected};
@@ -14,11 +14,11 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
-/// Fewest and most threads; between them, one for two processors.
+/// The pool has one thread per two processors, within these bounds.
 const THREADS_MIN: usize = 1;
 const THREADS_MAX: usize = 4;
 
-/// The threads. Handshakes under way end when this is dropped.
+/// The thread pool. Dropping it cancels handshakes in progress.
 #[derive(Debug)]
 pub struct Handshakes {
     runtime: Option<Runtime>,
@@ -29,7 +29,7 @@ impl Handshakes {
     /// Starts the threads.
     ///
     /// # Errors
-    /// When the system gives no thread or no poller.
+    /// If the runtime cannot be created.
     pub fn start() -> io::Result<Handshakes> {
         let processors = std::thread::available_parallelism().map_or(THREADS_MIN, usize::from);
         let threads = (processors / 2).clamp(THREADS_MIN, THREADS_MAX);
@@ -41,27 +41,27 @@ impl Handshakes {
     /// As [`Server::accept`]. Dropping the future ends the handshake.
     ///
     /// # Errors
-    /// Why there is no connection.
-    pub async fn accept(&self, server: Arc<Server>, socket: Socket, patience: Duration) -> Result<Stream, Rejected> {
-        self.run(socket, move |socket| async move { server.accept(socket, patience).await }).await
+    /// If the handshake fails.
+    pub async fn accept(&self, server: Arc<Server>, socket: Socket, time_limit: Duration) -> Result<Stream, Rejected> {
+        self.run(socket, move |socket| async move { server.accept(socket, time_limit).await }).await
     }
 
     /// As [`Client::connect`]. Dropping the future ends the handshake.
     ///
     /// # Errors
-    /// Why there is no connection.
+    /// If the handshake fails.
     pub async fn connect(
         &self,
         client: Arc<Client>,
         socket: Socket,
         host: &str,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Stream, HandshakeError> {
         let host = host.to_owned();
-        self.run(socket, move |socket| async move { client.connect(socket, &host, patience).await }).await
+        self.run(socket, move |socket| async move { client.connect(socket, &host, time_limit).await }).await
     }
 
-    async fn run<F, E>(&self, socket: Socket, shake: impl FnOnce(Socket) -> F + Send + 'static) -> Result<Stream, E>
+    async fn run<F, E>(&self, socket: Socket, handshake: impl FnOnce(Socket) -> F + Send + 'static) -> Result<Stream, E>
     where
         F: Future<Output = Result<Stream, E>> + Send,
         E: From<HandshakeError> + Send + 'static,
@@ -69,11 +69,11 @@ impl Handshakes {
         let socket = socket.detach().map_err(HandshakeError::Failed)?;
         let mut task = Task(self.handle.spawn(async move {
             let socket = socket.attach().map_err(HandshakeError::Failed)?;
-            Ok(shake(socket).await?.detach().map_err(HandshakeError::Failed)?)
+            Ok(handshake(socket).await?.detach().map_err(HandshakeError::Failed)?)
         }));
-        let shaken: Result<DetachedStream, E> =
+        let result: Result<DetachedStream, E> =
             (&mut task.0).await.map_err(|error| HandshakeError::Failed(io::Error::other(error)))?;
-        Ok(shaken?.attach().map_err(HandshakeError::Failed)?)
+        Ok(result?.attach().map_err(HandshakeError::Failed)?)
     }
 }
 
@@ -85,7 +85,7 @@ impl Drop for Handshakes {
     }
 }
 
-/// Ends with its owner.
+/// A task that is aborted on drop.
 struct Task<E>(JoinHandle<Result<DetachedStream, E>>);
 
 impl<E> Drop for Task<E> {

@@ -1,4 +1,4 @@
-//! The certificate and key that this side shows.
+//! The local certificate and its key.
 
 use crate::files::FromFiles;
 use crate::pem;
@@ -17,7 +17,7 @@ pub struct Pair {
     pub key: PathBuf,
 }
 
-/// What blocks with a private key are called.
+/// The PEM labels of private keys.
 const KEYS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
 
 pub(crate) type Identity = FromFiles<CertifiedKey>;
@@ -61,7 +61,7 @@ fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
 
 /// The first private key of a PEM file.
 fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    let has = |words: &str| text.windows(words.len()).any(|part| part == words.as_bytes());
+    let has = |marker: &str| text.windows(marker.len()).any(|part| part == marker.as_bytes());
     if has("BEGIN ENCRYPTED PRIVATE KEY") || has("Proc-Type: 4,ENCRYPTED") {
         return Err("the private key is encrypted; store it without a passphrase, as for etcd".to_owned());
     }
@@ -72,19 +72,19 @@ fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     PrivateKeyDer::try_from(key).map_err(|error| format!("the private key cannot be read: {error}"))
 }
 
-/// One certificate with the time at which it ends.
+/// The expiry time of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiry {
-    /// The file it stands in.
+    /// The file that contains the certificate.
     pub file: PathBuf,
-    /// Whose it is.
+    /// The certificate's subject.
     pub subject: String,
     /// Seconds since 1970.
     pub not_after: i64,
 }
 
 impl Expiry {
-    /// None: it cannot be read.
+    /// Returns `None` if the certificate cannot be parsed.
     pub(crate) fn of(file: &Path, certificate: &CertificateDer<'_>) -> Option<Expiry> {
         let facts = Facts::of(certificate).ok()?;
         Some(Expiry { file: file.to_owned(), subject: facts.subject, not_after: facts.not_after })

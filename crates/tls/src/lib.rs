@@ -10,12 +10,12 @@
 //! protocols, and never reads a configuration: what it needs arrives as arguments.
 
 mod authority;
+mod buffered;
 mod client;
 mod error;
 mod files;
 mod handshakes;
 mod identity;
-mod lane;
 mod pem;
 mod protocol;
 mod self_signed;

@@ -1,4 +1,4 @@
-//! PEM files, as people save them.
+//! A lenient PEM parser.
 
 use crate::verify::Unreadable;
 use base64::Engine;
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_found_as_people_save_them() {
+    fn formatting_variations_are_accepted() {
         let one = Some(vec![1, 2, 3]);
         for file in [
             "-----BEGIN CRL-----\nAQID\n-----END CRL-----\n",

@@ -20,7 +20,7 @@ pub struct Protocol {
     pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
 }
 
-/// Names that Go takes for suites beside the official ones.
+/// Aliases that Go accepts in addition to the official names.
 const ALIASES: [(&str, &str); 2] = [
     ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"),
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
@@ -35,17 +35,17 @@ impl Default for Protocol {
 
 impl Protocol {
     /// All suites of these versions.
-    pub fn new(least: Version, most: Version) -> Protocol {
+    pub fn new(min: Version, max: Version) -> Protocol {
         let versions = [(Version::Tls12, &rustls::version::TLS12), (Version::Tls13, &rustls::version::TLS13)];
-        let versions = versions.into_iter().filter(|(version, _)| (least..=most).contains(version));
+        let versions = versions.into_iter().filter(|(version, _)| (min..=max).contains(version));
         let mut provider = aws_lc_rs::default_provider();
         // As in Go, the shorter key comes first: it is safe, and faster.
         provider.cipher_suites.sort_by_key(|suite| !name_of(suite.suite()).contains("AES_128"));
         Protocol { provider: Arc::new(provider), versions: versions.map(|(_, version)| version).collect() }
     }
 
-    /// Only these suites, by their official names. As in Go the list restricts TLS 1.2, and the suites of TLS 1.3 stay.
-    /// Returns the names that are not supported here.
+    /// Restricts the cipher suites by their official names. As in Go, this affects only TLS 1.2. Returns the
+    /// unsupported names.
     ///
     /// # Errors
     /// When none of the names is supported.
@@ -69,7 +69,7 @@ impl Protocol {
                 suite.version().version == ProtocolVersion::TLSv1_3 || known.contains(&name_of(suite.suite()).as_str())
             };
             Arc::make_mut(&mut self.provider).cipher_suites.retain(is_kept);
-            // TLS 1.2 without a suite cannot be spoken.
+            // Disable a version that has no suite left.
             let has = |version: ProtocolVersion| {
                 self.provider.cipher_suites.iter().any(|suite| suite.version().version == version)
             };
@@ -82,7 +82,7 @@ impl Protocol {
     }
 }
 
-/// The official name. The library leaves the first word of those of TLS 1.3 different: `TLS13_AES_128_GCM_SHA256`.
+/// The official name. rustls uses another prefix for TLS 1.3: `TLS13_AES_128_GCM_SHA256`.
 fn name_of(suite: CipherSuite) -> String {
     suite.as_str().map_or_else(String::new, |name| name.replace("TLS13_", "TLS_"))
 }

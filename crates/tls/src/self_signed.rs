@@ -1,4 +1,4 @@
-//! Certificates that sign themselves, for connections that are only to be encrypted.
+//! Self-signed certificates, for encryption without authentication.
 
 use crate::identity::{Pair, identity};
 use crate::verify::Facts;
@@ -13,20 +13,19 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-/// The pair in this directory, which is made if it is not there: `cert.pem` and `key.pem`, as etcd makes them (a
-/// certificate authority with a P-521 key that serves as the server's certificate itself). It is valid for so many years
-/// of 365 days, for these hosts (names or addresses).
+/// Returns `cert.pem` and `key.pem` in this directory, and generates them if needed. As in etcd, the server certificate
+/// is a CA certificate with a P-521 key. It is valid for `hosts` (names or addresses) and for `years` of 365 days.
 ///
 /// # Errors
-/// In words that name the file.
+/// If the certificate cannot be generated or written.
 pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pair, String> {
     let pair = Pair { certificate: directory.join("cert.pem"), key: directory.join("key.pem") };
     if pair.certificate.exists() && pair.key.exists() && is_usable(&pair) {
         return Ok(pair);
     }
-    let words = |error: rcgen::Error| format!("cannot make a certificate: {error}");
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).map_err(words)?;
-    let certificate = parameters(hosts, years)?.self_signed(&key).map_err(words)?;
+    let generation_error = |error: rcgen::Error| format!("cannot make a certificate: {error}");
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).map_err(generation_error)?;
+    let certificate = parameters(hosts, years)?.self_signed(&key).map_err(generation_error)?;
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -37,8 +36,8 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pai
     Ok(pair)
 }
 
-/// Whether the pair belongs together and clients still accept it. What an interrupted start has left is made anew; so is
-/// a certificate that has expired, which etcd keeps.
+/// Whether the key matches the certificate and the certificate has not expired. Files left by an interrupted start are
+/// regenerated. So is an expired certificate, which etcd would keep.
 fn is_usable(pair: &Pair) -> bool {
     let Ok(identity) = identity(pair) else { return false };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
@@ -46,7 +45,7 @@ fn is_usable(pair: &Pair) -> bool {
     matches!(facts, Some(Ok(facts)) if facts.not_after > now.cast_signed())
 }
 
-/// Hosts as certificates name them.
+/// Converts hosts to subject alternative names.
 pub(crate) fn alternative_names(hosts: &[String]) -> Result<Vec<SanType>, String> {
     let name = |host: &String| match host.parse::<IpAddr>() {
         Ok(address) => Ok(SanType::IpAddress(address)),
@@ -75,19 +74,19 @@ fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, String>
     Ok(parameters)
 }
 
-/// Replaces the file as a whole. A key is never readable by others, not even for a moment.
+/// Replaces the file atomically. It is created with `mode`, so a key is never readable by other users.
 pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
-    let fresh = path.with_extension("pem.new");
+    let temporary = path.with_extension("pem.new");
     let replace = || {
-        // One that was left behind may be readable.
-        match fs::remove_file(&fresh) {
+        // A leftover temporary file may have wider permissions.
+        match fs::remove_file(&temporary) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&fresh)?;
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
-        fs::rename(&fresh, path)
+        fs::rename(&temporary, path)
     };
     replace().map_err(|error| format!("cannot write {}: {error}", path.display()))
 }

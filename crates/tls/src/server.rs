@@ -1,8 +1,8 @@
-//! Handshakes of connections that were accepted.
+//! TLS handshakes of incoming connections.
 
+use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, Rejected, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
-use crate::lane::Lane;
 use crate::protocol::Protocol;
 use crate::socket::Socket;
 use crate::stream::Stream;
@@ -15,17 +15,17 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// How long a refused client has to read why.
-const FAREWELL: Duration = Duration::from_secs(1);
-/// What it may send meanwhile.
-const FAREWELL_BYTES_MAX: u64 = 64 * 1024;
+/// How long a rejected client has to read the reason.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum input that is discarded during that time.
+const LINGER_BYTES_MAX: u64 = 64 * 1024;
 
-/// How a listener speaks TLS.
+/// TLS settings of a listener.
 #[derive(Clone, Debug)]
 pub struct ServerSettings {
-    /// What clients are shown.
+    /// The server certificate and key.
     pub pair: Pair,
-    /// Whose certificates clients must have. None: they are not asked for one.
+    /// The trusted client certificates. With `None`, no certificate is requested.
     pub clients: Option<Trust>,
     /// Versions and suites.
     pub protocol: Protocol,
@@ -33,7 +33,7 @@ pub struct ServerSettings {
     pub speaks: Vec<&'static str>,
 }
 
-/// Does the server's side of handshakes. Files that change count from the next one on.
+/// Performs server handshakes. Changed files take effect with the next handshake.
 pub struct Server {
     pair: Pair,
     identity: Identity,
@@ -52,7 +52,7 @@ impl Server {
     /// Reads the files.
     ///
     /// # Errors
-    /// In words that name the file and what is the matter with it.
+    /// A message that names the file and the problem.
     pub fn new(settings: ServerSettings) -> Result<Server, String> {
         Ok(Server {
             identity: identity::identity(&settings.pair)?,
@@ -63,45 +63,50 @@ impl Server {
         })
     }
 
-    /// When the certificates end: those that clients are shown, and the authorities of theirs.
+    /// The expiry times of the server certificate chain and of the trusted CAs.
     pub fn expiries(&self) -> Vec<Expiry> {
         let authorities = self.clients.iter().flat_map(|trusted| trusted.expiries());
         identity::expiries(&self.pair, &self.identity).into_iter().chain(authorities).collect()
     }
 
-    /// Waits for the client's side, `patience` at most.
+    /// Performs the handshake within `time_limit`.
     ///
     /// # Errors
-    /// Why there is no connection. The client has been told as far as TLS has words for it.
-    pub async fn accept(&self, socket: Socket, patience: Duration) -> Result<Stream, Rejected> {
+    /// If the handshake fails. The client is sent a TLS alert if one applies.
+    pub async fn accept(&self, socket: Socket, time_limit: Duration) -> Result<Stream, Rejected> {
         let verifier = Verifier::new(self.protocol.provider.clone(), self.clients.clone(), None);
-        let shown = Arc::new(Shown { identity: self.identity.get(), wanted: OnceLock::new() });
-        let config = self.config(verifier.clone(), shown.clone());
+        let resolver = Arc::new(CertificateResolver { identity: self.identity.get(), server_name: OnceLock::new() });
+        let config = self.config(verifier.clone(), resolver.clone());
         let config = config.map_err(|error| HandshakeError::Failed(std::io::Error::other(error)))?;
-        let accepting = tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(Lane::new(socket)).into_fallible();
-        let cause = match timeout(patience, accepting).await {
+        let accepting =
+            tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(BufferedSocket::new(socket)).into_fallible();
+        let cause = match timeout(time_limit, accepting).await {
             Ok(Ok(stream)) => return Ok(Stream::encrypted(stream.into())),
-            Err(_) => HandshakeError::Late(patience),
-            Ok(Err((error, lane))) => {
-                farewell(lane).await;
+            Err(_) => HandshakeError::Late(time_limit),
+            Ok(Err((error, socket))) => {
+                lingering_close(socket).await;
                 match verifier.refusal() {
                     Some(refusal) => HandshakeError::Refused(refusal),
                     None => HandshakeError::Failed(explain(error)),
                 }
             }
         };
-        Err(Rejected { server_name: shown.wanted.get().cloned(), cause })
+        Err(Rejected { server_name: resolver.server_name.get().cloned(), cause })
     }
 
-    /// For one handshake. Nothing is resumed later: a certificate that was good then may be revoked now.
-    fn config(&self, verifier: Arc<Verifier>, shown: Arc<Shown>) -> Result<ServerConfig, rustls::Error> {
+    /// The configuration for one handshake. Session resumption is disabled, because a certificate may be revoked later.
+    fn config(
+        &self,
+        verifier: Arc<Verifier>,
+        resolver: Arc<CertificateResolver>,
+    ) -> Result<ServerConfig, rustls::Error> {
         let config = ServerConfig::builder_with_provider(self.protocol.provider.clone())
             .with_protocol_versions(&self.protocol.versions)?;
         let mut config = match self.clients {
             None => config.with_no_client_auth(),
             Some(_) => config.with_client_cert_verifier(verifier),
         }
-        .with_cert_resolver(shown);
+        .with_cert_resolver(resolver);
         config.alpn_protocols = self.speaks.clone();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -109,28 +114,29 @@ impl Server {
     }
 }
 
-/// Shows the same certificate to everybody, and notes for one client which name it wanted to reach.
+/// Always presents the same certificate, and records the server name (SNI) that one client requested.
 #[derive(Debug)]
-struct Shown {
+struct CertificateResolver {
     identity: Arc<CertifiedKey>,
-    wanted: OnceLock<String>,
+    server_name: OnceLock<String>,
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         if let Some(name) = hello.server_name() {
-            self.wanted.get_or_init(|| name.to_owned());
+            self.server_name.get_or_init(|| name.to_owned());
         }
         Some(self.identity.clone())
     }
 }
 
-/// Lets the client read what was said last. To close a socket on which bytes lie unread would take it back.
-pub(crate) async fn farewell(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-    let last = async {
+/// Closes the write side and drains the input. Closing a socket with unread input sends a reset, which can discard the
+/// last bytes sent.
+pub(crate) async fn lingering_close(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    let drain = async {
         if stream.shutdown().await.is_ok() {
-            let _read = tokio::io::copy(&mut (&mut stream).take(FAREWELL_BYTES_MAX), &mut tokio::io::sink()).await;
+            let _read = tokio::io::copy(&mut (&mut stream).take(LINGER_BYTES_MAX), &mut tokio::io::sink()).await;
         }
     };
-    let _late = timeout(FAREWELL, last).await;
+    let _ = timeout(LINGER_TIMEOUT, drain).await;
 }

@@ -1,4 +1,4 @@
-//! A connected socket, and a listening one: over TCP or in the file system.
+//! Connected and listening sockets, for TCP and unix domain sockets.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 pub enum Socket {
     /// Over TCP.
     Tcp(TcpStream),
-    /// Over a socket of this machine's file system.
+    /// Over a unix domain socket.
     Unix(UnixStream),
 }
 
@@ -21,15 +21,15 @@ pub enum Socket {
 pub enum Detached {
     /// Over TCP.
     Tcp(std::net::TcpStream),
-    /// Over a socket of this machine's file system.
+    /// Over a unix domain socket.
     Unix(std::os::unix::net::UnixStream),
 }
 
 impl Socket {
-    /// Takes the socket away from its runtime, so that another one can poll it.
+    /// Deregisters the socket from its runtime, so that another one can poll it.
     ///
     /// # Errors
-    /// When the poller does not let it go.
+    /// If deregistration fails.
     pub fn detach(self) -> io::Result<Detached> {
         match self {
             Socket::Tcp(stream) => stream.into_std().map(Detached::Tcp),
@@ -58,10 +58,10 @@ impl Socket {
 }
 
 impl Detached {
-    /// Gives the socket to the runtime that runs the caller.
+    /// Registers the socket with the current runtime.
     ///
     /// # Errors
-    /// When it cannot be polled there.
+    /// If registration fails.
     pub fn attach(self) -> io::Result<Socket> {
         match self {
             Detached::Tcp(stream) => TcpStream::from_std(stream).map(Socket::Tcp),
@@ -122,7 +122,7 @@ impl AsyncWrite for Socket {
 pub enum Listener {
     /// Over TCP.
     Tcp(TcpListener),
-    /// At a path of this machine's file system.
+    /// Over a unix domain socket.
     Unix(UnixListener),
 }
 
@@ -130,7 +130,7 @@ impl Listener {
     /// The next connection.
     ///
     /// # Errors
-    /// When the system has no room for it, for example no file descriptor.
+    /// If accepting fails, for example because no file descriptor is available.
     pub async fn accept(&self) -> io::Result<Socket> {
         match self {
             Listener::Tcp(listener) => listener.accept().await.map(|(stream, _)| Socket::Tcp(stream)),

@@ -1,8 +1,8 @@
 //! The one type of stream that all connections use, with TLS or without.
 
+use crate::buffered::BufferedSocket;
 use crate::error::explain;
-use crate::lane::Lane;
-use crate::server::farewell;
+use crate::server::lingering_close;
 use crate::socket::{Detached, Socket};
 use rustls::pki_types::CertificateDer;
 use std::io;
@@ -11,19 +11,19 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A connection on which bytes are exchanged in the clear on our side, whatever the wire shows.
+/// A connection with or without TLS. Callers always read and write plain text.
 #[derive(Debug)]
 pub enum Stream {
-    /// The wire shows what is said.
+    /// Not encrypted.
     Plain(Socket),
-    /// Encrypted; the handshake is over.
+    /// Encrypted, with a completed handshake.
     Tls(Box<Encrypted>),
 }
 
 /// An encrypted connection.
 #[derive(Debug)]
 pub struct Encrypted {
-    tls: tokio_rustls::TlsStream<Lane>,
+    tls: tokio_rustls::TlsStream<BufferedSocket>,
 }
 
 /// A connection that belongs to no runtime.
@@ -34,7 +34,7 @@ pub struct DetachedStream {
 }
 
 impl Stream {
-    pub(crate) fn encrypted(tls: tokio_rustls::TlsStream<Lane>) -> Stream {
+    pub(crate) fn encrypted(tls: tokio_rustls::TlsStream<BufferedSocket>) -> Stream {
         Stream::Tls(Box::new(Encrypted { tls }))
     }
 
@@ -43,7 +43,7 @@ impl Stream {
         matches!(self, Stream::Tls(_))
     }
 
-    /// The certificate that the other side has shown and that was verified.
+    /// The verified certificate of the remote side.
     pub fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         match self {
             Stream::Plain(_) => None,
@@ -59,7 +59,7 @@ impl Stream {
         }
     }
 
-    /// The name that a client wanted to reach, if it has said one. None for connections that were dialled.
+    /// The server name (SNI) that the client sent. `None` for outgoing connections.
     pub fn server_name(&self) -> Option<&str> {
         match self {
             Stream::Tls(encrypted) => match &encrypted.tls {
@@ -78,16 +78,16 @@ impl Stream {
         }
     }
 
-    /// Ends a connection whose requests will not be answered, in good order: the other side sees an end and no reset. Takes
-    /// a second at most.
+    /// Closes the connection without serving it, so that the remote side sees EOF and not a reset. Takes at most one
+    /// second.
     pub async fn dismiss(self) {
-        farewell(self).await;
+        lingering_close(self).await;
     }
 
-    /// Takes the connection away from its runtime, so that another one can poll it.
+    /// Deregisters the connection from its runtime, so that another one can poll it.
     ///
     /// # Errors
-    /// When the poller does not let it go.
+    /// If deregistration fails.
     pub fn detach(self) -> io::Result<DetachedStream> {
         match self {
             Stream::Plain(socket) => Ok(DetachedStream { socket: socket.detach()?, tls: None }),
@@ -100,10 +100,10 @@ impl Stream {
 }
 
 impl DetachedStream {
-    /// Gives the connection to the runtime that runs the caller.
+    /// Registers the connection with the current runtime.
     ///
     /// # Errors
-    /// When it cannot be polled there.
+    /// If registration fails.
     pub fn attach(self) -> io::Result<Stream> {
         let socket = self.socket.attach()?;
         match self.tls {

@@ -1,4 +1,4 @@
-//! Whose certificates are accepted, for both directions.
+//! Trust settings and the rustls verifier, for clients and servers.
 
 use crate::files::FromFiles;
 use crate::identity::Expiry;
@@ -12,19 +12,19 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Whose certificates are accepted.
+/// Defines which certificates are accepted.
 #[derive(Clone, Debug)]
 pub struct Trust {
-    /// PEM file of the authorities that sign them. None: those of the system.
+    /// The PEM file of trusted CAs. `None` selects the system's roots.
     pub authorities: Option<PathBuf>,
     /// File with the certificates that an authority has revoked.
     pub revoked: Option<PathBuf>,
-    /// Which of the trusted certificates are let in.
+    /// Further restricts trusted certificates by name.
     pub allowed: Allowed,
 }
 
 impl Default for Trust {
-    /// What the system trusts.
+    /// Trusts the system's roots.
     fn default() -> Trust {
         Trust { authorities: None, revoked: None, allowed: Allowed::Any }
     }
@@ -38,21 +38,21 @@ pub(crate) struct Trusted {
 }
 
 enum Authorities {
-    Files(FromFiles<Known>),
+    Files(FromFiles<CaFile>),
     System(Arc<Roots>),
 }
 
-/// What one file says of authorities.
-struct Known {
+/// A parsed CA file.
+struct CaFile {
     roots: Roots,
     expiries: Vec<Expiry>,
 }
 
-impl Known {
-    fn read(path: &Path, text: &[u8]) -> Result<Known, String> {
+impl CaFile {
+    fn read(path: &Path, text: &[u8]) -> Result<CaFile, String> {
         let roots = Roots::from_pem(text).map_err(|error| format!("{}: {error}", path.display()))?;
         let certificates = pem::blocks(text, &["CERTIFICATE"]).into_iter().flatten().map(CertificateDer::from);
-        Ok(Known { roots, expiries: certificates.filter_map(|one| Expiry::of(path, &one)).collect() })
+        Ok(CaFile { roots, expiries: certificates.filter_map(|one| Expiry::of(path, &one)).collect() })
     }
 }
 
@@ -62,7 +62,7 @@ impl Trusted {
             None => Authorities::System(Arc::new(Roots::system())),
             Some(path) => {
                 let file = path.clone();
-                Authorities::Files(FromFiles::read(vec![path.clone()], move |read| Known::read(&file, &read[0]))?)
+                Authorities::Files(FromFiles::read(vec![path.clone()], move |read| CaFile::read(&file, &read[0]))?)
             }
         };
         let revoked = match &trust.revoked {
@@ -78,7 +78,7 @@ impl Trusted {
         Ok(Trusted { authorities, revoked, allowed: trust.allowed.clone() })
     }
 
-    /// When the authorities end. Those of the system are its own affair.
+    /// The expiry times of the CAs in the file. System roots are not reported.
     pub fn expiries(&self) -> Vec<Expiry> {
         match &self.authorities {
             Authorities::Files(files) => files.get().expiries.clone(),
@@ -112,12 +112,12 @@ pub(crate) struct Verifier {
     trusted: Option<Arc<Trusted>>,
     /// Compares the server's name with this one instead of the one that was dialled.
     name: Option<String>,
-    /// Why it was refused: the library's own error has no room for all that is known.
+    /// The detailed reason for a rejection, which a rustls error cannot carry.
     refusal: Mutex<Option<Refusal>>,
 }
 
 impl Verifier {
-    /// Without `trusted` every certificate is accepted, and only its key is proven.
+    /// Without `trusted`, every certificate is accepted, and only possession of its key is verified.
     pub fn new(provider: Arc<CryptoProvider>, trusted: Option<Arc<Trusted>>, name: Option<String>) -> Arc<Verifier> {
         Arc::new(Verifier { provider, trusted, name, refusal: Mutex::new(None) })
     }
@@ -127,7 +127,7 @@ impl Verifier {
         self.refusal.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    fn keep(&self, refusal: Refusal) -> Error {
+    fn reject(&self, refusal: Refusal) -> Error {
         let error = Error::from(refusal.clone());
         *self.refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(refusal);
         error
@@ -142,7 +142,7 @@ impl Verifier {
     ) -> Result<HandshakeSignatureValid, Error> {
         verify::handshake_signature(message, certificate, signed, is_tls13)
             .map(|()| HandshakeSignatureValid::assertion())
-            .map_err(|refusal| self.keep(refusal))
+            .map_err(|refusal| self.reject(refusal))
     }
 }
 
@@ -165,7 +165,7 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         if let Some(trusted) = &self.trusted {
-            trusted.check(leaf, intermediates, Usage::Client, now).map_err(|refusal| self.keep(refusal))?;
+            trusted.check(leaf, intermediates, Usage::Client, now).map_err(|refusal| self.reject(refusal))?;
         }
         Ok(ClientCertVerified::assertion())
     }
@@ -207,7 +207,7 @@ impl ServerCertVerifier for Verifier {
                 Some(name) => verify::host(leaf, name),
                 None => verify::host(leaf, &dialled.to_str()),
             });
-            checked.map_err(|refusal| self.keep(refusal))?;
+            checked.map_err(|refusal| self.reject(refusal))?;
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -12,7 +12,7 @@ pub enum Allowed {
     /// Every trusted certificate.
     #[default]
     Any,
-    /// Those whose common name is one of these, to the letter.
+    /// Those whose common name exactly matches one of these.
     CommonNames(Vec<String>),
     /// Those valid for one of these hosts, as [`host`](super::host()) decides.
     Hostnames(Vec<String>),

@@ -1,4 +1,4 @@
-//! A certificate, read as far as trust depends on it.
+//! The parts of a certificate that verification needs.
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::asn1_rs::FromDer;
@@ -10,7 +10,7 @@ use x509_parser::x509::X509Version;
 use super::Unreadable;
 use super::extensions::Extensions;
 use super::name::Name;
-use super::refusal::{list, short};
+use super::refusal::{list, truncated};
 use super::serial::Serial;
 use super::signature::{Algorithm, Key};
 
@@ -18,7 +18,7 @@ use super::signature::{Algorithm, Key};
 #[derive(Clone, Debug)]
 pub(super) struct Certificate {
     pub der: Vec<u8>,
-    /// Only version 3 has extensions, and only there are they needed to sign others.
+    /// Only version 3 has extensions, so only version 3 needs basic constraints to act as a root.
     pub is_version_3: bool,
     pub serial: Serial,
     pub subject: Name,
@@ -27,7 +27,7 @@ pub(super) struct Certificate {
     pub not_before: i64,
     pub not_after: i64,
     pub key: Key,
-    /// What the issuer has signed, with which algorithm, and the signature.
+    /// The signed bytes (`tbsCertificate`).
     pub signed: Vec<u8>,
     pub algorithm: Algorithm,
     pub signature: Vec<u8>,
@@ -68,17 +68,17 @@ impl Certificate {
         })
     }
 
-    /// How messages name it: by its subject, else by the hosts it is valid for, else by its serial number.
+    /// The name for messages: the subject, else the valid hosts, else the serial number.
     pub fn label(&self) -> String {
         if !self.subject.text.is_empty() {
-            return short(&self.subject.text);
+            return truncated(&self.subject.text);
         }
         let hosts = self.extensions.names.hosts();
-        if hosts.is_empty() { format!("serial number {}", self.serial) } else { short(&list(&hosts)) }
+        if hosts.is_empty() { format!("serial number {}", self.serial) } else { truncated(&list(&hosts)) }
     }
 }
 
-/// The parser says which part is wrong, unless nothing looks like a certificate.
+/// Keeps the parser's error if it names a field. Low-level DER errors get a generic message.
 fn cause(error: nom::Err<X509Error>) -> Unreadable {
     match error {
         nom::Err::Incomplete(_) | nom::Err::Error(X509Error::Der(_) | X509Error::NomError(_)) => {

@@ -1,13 +1,13 @@
-//! The way from a certificate to a trusted one, searched as Go's `Certificate.Verify` does.
+//! Builds a chain from a certificate to a trusted root, as Go's `Certificate.Verify` does.
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::certificate::Certificate;
-use super::refusal::short;
+use super::refusal::truncated;
 use super::{Refusal, Roots, policies, signature};
 
-/// How many signatures are checked for one certificate. As in Go. Each step up costs one, so that this also limits how
-/// long a chain can be.
+/// The maximum number of signature checks per search, as in Go. Each link needs one, so this also bounds the chain's
+/// length.
 const SIGNATURES_MAX: usize = 100;
 /// How many names are compared with constraints of authorities. Go needs no limit, since it sorts them first.
 const COMPARISONS_MAX: usize = 1_000_000;
@@ -21,7 +21,7 @@ pub enum Usage {
     Client,
 }
 
-/// Refuses a certificate from which no chain leads to `roots`, over any of `intermediates`.
+/// Verifies that a chain leads from `leaf` to one of `roots`, through any of `intermediates`.
 ///
 /// `leaf` and `intermediates` are what the other side has sent. Their order does not matter.
 pub fn chain(
@@ -48,12 +48,12 @@ pub fn chain(
         comparisons: 0,
         refused: None,
     };
-    search.check_itself(&leaf)?;
+    search.check_validity(&leaf)?;
     if roots.contains(&leaf) {
         return search.check_purpose(&[&leaf]);
     }
-    let result = search.climb(&leaf, &mut vec![&leaf]);
-    // A chain that is complete and refused says more than the ways that led nowhere.
+    let result = search.find_issuer(&leaf, &mut vec![&leaf]);
+    // The error of a complete chain is more informative than that of a dead end.
     result.map_err(|dead_end| search.refused.unwrap_or(dead_end))
 }
 
@@ -64,7 +64,7 @@ struct Search<'a> {
     usage: Usage,
     /// Seconds since 1970.
     now: i64,
-    /// What has been done, so that it can be limited.
+    /// Work counters for the limits.
     signatures: usize,
     comparisons: usize,
     /// Why the first complete chain was refused.
@@ -72,21 +72,21 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Looks for authorities above `last`, which is the end of `path`.
-    fn climb(&mut self, last: &'a Certificate, path: &mut Vec<&'a Certificate>) -> Result<(), Refusal> {
+    /// Searches for issuers of `last`, the end of `path`.
+    fn find_issuer(&mut self, last: &'a Certificate, path: &mut Vec<&'a Certificate>) -> Result<(), Refusal> {
         let roots = candidates(self.roots, last).into_iter().map(|parent| (parent, true));
         let intermediates = candidates(self.intermediates, last).into_iter().map(|parent| (parent, false));
         let mut first = None;
         for (parent, is_root) in roots.chain(intermediates) {
             self.signatures += 1;
             if self.signatures > SIGNATURES_MAX {
-                return Err(Refusal::Effort { certificate: path[0].label(), limit: "more than 100 signatures" });
+                return Err(Refusal::TooComplex { certificate: path[0].label(), limit: "more than 100 signatures" });
             }
             // Authorities may have signed each other.
             if path.iter().any(|certificate| is_same_authority(certificate, parent)) {
                 continue;
             }
-            match self.step(last, parent, is_root, path) {
+            match self.try_issuer(last, parent, is_root, path) {
                 Ok(()) => return Ok(()),
                 Err(refusal) => _ = first.get_or_insert(refusal),
             }
@@ -96,13 +96,13 @@ impl<'a> Search<'a> {
             if last.issuer.der == last.subject.der {
                 Refusal::SelfSigned { certificate }
             } else {
-                Refusal::UnknownAuthority { certificate, issuer: short(&last.issuer.text) }
+                Refusal::UnknownAuthority { certificate, issuer: truncated(&last.issuer.text) }
             }
         }))
     }
 
-    /// Puts `parent` above `last` if it may be there, and goes on from it.
-    fn step(
+    /// Appends `parent` if it is a valid issuer of `last`, and continues from there.
+    fn try_issuer(
         &mut self,
         last: &'a Certificate,
         parent: &'a Certificate,
@@ -111,9 +111,9 @@ impl<'a> Search<'a> {
     ) -> Result<(), Refusal> {
         check_may_sign(parent, is_root, path.len() - 1)?;
         signature::check(last, parent)?;
-        self.check_itself(parent)?;
+        self.check_validity(parent)?;
         path.push(parent);
-        let result = if is_root { self.finish(path) } else { self.climb(parent, path) };
+        let result = if is_root { self.finish(path) } else { self.find_issuer(parent, path) };
         path.pop();
         result
     }
@@ -128,15 +128,15 @@ impl<'a> Search<'a> {
     }
 
     fn check_complete(&mut self, path: &[&Certificate]) -> Result<(), Refusal> {
-        if !policies::hold(path) {
+        if !policies::are_satisfied(path) {
             return Err(Refusal::Policy { certificate: path[0].label() });
         }
         self.check_purpose(path)?;
         self.check_names(path)
     }
 
-    /// What a certificate must fulfil wherever it stands in the chain.
-    fn check_itself(&self, certificate: &Certificate) -> Result<(), Refusal> {
+    /// Checks that apply at every position in the chain.
+    fn check_validity(&self, certificate: &Certificate) -> Result<(), Refusal> {
         let (not_before, not_after, now) = (certificate.not_before, certificate.not_after, self.now);
         if let Some(extension) = certificate.extensions.unknown_critical.clone() {
             return Err(Refusal::Extension { certificate: certificate.label(), extension });
@@ -150,7 +150,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// An authority made for some purposes cannot make certificates for others.
+    /// Checks extended key usage. A CA's usage also restricts the certificates below it.
     fn check_purpose(&self, path: &[&Certificate]) -> Result<(), Refusal> {
         for certificate in path.iter().rev() {
             let Some(purposes) = certificate.extensions.purposes else { continue };
@@ -165,7 +165,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// The constraints of an authority hold for all names below it, those of other authorities too.
+    /// A CA's name constraints apply to all certificates below it, including intermediates.
     fn check_names(&mut self, path: &[&Certificate]) -> Result<(), Refusal> {
         for (index, certificate) in path.iter().enumerate() {
             let names = &certificate.extensions.names;
@@ -174,9 +174,9 @@ impl<'a> Search<'a> {
                 self.comparisons += constraints.cost(names);
                 if self.comparisons > COMPARISONS_MAX {
                     let limit = "more than 1000000 comparisons of names";
-                    return Err(Refusal::Effort { certificate: certificate.label(), limit });
+                    return Err(Refusal::TooComplex { certificate: certificate.label(), limit });
                 }
-                if let Some(name) = constraints.breach(names) {
+                if let Some(name) = constraints.violation(names) {
                     let (certificate, authority) = (certificate.label(), authority.label());
                     return Err(Refusal::Constraint { certificate, name, authority });
                 }
@@ -186,14 +186,14 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Those that may have signed `child`, the likeliest first, so that few signatures are checked in vain.
+/// The possible issuers of `child`, likeliest first, to minimize signature checks.
 fn candidates<'a>(certificates: &'a [Certificate], child: &Certificate) -> Vec<&'a Certificate> {
     let named = certificates.iter().filter(|parent| parent.subject.der == child.issuer.der);
     let mut candidates: Vec<_> = named.collect();
-    let signing_key = &child.extensions.signing_key;
-    candidates.sort_by_key(|parent| match &parent.extensions.own_key {
-        key if key == signing_key => 0,
-        key if key.is_empty() || signing_key.is_empty() => 1,
+    let authority_key_id = &child.extensions.authority_key_id;
+    candidates.sort_by_key(|parent| match &parent.extensions.subject_key_id {
+        key if key == authority_key_id => 0,
+        key if key.is_empty() || authority_key_id.is_empty() => 1,
         _ => 2,
     });
     candidates
@@ -206,9 +206,9 @@ fn is_same_authority(one: &Certificate, other: &Certificate) -> bool {
         && one.extensions.names_der == other.extensions.names_der
 }
 
-/// Refuses an authority that must not sign, or not with so many authorities `below` it.
+/// Checks that `parent` may sign certificates, with `below` intermediates under it.
 ///
-/// A trusted certificate of version 1 or 2 may sign, although it cannot say so.
+/// A root of version 1 or 2 may sign, although it cannot have basic constraints.
 fn check_may_sign(parent: &Certificate, is_root: bool, below: usize) -> Result<(), Refusal> {
     let may_sign = match parent.extensions.authority {
         Some(authority) => authority.is_ca,

@@ -1,4 +1,4 @@
-//! Name constraints: the names that an authority may vouch for (RFC 5280, section 4.2.1.10).
+//! Name constraints: the names that a CA may issue certificates for (RFC 5280, section 4.2.1.10).
 
 use std::net::IpAddr;
 
@@ -7,7 +7,7 @@ use x509_parser::extensions::{GeneralName, GeneralSubtree, NameConstraints};
 
 use super::Unreadable;
 use super::extensions::{Names, ascii};
-use super::refusal::short;
+use super::refusal::truncated;
 
 /// What one authority permits and excludes.
 #[derive(Clone, Debug, Default)]
@@ -16,7 +16,7 @@ pub(super) struct Constraints {
     excluded: Subtrees,
 }
 
-/// Sets of names, by kind. A kind without entries says nothing about names of that kind.
+/// Sets of names by type. An empty list does not restrict its type.
 #[derive(Clone, Debug, Default)]
 struct Subtrees {
     dns: Vec<String>,
@@ -45,7 +45,7 @@ impl Constraints {
         Ok((Constraints { permitted, excluded }, all_permitted && all_excluded))
     }
 
-    /// How many comparisons [`Constraints::breach`] takes at most.
+    /// How many comparisons [`Constraints::violation`] takes at most.
     pub fn cost(&self, names: &Names) -> usize {
         let [permitted, excluded] = [&self.permitted, &self.excluded].map(|trees| {
             names.dns.len() * trees.dns.len()
@@ -56,42 +56,42 @@ impl Constraints {
         permitted + excluded
     }
 
-    /// The first name that the authority must not vouch for.
+    /// The first name that violates the constraints.
     ///
     /// Go refuses malformed names here, not earlier: without constraints they do no harm. For the same reason a URI
     /// without a host is only refused if there are constraints for URIs. There Go is stricter.
-    pub fn breach(&self, names: &Names) -> Option<String> {
+    pub fn violation(&self, names: &Names) -> Option<String> {
         let Constraints { permitted, excluded } = self;
         let dns = names.dns.iter().find(|name| {
             !is_domain(name)
-                || misses(&permitted.dns, |tree| holds(tree, name))
-                || excluded.dns.iter().any(|tree| holds(tree, name) || overlaps(tree, name))
+                || misses(&permitted.dns, |tree| covers(tree, name))
+                || excluded.dns.iter().any(|tree| covers(tree, name) || overlaps(tree, name))
         });
         let ip = names.ip.iter().find(|ip| {
-            misses(&permitted.ip, |network| network.holds(ip)) || excluded.ip.iter().any(|network| network.holds(ip))
+            misses(&permitted.ip, |network| network.covers(ip)) || excluded.ip.iter().any(|network| network.covers(ip))
         });
         let email = names.email.iter().find(|name| match name.rsplit_once('@') {
             Some((_, domain)) if !domain.is_empty() && is_domain(domain) => {
-                misses(&permitted.email, |tree| holds_mailbox(tree, name, domain))
-                    || excluded.email.iter().any(|tree| holds_mailbox(tree, name, domain))
+                misses(&permitted.email, |tree| covers_mailbox(tree, name, domain))
+                    || excluded.email.iter().any(|tree| covers_mailbox(tree, name, domain))
             }
             _ => true,
         });
         let uri = names.uri.iter().find(|uri| match uri_host(uri) {
             Some(host) => {
-                misses(&permitted.uri, |tree| holds(tree, host))
-                    || excluded.uri.iter().any(|tree| holds(tree, host) || overlaps(tree, host))
+                misses(&permitted.uri, |tree| covers(tree, host))
+                    || excluded.uri.iter().any(|tree| covers(tree, host) || overlaps(tree, host))
             }
             None => !permitted.uri.is_empty() || !excluded.uri.is_empty(),
         });
-        let text = dns.or(email).or(uri).map(|name| short(&name.escape_default().to_string()));
+        let text = dns.or(email).or(uri).map(|name| truncated(&name.escape_default().to_string()));
         text.or(ip.map(IpAddr::to_string))
     }
 }
 
-/// Whether there are constraints and none of them holds the name.
-fn misses<T>(trees: &[T], holds: impl Fn(&T) -> bool) -> bool {
-    !trees.is_empty() && !trees.iter().any(holds)
+/// Whether there are constraints and none of them matches.
+fn misses<T>(trees: &[T], covers: impl Fn(&T) -> bool) -> bool {
+    !trees.is_empty() && !trees.iter().any(covers)
 }
 
 /// How many values there are inside the outermost one.
@@ -144,16 +144,16 @@ impl Subtrees {
 }
 
 impl Network {
-    /// An address and a mask of the same length, the mask a row of ones, then zeros.
+    /// Parses an address and a mask of the same length. The mask must be a contiguous prefix.
     fn read(bytes: &[u8]) -> Option<Network> {
         let (address, mask) = bytes.split_at(bytes.len() / 2);
         let ones = mask.iter().map(|byte| byte.leading_ones()).take_while(|ones| *ones > 0);
-        let is_row = ones.sum::<u32>() == mask.iter().map(|byte| byte.count_ones()).sum();
-        let is_network = matches!(bytes.len(), 8 | 32) && is_row;
+        let is_prefix = ones.sum::<u32>() == mask.iter().map(|byte| byte.count_ones()).sum();
+        let is_network = matches!(bytes.len(), 8 | 32) && is_prefix;
         is_network.then(|| Network { address: address.to_vec(), mask: mask.to_vec() })
     }
 
-    fn holds(&self, ip: &IpAddr) -> bool {
+    fn covers(&self, ip: &IpAddr) -> bool {
         let same = |ip: &[u8]| {
             let bytes = ip.iter().zip(&self.address).zip(&self.mask);
             ip.len() == self.address.len() && bytes.into_iter().all(|((ip, own), mask)| ip & mask == own & mask)
@@ -171,7 +171,7 @@ fn is_domain(name: &str) -> bool {
         || name.split('.').all(|label| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_graphic()))
 }
 
-/// A constraint may begin with a dot: then it holds the names below the domain, but not the domain.
+/// A constraint with a leading dot matches subdomains, but not the domain itself.
 fn is_domain_or_below(constraint: &str) -> bool {
     match constraint.strip_prefix('.') {
         Some(domain) => !domain.is_empty() && is_domain(domain),
@@ -179,8 +179,8 @@ fn is_domain_or_below(constraint: &str) -> bool {
     }
 }
 
-/// Whether `name` is the domain `tree` or below it. The empty tree holds all names.
-fn holds(tree: &str, name: &str) -> bool {
+/// Whether `name` is the domain `tree` or a subdomain. An empty constraint matches all names.
+fn covers(tree: &str, name: &str) -> bool {
     let Some(start) = name.len().checked_sub(tree.len()) else {
         return false;
     };
@@ -189,7 +189,7 @@ fn holds(tree: &str, name: &str) -> bool {
     is_label_start && name[start..].eq_ignore_ascii_case(tree)
 }
 
-/// Whether the wildcard `name` stands for the excluded domain `tree`, among others.
+/// Whether the wildcard `name` covers the excluded domain `tree`.
 fn overlaps(tree: &str, name: &str) -> bool {
     match (name.split_once('.'), tree.split_once('.')) {
         (Some((first, name)), Some((_, tree))) => first.starts_with('*') && name.eq_ignore_ascii_case(tree),
@@ -198,16 +198,16 @@ fn overlaps(tree: &str, name: &str) -> bool {
 }
 
 /// A constraint with `@` is one mailbox, else a domain.
-fn holds_mailbox(tree: &str, name: &str, domain: &str) -> bool {
+fn covers_mailbox(tree: &str, name: &str, domain: &str) -> bool {
     // The part before the `@` may be quoted, in more than one way.
     let bare = |mailbox: &str| mailbox.replace(['"', '\\'], "");
     match (tree.rsplit_once('@'), name.rsplit_once('@')) {
         (Some((mailbox, host)), Some((own, _))) => bare(mailbox) == bare(own) && host.eq_ignore_ascii_case(domain),
-        _ => holds(tree, domain),
+        _ => covers(tree, domain),
     }
 }
 
-/// The domain in a URI. `None` if it has no host, or an IP address as its host: no constraint can speak of those.
+/// The domain in a URI. `None` if the host is missing or an IP address, which no constraint can match.
 fn uri_host(uri: &str) -> Option<&str> {
     let (_, rest) = uri.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?;

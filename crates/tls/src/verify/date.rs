@@ -1,4 +1,4 @@
-//! Moments as messages show them.
+//! Formats times for error messages.
 
 use x509_parser::time::ASN1Time;
 

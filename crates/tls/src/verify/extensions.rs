@@ -1,7 +1,7 @@
-//! What the extensions of a certificate say.
+//! Parses certificate extensions.
 //!
-//! An extension that restricts a certificate and cannot be read makes the certificate unreadable, as in Go. One that
-//! only informs is passed over.
+//! As in Go, a malformed extension that restricts the certificate is an error. A malformed informational one is
+//! ignored.
 
 use std::collections::HashSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -11,14 +11,14 @@ use x509_parser::extensions::{GeneralName, ParsedExtension, X509Extension};
 use super::Unreadable;
 use super::constraints::Constraints;
 use super::policies::Policies;
-use super::refusal::short;
+use super::refusal::truncated;
 
-/// All that was found. What a certificate does not say has the default value.
+/// The parsed extensions. Absent ones have default values.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Extensions {
     /// `None` without basic constraints.
     pub authority: Option<Authority>,
-    /// True if the certificate lists what its key is for, and signing certificates is not among it.
+    /// True if a key usage is present and lacks `keyCertSign`.
     pub key_may_not_sign: bool,
     /// `None` if the certificate is good for every purpose.
     pub purposes: Option<Purposes>,
@@ -28,9 +28,9 @@ pub(super) struct Extensions {
     pub constraints: Option<Constraints>,
     pub policies: Policies,
     /// Identifiers of this certificate's key and of the key that signed it. Empty if there is none.
-    pub own_key: Vec<u8>,
-    pub signing_key: Vec<u8>,
-    /// An extension that must be understood and is not.
+    pub subject_key_id: Vec<u8>,
+    pub authority_key_id: Vec<u8>,
+    /// The OID of an unsupported critical extension.
     pub unknown_critical: Option<String>,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct Purposes {
     pub client: bool,
 }
 
-/// Subject alternative names, by kind. Other kinds than these are not looked at.
+/// Subject alternative names by type. Other types are ignored.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {
     pub dns: Vec<String>,
@@ -67,15 +67,15 @@ impl Extensions {
             if !seen.insert(oid) {
                 return Err(Unreadable::new(format!("it has two extensions {oid}")));
             }
-            if !found.take(extension)? && extension.critical {
+            if !found.add(extension)? && extension.critical {
                 found.unknown_critical = Some(oid.to_id_string());
             }
         }
         Ok(found)
     }
 
-    /// False if Go does not know the extension, or not all that it holds.
-    fn take(&mut self, extension: &X509Extension<'_>) -> Result<bool, Unreadable> {
+    /// Records an extension. Returns false if Go does not support it, or a part of it.
+    fn add(&mut self, extension: &X509Extension<'_>) -> Result<bool, Unreadable> {
         match extension.parsed_extension() {
             ParsedExtension::BasicConstraints(basic) => {
                 self.authority = Some(Authority { is_ca: basic.ca, path_length: basic.path_len_constraint });
@@ -103,9 +103,9 @@ impl Extensions {
             ParsedExtension::PolicyMappings(mappings) => self.policies.map(mappings),
             ParsedExtension::PolicyConstraints(constraints) => self.policies.constrain(constraints),
             ParsedExtension::InhibitAnyPolicy(inhibit) => self.policies.inhibit_any(inhibit.skip_certs),
-            ParsedExtension::SubjectKeyIdentifier(key) => self.own_key = key.0.to_vec(),
+            ParsedExtension::SubjectKeyIdentifier(key) => self.subject_key_id = key.0.to_vec(),
             ParsedExtension::AuthorityKeyIdentifier(key) => {
-                self.signing_key = key.key_identifier.as_ref().map(|key| key.0.to_vec()).unwrap_or_default();
+                self.authority_key_id = key.key_identifier.as_ref().map(|key| key.0.to_vec()).unwrap_or_default();
             }
             ParsedExtension::CRLDistributionPoints(_) | ParsedExtension::AuthorityInfoAccess(_) => {}
             ParsedExtension::ParseError { .. } if restricts(extension) => {
@@ -148,7 +148,7 @@ impl Names {
 
     /// The hosts that the certificate is valid for, as messages list them.
     pub fn hosts(&self) -> Vec<String> {
-        let dns = self.dns.iter().map(|name| short(&name.escape_default().to_string()));
+        let dns = self.dns.iter().map(|name| truncated(&name.escape_default().to_string()));
         dns.chain(self.ip.iter().map(IpAddr::to_string)).collect()
     }
 }

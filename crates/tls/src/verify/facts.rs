@@ -1,4 +1,4 @@
-//! What a certificate says of itself.
+//! The descriptive fields of a certificate.
 
 use std::net::IpAddr;
 
@@ -7,14 +7,14 @@ use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use super::Unreadable;
 use super::certificate::Certificate;
 
-/// For logs, metrics, and authentication by common name. Says nothing of trust.
+/// Certificate fields for logs, metrics and authentication by common name. They are not verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// The last part first: `CN=node1,O=etcd`. Empty if the certificate has none.
     pub subject: String,
     /// Empty if there is none.
     pub common_name: String,
-    /// Also wildcards.
+    /// The DNS names, including wildcards.
     pub dns_names: Vec<String>,
     /// In the order of the certificate.
     pub ip_addresses: Vec<IpAddr>,
@@ -22,12 +22,12 @@ pub struct Facts {
     pub not_before: i64,
     /// Seconds since 1970. The certificate is valid until the end of this second.
     pub not_after: i64,
-    /// Whether it says that it may sign others.
+    /// The CA flag of the basic constraints.
     pub is_ca: bool,
     /// Hexadecimal, without leading zeros: `0a1b`.
     pub serial: String,
-    /// As rustls encodes the public key of a [`SigningKey`](rustls::sign::SigningKey), to see whether they belong
-    /// together. rustls cannot tell for certificates of version 1.
+    /// The public key, encoded like that of a [`SigningKey`](rustls::sign::SigningKey) so that the two can be compared.
+    /// rustls cannot compare them for certificates of version 1.
     pub public_key: SubjectPublicKeyInfoDer<'static>,
 }
 

@@ -33,7 +33,7 @@ pub(super) fn is_valid_for(certificate: &Certificate, host: &str) -> bool {
         if is_plain && is_pattern(pattern) {
             matches(pattern, host)
         } else {
-            // Go's users name hosts in ways that DNS does not know, and may do so as long as both sides agree.
+            // Go accepts names that are invalid in DNS if they match literally.
             !matches!(host, "" | ".") && pattern.eq_ignore_ascii_case(host)
         }
     })

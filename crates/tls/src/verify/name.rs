@@ -19,7 +19,7 @@ pub(super) struct Name {
 }
 
 impl Name {
-    /// `None` if a part of the name is no text, or no name at all.
+    /// Returns `None` if the name is malformed or an attribute is not a string.
     pub fn read(name: &X509Name<'_>) -> Option<Name> {
         // The parser stops at a part that it cannot read and leaves out the rest.
         let (rest, _) = Any::from_der(name.as_raw()).ok()?;
@@ -70,7 +70,7 @@ fn text(value: &Any<'_>) -> Option<String> {
     }
 }
 
-/// Names reach logs, so that a line break in one must not look like the end of a message.
+/// Escapes special characters. Names appear in logs, where a line break could forge a record.
 fn escaped(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
     for character in value.chars() {

@@ -1,6 +1,6 @@
-//! Certificate policies: rules under which an authority says that it works (RFC 5280, section 4.2.1.4).
+//! Certificate policies (RFC 5280, section 4.2.1.4).
 //!
-//! They only matter if an authority demands that all certificates below it name their policies.
+//! They matter only if a CA requires explicit policies in the certificates below it.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,16 +12,16 @@ use super::certificate::Certificate;
 /// The identifier of a policy, as encoded.
 type Id = Vec<u8>;
 
-/// Stands for every policy: 2.5.29.32.0.
+/// `anyPolicy`: 2.5.29.32.0.
 const ANY: &[u8] = &[0x55, 0x1d, 0x20, 0];
 
-/// What one certificate says of policies.
+/// The policy extensions of one certificate.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Policies {
     listed: HashSet<Id>,
-    /// Policies of the issuer, and for each those of the subject that count as the same.
+    /// Maps each issuer policy to the equivalent subject policies.
     mapped: HashMap<Id, HashSet<Id>>,
-    /// After how many more certificates a rule begins to hold.
+    /// The number of further certificates after which each constraint applies.
     require_explicit: Option<u32>,
     inhibit_mapping: Option<u32>,
     inhibit_any: Option<u32>,
@@ -57,13 +57,12 @@ impl Policies {
     }
 }
 
-/// Whether `path`, from the leaf to the trusted certificate, names policies if its authorities demand it.
+/// Whether `path`, from the leaf to the root, satisfies its policy constraints.
 ///
-/// This is the algorithm of RFC 5280 as corrected by RFC 9618, for a caller that accepts every policy. The trusted
-/// certificate's own policies do not count. Only the last row of the graph in the RFC is kept: `valid` holds the
-/// policies that are valid so far, and for each what the next certificate may call it. It is `None` once a certificate
-/// has named no policy.
-pub(super) fn hold(path: &[&Certificate]) -> bool {
+/// This is the algorithm of RFC 5280 as corrected by RFC 9618, for a caller that accepts every policy. The root's own
+/// policies are ignored. Only the last level of the RFC's graph is kept: `valid` maps each valid policy to its expected
+/// policy set. It is `None` after a certificate without policies.
+pub(super) fn are_satisfied(path: &[&Certificate]) -> bool {
     let Some((_, below_root)) = path.split_last() else { return true };
     let Some((leaf, authorities)) = below_root.split_first() else { return true };
     let start = u32::try_from(below_root.len()).unwrap_or(u32::MAX).saturating_add(1);
@@ -83,7 +82,7 @@ pub(super) fn hold(path: &[&Certificate]) -> bool {
             } else if policies.maps_any() {
                 return false;
             } else {
-                rename(valid, policies);
+                apply_mappings(valid, policies);
             }
         }
         if !is_self_issued {
@@ -112,8 +111,8 @@ fn next(valid: Option<Valid>, policies: &Policies, any_counts: bool) -> Option<V
     Some(named.chain(implied).map(|id| (id.clone(), HashSet::from([id.clone()]))).collect())
 }
 
-/// Below this authority, its policies go by other names.
-fn rename(valid: &mut Valid, policies: &Policies) {
+/// Applies a CA's policy mappings.
+fn apply_mappings(valid: &mut Valid, policies: &Policies) {
     let accepts_all = valid.contains_key(ANY);
     for (issuer, subjects) in &policies.mapped {
         if accepts_all || valid.contains_key(issuer) {

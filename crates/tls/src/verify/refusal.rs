@@ -1,4 +1,4 @@
-//! Why a certificate is refused, in words for logs and as an alert for the other side.
+//! Certificate errors, with log messages and TLS alerts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use rustls::{CertificateError, OtherError};
 
 use super::date;
 
-/// Data that is not what it should be: a certificate, a PEM file, or a revocation list.
+/// A malformed certificate, PEM file or revocation list.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]
 pub struct Unreadable {
@@ -28,35 +28,35 @@ impl Unreadable {
 
 /// Why a certificate is refused.
 ///
-/// `certificate` is how messages name it: its subject, else the names that it is valid for, else its serial number.
-/// Moments are seconds since 1970.
+/// `certificate` is the certificate's subject, else its host names, else its serial number. Times are seconds since
+/// 1970.
 #[allow(missing_docs, reason = "the messages say what the fields are")]
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// It is no certificate, or breaks a rule that Go's parser enforces.
+    /// It is malformed, or violates a rule that Go's parser enforces.
     #[error("certificate cannot be read: {0}")]
     Unreadable(#[from] Unreadable),
-    /// Its time is over.
+    /// It has expired.
     #[error("certificate of {certificate} expired on {}, now it is {}", date::text(*not_after), date::text(*now))]
     Expired { certificate: String, not_after: i64, now: i64 },
-    /// Its time has not come. Often a clock is wrong.
+    /// It is not valid yet. A wrong clock is a common cause.
     #[error("certificate of {certificate} is not valid before {}, now it is {}", date::text(*not_before), date::text(*now))]
     NotYetValid { certificate: String, not_before: i64, now: i64 },
-    /// Neither the trusted certificates nor those sent along have its issuer.
+    /// Its issuer is neither a root nor among the intermediates.
     #[error("certificate of {certificate} is signed by an unknown authority, {issuer}")]
     UnknownAuthority { certificate: String, issuer: String },
     /// It is its own issuer, and not among the trusted ones.
     #[error("certificate of {certificate} is signed by itself and is not trusted")]
     SelfSigned { certificate: String },
-    /// There is an authority with the name of its issuer, but with another key. Often an authority was made anew.
+    /// A CA has the issuer's name but a different key. A regenerated CA is a common cause.
     #[error(
         "certificate of {certificate} is signed by an unknown authority: {authority} is known, but with another key"
     )]
     OtherKey { certificate: String, authority: String },
-    /// It has signed another, and must not.
+    /// It signed another certificate but is not a CA.
     #[error("certificate of {certificate} is not made for signing other certificates")]
     NotAuthority { certificate: String },
-    /// Too many authorities follow below it.
+    /// Its path length constraint is exceeded.
     #[error("certificate of {certificate} allows {allowed} authorities below it, there are {found}")]
     PathTooLong { certificate: String, allowed: u32, found: usize },
     /// Its signature is of a kind that is unknown or too weak, such as SHA-1.
@@ -65,25 +65,25 @@ pub enum Refusal {
     /// Its RSA key is too short.
     #[error("certificate of {certificate} has an RSA key of {bits} bits, 2048 are needed")]
     ShortKey { certificate: String, bits: usize },
-    /// It, or an authority above it, is made for other purposes.
+    /// Its extended key usage, or that of a CA above it, does not allow this use.
     #[error("certificate of {certificate} is not made for {purpose} authentication")]
     Purpose { certificate: String, purpose: &'static str },
-    /// It has an extension that must be understood, and is not.
+    /// It has an unsupported critical extension.
     #[error("certificate of {certificate} has the unknown critical extension {extension}")]
     Extension { certificate: String, extension: String },
-    /// An authority above it must not vouch for one of its names.
+    /// One of its names violates a CA's name constraints.
     #[error("certificate of {certificate} has the name {name}, for which {authority} may not vouch")]
     Constraint { certificate: String, name: String, authority: String },
     /// An authority above it demands policies that the chain does not have.
     #[error("certificate of {certificate} does not follow the policies that its authorities demand")]
     Policy { certificate: String },
-    /// The certificates sent along make the search for an authority too long.
+    /// Chain building exceeded a work limit.
     #[error("certificate of {certificate} needs too much work to verify: {limit}")]
-    Effort { certificate: String, limit: &'static str },
+    TooComplex { certificate: String, limit: &'static str },
     /// It is not valid for the host that was asked for.
     #[error("certificate of {certificate} is valid for {}, not for {host}", list(valid_for))]
     Host { certificate: String, host: String, valid_for: Vec<String> },
-    /// Its authority has taken it back.
+    /// It is on the revocation list.
     #[error("certificate of {certificate} is revoked, serial number {serial}")]
     Revoked { certificate: String, serial: String },
     /// It is trusted, but its common name is not allowed.
@@ -97,8 +97,8 @@ pub enum Refusal {
     Handshake { certificate: String, scheme: String },
 }
 
-/// What the other side writes into a name must not flood the log.
-pub(super) fn short(text: &str) -> String {
+/// Truncates a name from the remote side, so that it cannot flood the log.
+pub(super) fn truncated(text: &str) -> String {
     const CHARS_MAX: usize = 200;
     match text.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
@@ -116,10 +116,10 @@ pub(super) fn list(names: &[String]) -> String {
     }
 }
 
-/// Chooses the error by the alert that it sends, so that the log of the other side shows the cause, too.
+/// Selects the rustls error by the alert it sends, so that the remote side can also log the cause.
 ///
-/// Such errors have no room for our text: log the refusal before converting it. Only where no alert fits, the error
-/// holds the refusal.
+/// These errors cannot carry the message, so log the refusal before converting it. The refusal is wrapped only if no
+/// alert fits.
 impl From<Refusal> for rustls::Error {
     fn from(refusal: Refusal) -> rustls::Error {
         let time = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(seconds.try_into().unwrap_or(0)));
@@ -146,7 +146,7 @@ impl From<Refusal> for rustls::Error {
             | Refusal::ShortKey { .. }
             | Refusal::Constraint { .. }
             | Refusal::Policy { .. }
-            | Refusal::Effort { .. } => CertificateError::Other(OtherError(Arc::new(refusal))),
+            | Refusal::TooComplex { .. } => CertificateError::Other(OtherError(Arc::new(refusal))),
         };
         error.into()
     }
@@ -159,7 +159,7 @@ mod tests {
     use super::{Refusal, Unreadable};
 
     #[test]
-    fn the_other_side_learns_the_cause() {
+    fn refusals_map_to_matching_alerts() {
         let certificate = || "CN=node".to_owned();
         for (refusal, alert) in [
             (Refusal::Unreadable(Unreadable::new("?")), AlertDescription::BadCertificate),

@@ -1,4 +1,4 @@
-//! Certificates that their authority has taken back.
+//! Certificate revocation lists.
 
 use std::collections::HashSet;
 
@@ -13,7 +13,7 @@ use crate::pem;
 
 /// A revocation list (CRL), reduced to the serial numbers on it.
 ///
-/// As in etcd, nothing else counts: not who signed the list or the certificate, and not until when the list is good.
+/// As in etcd, the list's signature and expiry and the certificate's issuer are ignored.
 #[derive(Clone, Debug, Default)]
 pub struct RevocationList {
     serials: HashSet<Serial>,

@@ -39,14 +39,14 @@ impl Roots {
         Ok(Roots { certificates })
     }
 
-    /// Those of the system. Unreadable ones are skipped.
+    /// The system's roots. Malformed ones are skipped.
     pub fn system() -> Roots {
         let found = rustls_native_certs::load_native_certs().certs;
         Roots { certificates: found.iter().filter_map(|der| Certificate::read(der).ok()).collect() }
     }
 
-    /// What a server tells its clients, so that they choose a certificate that it trusts. Go sends no such list if it
-    /// trusts the system's certificates.
+    /// The CA names that a server can send to help clients select a certificate. Go sends none if it uses the system's
+    /// roots.
     pub fn subjects(&self) -> Vec<DistinguishedName> {
         self.certificates.iter().map(|certificate| certificate.subject.der.clone().into()).collect()
     }

@@ -4,12 +4,12 @@ use std::fmt;
 
 use super::Unreadable;
 
-/// A serial number: its bytes, the highest first, without leading zeros.
+/// A serial number: big-endian bytes without leading zeros.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Serial(Vec<u8>);
 
 impl Serial {
-    /// Of a certificate. As in Go, it must not be negative, and be written as briefly as it can.
+    /// Parses a certificate's serial number. As in Go, it must be non-negative and minimally encoded.
     pub fn read(bytes: &[u8]) -> Result<Serial, Unreadable> {
         match bytes {
             [] => Err(Unreadable::new("its serial number is empty")),
@@ -19,8 +19,8 @@ impl Serial {
         }
     }
 
-    /// Of an entry in a revocation list. Some authorities forget the zero before a high first bit there, which makes the
-    /// number negative; it still means the certificate whose number has these bytes.
+    /// Parses a serial number in a revocation list. Some CAs omit the zero byte before a set high bit, which makes the
+    /// number negative. It still identifies the certificate with these bytes.
     pub fn listed(bytes: &[u8]) -> Serial {
         let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
         Serial(bytes[zeros..].to_vec())

@@ -145,10 +145,10 @@ pub(super) fn check(certificate: &Certificate, authority: &Certificate) -> Resul
     Err(Refusal::OtherKey { certificate: certificate.label(), authority: authority.label() })
 }
 
-/// Refuses a handshake that was not signed with the key of `certificate`, of whatever version that is.
+/// Verifies a handshake signature with the key of `certificate`, which may have any X.509 version.
 ///
-/// In TLS 1.2 a scheme goes with any curve. In TLS 1.3 it goes with the curve in its name, and the old RSA padding
-/// (PKCS #1) is refused.
+/// TLS 1.2 allows a scheme with any curve. TLS 1.3 requires the curve in the scheme's name, and forbids PKCS #1
+/// padding.
 pub fn handshake_signature(
     message: &[u8],
     certificate: &CertificateDer<'_>,

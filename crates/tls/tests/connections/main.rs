@@ -1,4 +1,4 @@
-//! Connections with TLS over loopback: what passes, what is refused, and what each side is told.
+//! TLS connections over loopback: successful handshakes, failures, and the errors on each side.
 
 mod refusals;
 mod rotation;
@@ -12,8 +12,8 @@ use tls::{Authority, Client, ClientSettings, Pair, Protocol, Server, ServerSetti
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// No test waits for so long unless something is wrong.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Reached only if a test fails.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server that requires certificates of this authority.
 fn server(authority: &Path, pair: &Pair) -> ServerSettings {
@@ -40,7 +40,7 @@ fn trust(authority: &Path) -> Trust {
 }
 
 /// An authority with one pair for both sides.
-fn made(directory: &Path) -> (Authority, Pair) {
+fn new_authority(directory: &Path) -> (Authority, Pair) {
     let authority = Authority::new(directory, "test authority").unwrap();
     let pair = authority.sign("node", &["127.0.0.1".to_owned(), "node.example".to_owned()]).unwrap();
     (authority, pair)
@@ -54,29 +54,29 @@ async fn sockets() -> (Socket, Socket) {
     (Socket::Tcp(server), Socket::Tcp(client))
 }
 
-/// What came of a meeting: on success what the client read, otherwise the error of each side.
+/// The result of an exchange on each side. The client's result contains the response.
 #[derive(Debug, PartialEq, Eq)]
-struct Met {
+struct Outcome {
     server: Result<(), String>,
     client: Result<String, String>,
 }
 
-/// A handshake; then the client asks and the server answers.
-async fn meet(server: Arc<Server>, client: Arc<Client>, host: &str) -> Met {
+/// Performs a handshake and one request and response.
+async fn exchange(server: Arc<Server>, client: Arc<Client>, host: &str) -> Outcome {
     let (near, far) = sockets().await;
     let serving = tokio::spawn(async move {
-        let mut stream = server.accept(near, PATIENCE).await.map_err(|error| error.to_string())?;
+        let mut stream = server.accept(near, TIMEOUT).await.map_err(|error| error.to_string())?;
         let mut question = [0; 3];
         stream.read_exact(&mut question).await.map_err(|error| error.to_string())?;
         stream.write_all(b"answer").await.map_err(|error| error.to_string())?;
         stream.shutdown().await.map_err(|error| error.to_string())
     });
     let asking = async {
-        let mut stream = client.connect(far, host, PATIENCE).await.map_err(|error| error.to_string())?;
+        let mut stream = client.connect(far, host, TIMEOUT).await.map_err(|error| error.to_string())?;
         ask(&mut stream).await.map_err(|error| error.to_string())
     };
     let client = asking.await;
-    Met { server: serving.await.unwrap(), client }
+    Outcome { server: serving.await.unwrap(), client }
 }
 
 async fn ask(stream: &mut Stream) -> std::io::Result<String> {

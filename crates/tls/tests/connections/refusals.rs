@@ -1,11 +1,11 @@
-use super::{PATIENCE, client, made, meet, server, sockets};
+use super::{TIMEOUT, client, exchange, new_authority, server, sockets};
 use std::sync::Arc;
 use std::time::Duration;
 use tls::verify::Allowed;
 use tls::{Client, ClientSettings, HandshakeError, Protocol, Server, ServerSettings, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// A change to settings that would work, and what each side says then.
+/// A name, a change that breaks valid settings, and the expected errors of the server and the client.
 type Case = (&'static str, fn(&mut ServerSettings, &mut ClientSettings), &'static str, &'static str);
 
 const CASES: [Case; 7] = [
@@ -56,45 +56,45 @@ fn allow(server: &mut ServerSettings, allowed: Allowed) {
 }
 
 #[tokio::test]
-async fn both_sides_are_told_the_cause() {
+async fn both_sides_report_the_cause() {
     let directory = tempfile::tempdir().unwrap();
-    let (authority, pair) = made(directory.path());
-    let mut wrong = Vec::new();
+    let (authority, pair) = new_authority(directory.path());
+    let mut failures = Vec::new();
     for (name, change, at_server, at_client) in CASES {
         let mut server = server(&authority.certificate(), &pair);
         let mut client = client(&authority.certificate(), Some(&pair));
         change(&mut server, &mut client);
         let (server, client) = (Arc::new(Server::new(server).unwrap()), Arc::new(Client::new(client).unwrap()));
-        let met = meet(server, client, "127.0.0.1").await;
-        let is_told = |told: Option<String>, words: &str| told.is_some_and(|told| told.contains(words));
-        if !is_told(met.server.clone().err(), at_server) || !is_told(met.client.clone().err(), at_client) {
-            wrong.push(format!("{name}: {met:?}"));
+        let outcome = exchange(server, client, "127.0.0.1").await;
+        let has_error = |error: Option<String>, expected: &str| error.is_some_and(|error| error.contains(expected));
+        if !has_error(outcome.server.clone().err(), at_server) || !has_error(outcome.client.clone().err(), at_client) {
+            failures.push(format!("{name}: {outcome:?}"));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 #[tokio::test]
 async fn a_side_without_tls_is_named() {
     let directory = tempfile::tempdir().unwrap();
-    let (authority, pair) = made(directory.path());
+    let (authority, pair) = new_authority(directory.path());
     let server = Server::new(server(&authority.certificate(), &pair)).unwrap();
     let (near, mut far) = sockets().await;
     far.write_all(b"GET /health HTTP/1.1\r\n\r\n").await.unwrap();
-    let error = server.accept(near, PATIENCE).await.unwrap_err();
+    let error = server.accept(near, TIMEOUT).await.unwrap_err();
     assert_eq!(error.to_string(), "the other side does not speak TLS");
 
     let client = Client::new(client(&authority.certificate(), Some(&pair))).unwrap();
     let (mut near, far) = sockets().await;
     near.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
-    let error = client.connect(far, "127.0.0.1", PATIENCE).await.unwrap_err();
+    let error = client.connect(far, "127.0.0.1", TIMEOUT).await.unwrap_err();
     assert_eq!(error.to_string(), "the other side does not speak TLS");
 }
 
 #[tokio::test]
-async fn a_handshake_that_does_not_go_on_ends() {
+async fn a_stalled_handshake_times_out() {
     let directory = tempfile::tempdir().unwrap();
-    let (authority, pair) = made(directory.path());
+    let (authority, pair) = new_authority(directory.path());
     let server = Server::new(server(&authority.certificate(), &pair)).unwrap();
     let (near, mut far) = sockets().await;
     let error = server.accept(near, Duration::from_millis(20)).await.unwrap_err();

@@ -1,36 +1,36 @@
-use super::{PATIENCE, client, made, meet, server, sockets};
+use super::{TIMEOUT, client, exchange, new_authority, server, sockets};
 use std::sync::Arc;
 use tls::{Client, Handshakes, Protocol, Server, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test]
-async fn both_versions_are_spoken() {
+async fn tls_1_2_and_1_3_are_supported() {
     let directory = tempfile::tempdir().unwrap();
-    let (authority, pair) = made(directory.path());
+    let (authority, pair) = new_authority(directory.path());
     for version in [Version::Tls12, Version::Tls13] {
         let mut settings = server(&authority.certificate(), &pair);
         settings.protocol = Protocol::new(version, version);
         let server = Arc::new(Server::new(settings).unwrap());
         let client = Arc::new(Client::new(client(&authority.certificate(), Some(&pair))).unwrap());
         for host in ["127.0.0.1", "node.example"] {
-            let met = meet(server.clone(), client.clone(), host).await;
-            assert_eq!(met.client.as_deref(), Ok("answer"), "{version:?} {host}: {met:?}");
+            let outcome = exchange(server.clone(), client.clone(), host).await;
+            assert_eq!(outcome.client.as_deref(), Ok("answer"), "{version:?} {host}: {outcome:?}");
         }
     }
 }
 
 /// A handshake is done on one runtime, and the connection lives on another.
 #[tokio::test]
-async fn a_connection_moves_between_runtimes_and_carries_much() {
+async fn a_connection_moves_between_runtimes_and_transfers_large_data() {
     const BYTES: usize = 5_000_000;
     let directory = tempfile::tempdir().unwrap();
-    let (authority, pair) = made(directory.path());
+    let (authority, pair) = new_authority(directory.path());
     let server = Arc::new(Server::new(server(&authority.certificate(), &pair)).unwrap());
     let client = Arc::new(Client::new(client(&authority.certificate(), Some(&pair))).unwrap());
     let handshakes = Handshakes::start().unwrap();
     let (near, far) = sockets().await;
     let (accepted, connected) =
-        tokio::join!(handshakes.accept(server, near, PATIENCE), handshakes.connect(client, far, "127.0.0.1", PATIENCE));
+        tokio::join!(handshakes.accept(server, near, TIMEOUT), handshakes.connect(client, far, "127.0.0.1", TIMEOUT));
     let (mut accepted, mut connected) = (accepted.unwrap(), connected.unwrap());
     assert_eq!(accepted.protocol(), Some(&b"h2"[..]));
     assert!(accepted.peer_certificate().is_some() && accepted.peer().is_some());

@@ -1,4 +1,4 @@
-//! Writes DER, right or wrong, as the tests need it.
+//! Writes valid and malformed DER for tests.
 
 /// One value: tag, length, and the parts of its content.
 pub fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
@@ -21,12 +21,12 @@ pub fn sequence(parts: &[&[u8]]) -> Vec<u8> {
     value(0x30, parts)
 }
 
-/// A part with a number instead of a type, `[number]`, that holds other values.
+/// A constructed context-specific value, `[number]`.
 pub fn part(number: u8, parts: &[&[u8]]) -> Vec<u8> {
     value(0xa0 | number, parts)
 }
 
-/// A part with a number instead of a type, `[number]`, that is a plain value.
+/// A primitive context-specific value, `[number]`.
 pub fn plain(number: u8, content: &[u8]) -> Vec<u8> {
     value(0x80 | number, &[content])
 }

@@ -1,4 +1,4 @@
-//! Makes certificates, also such as no tool would make.
+//! Builds certificates, including malformed ones.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use rustls::sign::SigningKey;
 
 use crate::der::{NULL, TRUE, bits, oid, part, plain, sequence, small, time, value};
 
-/// The moment at which certificates are judged: 2026-01-02T03:04:05Z.
+/// The verification time: 2026-01-02T03:04:05Z.
 pub const NOW: u64 = 1_767_323_045;
 
 pub const SERVER: &str = "1.3.6.1.5.5.7.3.1";
@@ -36,7 +36,7 @@ impl Key {
         Key::new(pair, SignatureScheme::ECDSA_NISTP256_SHA256)
     }
 
-    /// Another public key than the one that fits.
+    /// Replaces the public key with one that does not match.
     pub fn with_public(self, public: Vec<u8>) -> Key {
         Key { public, ..self }
     }
@@ -46,7 +46,7 @@ impl Key {
     }
 }
 
-/// How certificates write down `scheme`.
+/// The DER algorithm identifier of `scheme`.
 fn algorithm(scheme: SignatureScheme) -> Vec<u8> {
     let pss = |hash: &str, salt: u8| {
         let hash = sequence(&[&oid(hash), NULL]);
@@ -76,18 +76,18 @@ pub fn common_name(name: &str) -> Vec<u8> {
     sequence(&[&attribute("2.5.4.3", 0x0c, name.as_bytes())])
 }
 
-/// A certificate in the making.
+/// A certificate that is not signed yet.
 #[derive(Clone)]
 pub struct Draft {
     pub version: u8,
     pub serial: Vec<u8>,
     pub subject: Vec<u8>,
-    /// Instead of the subject of the one who signs.
+    /// Overrides the issuer, which defaults to the signer's subject.
     pub issuer: Option<Vec<u8>>,
     pub from: &'static str,
     pub until: &'static str,
     pub key: Key,
-    /// Instead of the one that fits the key.
+    /// Overrides the signature algorithm, which defaults to that of the signer's key.
     pub algorithm: Option<Vec<u8>>,
     names: Vec<Vec<u8>>,
     extensions: Vec<Vec<u8>>,
@@ -170,7 +170,7 @@ impl Draft {
         self.signed(&subject, &key)
     }
 
-    pub fn under(self, authority: &Identity) -> Identity {
+    pub fn signed_by(self, authority: &Identity) -> Identity {
         self.signed(&authority.subject, &authority.key)
     }
 

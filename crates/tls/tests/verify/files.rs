@@ -2,9 +2,9 @@
 
 use tls::verify::{Facts, RevocationList, Roots};
 
+use crate::assertions::{pem, server};
 use crate::der::{NULL, bits, oid, sequence, small, time, value};
 use crate::draft::{Draft, common_name};
-use crate::judge::{pem, server};
 
 #[test]
 fn trusted_certificates_are_read_from_pem() {
@@ -50,7 +50,7 @@ fn revocation_list(version: &[u8], serials: &[&[u8]]) -> Vec<u8> {
 #[test]
 fn revoked_certificates_are_refused_by_serial_number() {
     let root = Draft::authority("root").with(|draft| draft.serial = vec![1]).self_signed();
-    let node = Draft::new("node").with(|draft| draft.serial = vec![0, 0x9a, 1]).under(&root);
+    let node = Draft::new("node").with(|draft| draft.serial = vec![0, 0x9a, 1]).signed_by(&root);
     let check = |list: &[u8]| {
         let list = RevocationList::parse(list).unwrap();
         list.check(&[node.der.clone(), root.der.clone()]).map_err(|refusal| refusal.to_string())
@@ -84,7 +84,7 @@ fn revoked_certificates_are_refused_by_serial_number() {
 }
 
 #[test]
-fn facts_tell_what_a_certificate_says() {
+fn certificate_fields_are_extracted() {
     let node = Draft::authority("node").dns("a.example").dns("*.b.example").ip(&[10, 0, 0, 1]).self_signed();
     let facts = Facts::of(&node.der).unwrap();
     assert_eq!(

@@ -7,13 +7,13 @@ use tls::verify::handshake_signature;
 
 use crate::draft::{Draft, Key};
 
-const MESSAGE: &[u8] = b"what both sides have said so far";
+const MESSAGE: &[u8] = b"the handshake transcript";
 
 fn signature(key: &Key, scheme: SignatureScheme) -> DigitallySignedStruct {
     received(scheme, &key.private().choose_scheme(&[scheme]).unwrap().sign(MESSAGE).unwrap())
 }
 
-/// As it arrives: the scheme, and the signature after its length.
+/// Decodes the wire format: scheme, length, signature.
 fn received(scheme: SignatureScheme, signature: &[u8]) -> DigitallySignedStruct {
     let length = u16::try_from(signature.len()).unwrap();
     let bytes = [&u16::from(scheme).to_be_bytes()[..], &length.to_be_bytes(), signature].concat();

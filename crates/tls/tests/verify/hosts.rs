@@ -55,7 +55,7 @@ fn hosts_are_compared_as_in_go() {
 }
 
 #[test]
-fn the_common_name_is_no_host() {
+fn the_common_name_is_not_a_host_name() {
     let certificate = Draft::new("a.example").self_signed();
     assert_eq!(
         host(&certificate.der, "a.example").unwrap_err().to_string(),

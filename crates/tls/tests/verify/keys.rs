@@ -4,9 +4,9 @@ use rcgen::{KeyPair, RsaKeySize, SignatureAlgorithm};
 use rustls::SignatureScheme;
 use tls::verify::Facts;
 
+use crate::assertions::server;
 use crate::der::{NULL, bits, oid, sequence, value};
 use crate::draft::{Draft, Key};
-use crate::judge::server;
 
 fn key(algorithm: &'static SignatureAlgorithm, scheme: SignatureScheme) -> Key {
     Key::new(KeyPair::generate_for(algorithm).unwrap(), scheme)
@@ -30,7 +30,7 @@ fn every_kind_of_key_signs() {
     ];
     for key in keys {
         let root = Draft::authority("root").with(|draft| draft.key = key).self_signed();
-        server(&Draft::new("node").under(&root), &[], &[&root]).accepted();
+        server(&Draft::new("node").signed_by(&root), &[], &[&root]).accepted();
         assert_eq!(Facts::of(&root.der).unwrap().public_key, root.key.private().public_key().unwrap());
     }
 }
@@ -39,7 +39,7 @@ fn every_kind_of_key_signs() {
 fn sha_1_refused() {
     let root = Draft::authority("root").self_signed();
     let sha_1 = sequence(&[&oid("1.2.840.113549.1.1.5"), NULL]);
-    let leaf = Draft::new("node").with(|draft| draft.algorithm = Some(sha_1)).under(&root);
+    let leaf = Draft::new("node").with(|draft| draft.algorithm = Some(sha_1)).signed_by(&root);
     server(&leaf, &[], &[&root])
         .refused("certificate of CN=node is signed with sha1WithRSAEncryption, which is not accepted");
 }
@@ -47,7 +47,7 @@ fn sha_1_refused() {
 #[test]
 fn a_changed_signature_refused() {
     let root = Draft::authority("root").self_signed();
-    let mut leaf = Draft::new("node").under(&root);
+    let mut leaf = Draft::new("node").signed_by(&root);
     let mut der = leaf.der.to_vec();
     *der.last_mut().unwrap() ^= 1;
     leaf.der = der.into();
@@ -62,6 +62,6 @@ fn short_rsa_keys_are_refused() {
     let numbers = sequence(&[&value(2, &[&modulus]), &value(2, &[&[1, 0, 1]])]);
     let public = sequence(&[&sequence(&[&oid("1.2.840.113549.1.1.1"), NULL]), &bits(&numbers)]);
     let root = Draft::authority("root").with(|draft| draft.key = draft.key.clone().with_public(public)).self_signed();
-    server(&Draft::new("node").under(&root), &[], &[&root])
+    server(&Draft::new("node").signed_by(&root), &[], &[&root])
         .refused("certificate of CN=root has an RSA key of 1024 bits, 2048 are needed");
 }

@@ -1,6 +1,7 @@
-//! Which certificates are accepted. Go decides: each verdict here was first had from Go 1.26's `crypto/x509`. The few
-//! tests that depart from it say so.
+//! Certificate verification. The expected results come from Go 1.26's `crypto/x509`, except where a test notes a
+//! difference.
 
+mod assertions;
 mod chains;
 mod constraints;
 mod der;
@@ -8,7 +9,6 @@ mod draft;
 mod files;
 mod handshakes;
 mod hosts;
-mod judge;
 mod keys;
-mod oddities;
+mod malformed;
 mod policies;

@@ -1,19 +1,19 @@
 //! Certificate policies. They matter once an authority demands them.
 
+use crate::assertions::server;
 use crate::der::{oid, plain, sequence, small};
 use crate::draft::{Draft, Identity};
-use crate::judge::server;
 
 const ONE: &str = "1.2.3.1";
 const TWO: &str = "1.2.3.2";
-const EVERY: &str = "2.5.29.32.0";
+const ANY_POLICY: &str = "2.5.29.32.0";
 
 trait Policies {
     fn policies(self, ids: &[&str]) -> Self;
     /// Demands policies of the certificates below, after `skipped` more.
-    fn demanding(self, skipped: u8) -> Self;
-    /// Below, policy `.0` is called `.1`.
-    fn renaming(self, names: &[(&str, &str)]) -> Self;
+    fn require_explicit(self, skipped: u8) -> Self;
+    /// Maps the issuer policy `.0` to the subject policy `.1`.
+    fn mapping(self, names: &[(&str, &str)]) -> Self;
 }
 
 impl Policies for Draft {
@@ -22,22 +22,22 @@ impl Policies for Draft {
         self.extension("2.5.29.32", false, &sequence(&[&ids]))
     }
 
-    fn demanding(self, skipped: u8) -> Draft {
+    fn require_explicit(self, skipped: u8) -> Draft {
         self.extension("2.5.29.36", true, &sequence(&[&plain(0, &[skipped])]))
     }
 
-    fn renaming(self, names: &[(&str, &str)]) -> Draft {
+    fn mapping(self, names: &[(&str, &str)]) -> Draft {
         let pairs: Vec<u8> = names.iter().flat_map(|(above, below)| sequence(&[&oid(above), &oid(below)])).collect();
         self.extension("2.5.29.33", false, &sequence(&[&pairs]))
     }
 }
 
-/// Judges a leaf with `policies` below `authority`, which is below a trusted root.
+/// Verifies a leaf with `policies`, issued by `authority`, which is issued by `root`.
 #[track_caller]
-fn judge(root: &Identity, authority: &Draft, policies: &[&str], accepted: bool) {
-    let authority = authority.clone().under(root);
+fn check(root: &Identity, authority: &Draft, policies: &[&str], accepted: bool) {
+    let authority = authority.clone().signed_by(root);
     let leaf = Draft::new("node");
-    let leaf = if policies.is_empty() { leaf } else { leaf.policies(policies) }.under(&authority);
+    let leaf = if policies.is_empty() { leaf } else { leaf.policies(policies) }.signed_by(&authority);
     let presented = server(&leaf, &[&authority], &[root]);
     if accepted {
         presented.accepted();
@@ -50,44 +50,44 @@ fn judge(root: &Identity, authority: &Draft, policies: &[&str], accepted: bool) 
 fn policies_are_optional_unless_demanded() {
     let root = Draft::authority("root").self_signed();
     let authority = || Draft::authority("authority");
-    judge(&root, &authority().policies(&[ONE]), &[TWO], true);
-    judge(&root, &authority(), &[], true);
-    let strict = authority().policies(&[ONE]).demanding(0);
-    judge(&root, &strict, &[ONE], true);
-    judge(&root, &strict, &[TWO, ONE], true);
-    judge(&root, &strict, &[EVERY], true);
-    judge(&root, &strict, &[TWO], false);
-    judge(&root, &strict, &[], false);
-    judge(&root, &authority().policies(&[EVERY]).demanding(0), &[TWO], true);
-    judge(&root, &authority().demanding(0), &[ONE], false);
-    judge(&root, &authority().policies(&[ONE]).demanding(1), &[], false);
-    judge(&root, &authority().policies(&[ONE]).demanding(2), &[], true);
-    // What the trusted certificate says of policies does not count.
-    let root = Draft::authority("root").policies(&[ONE]).demanding(0).self_signed();
-    judge(&root, &authority(), &[], true);
+    check(&root, &authority().policies(&[ONE]), &[TWO], true);
+    check(&root, &authority(), &[], true);
+    let strict = authority().policies(&[ONE]).require_explicit(0);
+    check(&root, &strict, &[ONE], true);
+    check(&root, &strict, &[TWO, ONE], true);
+    check(&root, &strict, &[ANY_POLICY], true);
+    check(&root, &strict, &[TWO], false);
+    check(&root, &strict, &[], false);
+    check(&root, &authority().policies(&[ANY_POLICY]).require_explicit(0), &[TWO], true);
+    check(&root, &authority().require_explicit(0), &[ONE], false);
+    check(&root, &authority().policies(&[ONE]).require_explicit(1), &[], false);
+    check(&root, &authority().policies(&[ONE]).require_explicit(2), &[], true);
+    // The root's policy extensions are ignored.
+    let root = Draft::authority("root").policies(&[ONE]).require_explicit(0).self_signed();
+    check(&root, &authority(), &[], true);
 }
 
 #[test]
-fn policies_may_have_other_names_below() {
+fn policy_mappings_are_applied() {
     let root = Draft::authority("root").self_signed();
-    let authority = || Draft::authority("authority").policies(&[ONE]).demanding(0);
-    let renaming = authority().renaming(&[(ONE, TWO)]);
-    judge(&root, &renaming, &[TWO], true);
-    judge(&root, &renaming, &[ONE], false);
-    judge(&root, &authority().renaming(&[(TWO, ONE)]), &[ONE], true);
-    judge(&root, &authority().renaming(&[(ONE, EVERY)]), &[ONE], false);
-    let every = Draft::authority("authority").policies(&[EVERY]).demanding(0).renaming(&[(ONE, TWO)]);
-    judge(&root, &every, &[TWO], true);
-    judge(&root, &every, &["1.2.3.3"], true);
-    // Neither may "every policy" stand for one, nor new names be given, once an authority forbids it.
+    let authority = || Draft::authority("authority").policies(&[ONE]).require_explicit(0);
+    let mapping = authority().mapping(&[(ONE, TWO)]);
+    check(&root, &mapping, &[TWO], true);
+    check(&root, &mapping, &[ONE], false);
+    check(&root, &authority().mapping(&[(TWO, ONE)]), &[ONE], true);
+    check(&root, &authority().mapping(&[(ONE, ANY_POLICY)]), &[ONE], false);
+    let every = Draft::authority("authority").policies(&[ANY_POLICY]).require_explicit(0).mapping(&[(ONE, TWO)]);
+    check(&root, &every, &[TWO], true);
+    check(&root, &every, &["1.2.3.3"], true);
+    // A CA can inhibit `anyPolicy` and policy mappings.
     let no_wildcard = authority().extension("2.5.29.54", true, &small(0));
-    judge(&root, &no_wildcard, &[EVERY], false);
-    judge(&root, &no_wildcard, &[ONE], true);
+    check(&root, &no_wildcard, &[ANY_POLICY], false);
+    check(&root, &no_wildcard, &[ONE], true);
     let no_names = sequence(&[&plain(0, &[0]), &plain(1, &[0])]);
-    let upper = Draft::authority("upper").policies(&[ONE]).extension("2.5.29.36", true, &no_names).under(&root);
-    let lower = Draft::authority("lower").policies(&[ONE]).renaming(&[(ONE, TWO)]).under(&upper);
+    let upper = Draft::authority("upper").policies(&[ONE]).extension("2.5.29.36", true, &no_names).signed_by(&root);
+    let lower = Draft::authority("lower").policies(&[ONE]).mapping(&[(ONE, TWO)]).signed_by(&upper);
     for policy in [ONE, TWO] {
-        server(&Draft::new("node").policies(&[policy]).under(&lower), &[&upper, &lower], &[&root])
+        server(&Draft::new("node").policies(&[policy]).signed_by(&lower), &[&upper, &lower], &[&root])
             .refused("certificate of CN=node does not follow the policies that its authorities demand");
     }
 }

@@ -1,4 +1,4 @@
-//! Asks for a verdict on a chain.
+//! Assertions on the result of chain verification.
 
 use std::time::Duration;
 
@@ -52,9 +52,9 @@ impl Presented {
         assert_eq!(self.verdict(), Err(message.to_owned()));
     }
 
-    /// For whatever reason.
+    /// Asserts a rejection for any reason.
     #[track_caller]
-    pub fn refused_somehow(self) {
+    pub fn refused_for_any_reason(self) {
         assert!(self.verdict().is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! A call whose two sides are JSON: objects of the request body in, JSON of the responses out.
+//! Drives both directions of a call: forwards the JSON objects of the request body while waiting for responses.
 
 use crate::Body;
 use crate::call::{Receiver, Sender};
@@ -12,25 +12,25 @@ use prost_reflect::MessageDescriptor;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The request body of a call, on its way to the service.
+/// Forwards a request body to the service.
 pub(crate) struct Requests {
     pub body: Body,
     pub objects: Objects,
     pub kind: MessageDescriptor,
     pub sender: Sender,
-    /// A call with one request takes the first object. An empty body is an empty request.
-    pub takes_many: bool,
+    /// If false, only the first object is used, and an empty body is an empty request.
+    pub is_streaming: bool,
     pub progress: Progress,
 }
 
-/// How far a request body has been passed on.
+/// The state of forwarding a request body.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// The next object is still to come.
+    /// Waiting for the next object.
     Reading,
-    /// This message is sent when there is room for it.
+    /// This message waits for send capacity.
     Waiting(Vec<u8>),
-    /// The service needs no more. The rest of the body is read, so that the connection can go on.
+    /// The request is complete. The rest of the body is discarded, so that the connection can be reused.
     Draining,
     /// The body is refused for this reason.
     Refused(Failure),
@@ -43,8 +43,8 @@ pub(crate) enum Progress {
 const LINGER: Duration = Duration::from_secs(1);
 
 impl Requests {
-    /// Passes requests on until the body has ended. May be dropped and called again.
-    async fn pass_on(&mut self) -> Result<(), Failure> {
+    /// Forwards requests until the body ends. Cancel-safe.
+    async fn forward(&mut self) -> Result<(), Failure> {
         loop {
             if let Progress::Refused(failure) = &self.progress {
                 let rest = async { while let Some(Ok(_)) = self.body.frame().await {} };
@@ -55,7 +55,7 @@ impl Requests {
                 self.sender.ready().await;
                 self.sender.send(message);
                 self.progress = Progress::Reading;
-                if !self.takes_many {
+                if !self.is_streaming {
                     self.sender.end();
                     self.progress = Progress::Draining;
                 }
@@ -94,7 +94,7 @@ impl Requests {
     fn end(&mut self) -> Result<(), Failure> {
         if self.progress == Progress::Reading {
             self.objects.end()?;
-            if !self.takes_many {
+            if !self.is_streaming {
                 self.sender.send(&[]);
             }
             self.sender.end();
@@ -105,23 +105,24 @@ impl Requests {
 }
 
 /// Both sides of a call.
-pub(crate) struct Conversation {
+pub(crate) struct Exchange {
     pub requests: Requests,
     pub responses: Receiver,
 }
 
-impl Conversation {
-    /// The length of the next response, which is awaited while requests are passed on. None when the call has ended well.
+impl Exchange {
+    /// Forwards requests while waiting for the length of the next response. Returns `None` if the call ended
+    /// successfully.
     pub async fn size(&mut self) -> Result<Option<usize>, Failure> {
         loop {
             tokio::select! {
                 size = self.responses.size() => return size,
-                passed = self.requests.pass_on(), if self.requests.progress != Progress::Ended => passed?,
+                forwarded = self.requests.forward(), if self.requests.progress != Progress::Ended => forwarded?,
             }
         }
     }
 
-    /// The next response as a whole.
+    /// The next complete response.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         match self.size().await? {
             Some(_) => self.responses.message().await,

@@ -1,7 +1,6 @@
-//! The socket below TLS: reads ahead, and can be moved between runtimes.
+//! The socket below TLS. It buffers reads and can move between runtimes.
 //!
-//! The TLS library asks for about 4 KiB at a time. One call of the system reads much more here, and what was not asked for
-//! is kept until it is.
+//! rustls reads about 4 KiB at a time. This wrapper reads much more per system call and buffers the rest.
 
 use crate::socket::Socket;
 use bytes::{Buf, Bytes};
@@ -11,7 +10,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What is read at once. As many bytes of one connection can be kept.
+/// The size of a read, and the maximum buffered per connection.
 const AHEAD_BYTES: usize = 64 * 1024;
 
 thread_local! {
@@ -21,16 +20,16 @@ thread_local! {
 
 /// The socket below TLS.
 #[derive(Debug)]
-pub(crate) struct Lane {
+pub(crate) struct BufferedSocket {
     /// Absent only while the connection moves between runtimes.
     socket: Option<Socket>,
-    /// Read and not asked for yet.
+    /// Bytes that were read but not consumed yet.
     ahead: Bytes,
 }
 
-impl Lane {
-    pub fn new(socket: Socket) -> Lane {
-        Lane { socket: Some(socket), ahead: Bytes::new() }
+impl BufferedSocket {
+    pub fn new(socket: Socket) -> BufferedSocket {
+        BufferedSocket { socket: Some(socket), ahead: Bytes::new() }
     }
 
     pub fn socket(&self) -> Option<&Socket> {
@@ -51,7 +50,7 @@ impl Lane {
     }
 }
 
-impl AsyncRead for Lane {
+impl AsyncRead for BufferedSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.ahead.is_empty() {
             if buffer.remaining() >= AHEAD_BYTES {
@@ -78,7 +77,7 @@ impl AsyncRead for Lane {
     }
 }
 
-impl AsyncWrite for Lane {
+impl AsyncWrite for BufferedSocket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.polled()?.poll_write(cx, bytes)
     }

@@ -1,13 +1,13 @@
-//! Certificates that are unusual, or wrong.
+//! Unusual and malformed certificates.
 
+use crate::assertions::server;
 use crate::der::{oid, part, plain, sequence, value};
 use crate::draft::{Draft, Identity, SERVER, attribute};
-use crate::judge::server;
 
 #[test]
-fn serial_numbers_are_positive_and_brief() {
+fn serial_numbers_are_non_negative_and_minimal() {
     let root = Draft::authority("root").self_signed();
-    let leaf = |serial: &[u8]| Draft::new("node").with(|draft| draft.serial = serial.to_vec()).under(&root);
+    let leaf = |serial: &[u8]| Draft::new("node").with(|draft| draft.serial = serial.to_vec()).signed_by(&root);
     for serial in [&[0][..], &[0, 0x80], &[0x7f; 40]] {
         server(&leaf(serial), &[], &[&root]).accepted();
     }
@@ -25,7 +25,7 @@ fn serial_numbers_are_positive_and_brief() {
 fn names_are_compared_by_their_bytes() {
     let root = Draft::authority("root").self_signed();
     let printable = sequence(&[&attribute("2.5.4.3", 0x13, b"root")]);
-    let leaf = Draft::new("node").with(|draft| draft.issuer = Some(printable)).under(&root);
+    let leaf = Draft::new("node").with(|draft| draft.issuer = Some(printable)).signed_by(&root);
     server(&leaf, &[], &[&root]).refused("certificate of CN=node is signed by an unknown authority, CN=root");
 }
 
@@ -53,7 +53,7 @@ fn names_may_be_odd() {
 #[test]
 fn malformed_certificates_are_refused() {
     let root = Draft::authority("root").self_signed();
-    let good = Draft::new("node").under(&root);
+    let good = Draft::new("node").signed_by(&root);
     let refused = |der: Vec<u8>, cause: &str| {
         let broken = Identity { der: der.into(), ..good.clone() };
         for presented in [server(&broken, &[], &[&root]), server(&good, &[&broken], &[&root])] {
@@ -76,7 +76,7 @@ fn malformed_certificates_are_refused() {
         (Draft::new("").ip(&[1, 2, 3]), "one of its IP addresses has 3 bytes"),
         (Draft::new("").extension("2.5.29.37", false, b"?"), "its extension 2.5.29.37 is malformed"),
     ] {
-        refused(draft.under(&root).der.to_vec(), cause);
+        refused(draft.signed_by(&root).der.to_vec(), cause);
     }
 }
 
@@ -89,8 +89,8 @@ fn no_byte_can_be_changed() {
         .extension("2.5.29.30", true, &constraint)
         .extension("2.5.29.32", true, &policies)
         .key_ids(b"authority", b"root")
-        .under(&root);
-    let leaf = Draft::new("node").dns("a.example").ip(&[10, 0, 0, 1]).purposes(&[SERVER]).under(&authority);
+        .signed_by(&root);
+    let leaf = Draft::new("node").dns("a.example").ip(&[10, 0, 0, 1]).purposes(&[SERVER]).signed_by(&authority);
     server(&leaf, &[&authority], &[&root]).accepted();
     for certificate in [&leaf, &authority] {
         // The first byte, and the signature with its algorithm, are not signed. Those can be written in other ways.
@@ -101,7 +101,7 @@ fn no_byte_can_be_changed() {
                 let changed = Identity { der: der.into(), ..certificate.clone() };
                 let [leaf, authority] =
                     if certificate.subject == leaf.subject { [&changed, &authority] } else { [&leaf, &changed] };
-                server(leaf, &[authority], &[&root]).refused_somehow();
+                server(leaf, &[authority], &[&root]).refused_for_any_reason();
             }
         }
     }

@@ -1,7 +1,7 @@
-//! A long response, translated while it arrives: never more of it is in memory than one of its fields.
+//! Translates a long response to JSON as it arrives, buffering at most one top-level field.
 //!
-//! That is one key with its value, for a range. Relies on repeated fields being encoded one behind the other, as all
-//! libraries do.
+//! For a range, that is one key-value pair. The elements of a repeated field must be contiguous, which holds for all
+//! protobuf libraries.
 
 use crate::encode::encode;
 use crate::failure::{Failure, INTERNAL};
@@ -9,28 +9,35 @@ use bytes::{Buf, Bytes, BytesMut};
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::MessageDescriptor;
 
-pub(crate) struct Pieces {
+pub(crate) struct IncrementalEncoder {
     kind: MessageDescriptor,
-    /// What has come and is not translated.
+    /// Received bytes that are not translated yet.
     received: BytesMut,
     /// Bytes of the message that are not translated.
-    left: usize,
+    remaining: usize,
     /// The repeated field whose array is open in the JSON.
     open: Option<u32>,
-    /// The object is open, and whether it has fields already.
+    /// Whether the opening brace was written.
     has_begun: bool,
     has_fields: bool,
 }
 
-impl Pieces {
-    /// A message of `size_bytes`, of which nothing is here yet.
-    pub fn new(kind: MessageDescriptor, size_bytes: usize) -> Pieces {
-        Pieces { kind, received: BytesMut::new(), left: size_bytes, open: None, has_begun: false, has_fields: false }
+impl IncrementalEncoder {
+    /// Creates an encoder for a message of `size_bytes`.
+    pub fn new(kind: MessageDescriptor, size_bytes: usize) -> IncrementalEncoder {
+        IncrementalEncoder {
+            kind,
+            received: BytesMut::new(),
+            remaining: size_bytes,
+            open: None,
+            has_begun: false,
+            has_fields: false,
+        }
     }
 
     /// Takes the next bytes of the message, and returns the JSON that they complete.
-    pub fn push(&mut self, piece: &[u8]) -> Result<Vec<u8>, Failure> {
-        self.received.extend_from_slice(piece);
+    pub fn push(&mut self, chunk: &[u8]) -> Result<Vec<u8>, Failure> {
+        self.received.extend_from_slice(chunk);
         let mut json = Vec::new();
         if !self.has_begun {
             self.has_begun = true;
@@ -38,7 +45,7 @@ impl Pieces {
         }
         while let Some((number, length)) = first_field(&self.received)? {
             let field = self.received.split_to(length).freeze();
-            self.left = self.left.checked_sub(length).ok_or_else(malformed)?;
+            self.remaining = self.remaining.checked_sub(length).ok_or_else(malformed)?;
             self.write(number, field, &mut json)?;
         }
         if self.is_complete() {
@@ -50,7 +57,7 @@ impl Pieces {
 
     /// All of the message was translated.
     pub fn is_complete(&self) -> bool {
-        self.left == 0
+        self.remaining == 0
     }
 
     fn write(&mut self, number: u32, field: Bytes, json: &mut Vec<u8>) -> Result<(), Failure> {
@@ -82,7 +89,7 @@ fn malformed() -> Failure {
     Failure::new(INTERNAL, "a response is malformed")
 }
 
-/// The number and the length of the first field, if all of it is here.
+/// The number and length of the first field, if it is complete.
 fn first_field(received: &[u8]) -> Result<Option<(u32, usize)>, Failure> {
     /// Bytes of a key and of a length.
     const HEAD_BYTES_MAX: usize = 20;
@@ -101,6 +108,6 @@ fn first_field(received: &[u8]) -> Result<Option<(u32, usize)>, Failure> {
     };
     let Ok(length) = length else { return head(received) };
     let length = usize::try_from(length).map_err(|_| malformed())?;
-    let whole = (received.len() - rest.remaining()).checked_add(length).ok_or_else(malformed)?;
-    Ok((whole <= received.len()).then_some((number, whole)))
+    let total = (received.len() - rest.remaining()).checked_add(length).ok_or_else(malformed)?;
+    Ok((total <= received.len()).then_some((number, total)))
 }
