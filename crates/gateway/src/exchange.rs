@@ -1,10 +1,10 @@
 //! Drives both directions of a call: forwards the JSON objects of the request body while waiting for responses.
 
-use crate::Body;
 use crate::call::{Receiver, Sender};
 use crate::decode::decode;
 use crate::failure::{Failure, INVALID_ARGUMENT};
 use crate::objects::Objects;
+use crate::response::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use prost::Message;

@@ -17,6 +17,7 @@ mod incremental;
 mod metadata;
 mod objects;
 mod openapi;
+mod response;
 mod routes;
 mod schema;
 #[cfg(test)]
@@ -26,27 +27,24 @@ mod websocket;
 use bytes::Bytes;
 use encode::encode;
 use exchange::{Exchange, Progress, Requests};
-use failure::{Failure, INTERNAL, NOT_FOUND, UNAUTHENTICATED, UNAVAILABLE, UNIMPLEMENTED};
+use failure::{Failure, INTERNAL, NOT_FOUND, UNAVAILABLE, UNIMPLEMENTED};
 use futures_util::{TryStreamExt, stream};
 use h2::client::{Builder, SendRequest};
-use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use http::{Method as HttpMethod, Request, Response};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, StreamBody};
+use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use incremental::IncrementalEncoder;
 use objects::Objects;
 use prost_reflect::MessageDescriptor;
 use proto::methods::Method;
+use response::{error_response, full, json_response};
 use std::io;
 use std::sync::Arc;
 use tokio::io::DuplexStream;
 use tokio::sync::Mutex;
 
 pub use openapi::document as openapi;
-
-/// The body of a request or a response.
-pub type Body = UnsyncBoxBody<Bytes, io::Error>;
+pub use response::Body;
 
 /// The prefix of all gateway paths.
 pub const PREFIX: &str = "/v3/";
@@ -60,11 +58,6 @@ const JSON_FACTOR: usize = 4;
 /// Longer unary responses are translated incrementally: a decoded message with many small fields takes sixty times its
 /// length in memory.
 const BUFFERED_BYTES_MAX: usize = 64 * 1024;
-
-const JSON: HeaderValue = HeaderValue::from_static("application/json");
-/// etcd forwards the headers of the gRPC response. This is the only one.
-const GRPC_TYPE: (HeaderName, HeaderValue) =
-    (HeaderName::from_static("grpc-metadata-content-type"), HeaderValue::from_static("application/grpc"));
 
 /// The gateway of one HTTP connection. Clones share their state.
 #[derive(Clone)]
@@ -88,7 +81,10 @@ impl Gateway {
     /// Answers a request whose path begins with [`PREFIX`].
     pub async fn answer(&self, request: Request<Body>) -> Response<Body> {
         match websocket::is_requested(request.headers()) {
-            true => websocket::accept(self.clone(), request),
+            true => {
+                let gateway = self.clone();
+                websocket::accept(request, self.0.json_bytes_max, |request| async move { gateway.call(request).await })
+            }
             false => self.call(request).await,
         }
     }
@@ -155,7 +151,7 @@ async fn unary(mut exchange: Exchange, kind: MessageDescriptor) -> Result<Respon
     let mut json = Vec::with_capacity(message.len() * 2);
     encode(&kind, message, &mut json)?;
     exchange.next().await?;
-    Ok(answer(json.into()))
+    Ok(json_response(json.into()))
 }
 
 /// Streams a long response as the client reads it. If the call fails, the HTTP body is aborted.
@@ -176,7 +172,7 @@ fn unary_incremental(exchange: Exchange, encoder: IncrementalEncoder) -> Respons
         Ok(Some((Frame::data(Bytes::from(json)), (exchange, encoder))))
     });
     let content = content.map_err(|failure: Failure| io::Error::other(failure.message));
-    answer(Bytes::new()).map(|_| StreamBody::new(content).boxed_unsync())
+    json_response(Bytes::new()).map(|_| StreamBody::new(content).boxed_unsync())
 }
 
 /// The HTTP response of a streaming call: one line per message, and a final line if the call fails.
@@ -186,7 +182,7 @@ async fn streamed(mut exchange: Exchange, kind: MessageDescriptor) -> Response<B
         Ok(Some(first)) => first,
         Ok(None) => return Response::new(full(Bytes::new())),
         Err(failure) => {
-            let mut response = answer(failure.line());
+            let mut response = json_response(failure.line());
             *response.status_mut() = failure.status();
             return response;
         }
@@ -204,7 +200,7 @@ async fn streamed(mut exchange: Exchange, kind: MessageDescriptor) -> Response<B
             }
         }
     });
-    answer(Bytes::new()).map(|_| StreamBody::new(rest).boxed_unsync())
+    json_response(Bytes::new()).map(|_| StreamBody::new(rest).boxed_unsync())
 }
 
 /// The next response as a line, or `None` if the call ended successfully.
@@ -215,27 +211,4 @@ async fn line(exchange: &mut Exchange, kind: &MessageDescriptor) -> Result<Optio
     encode(kind, message, &mut line)?;
     line.extend(b"}\n");
     Ok(Some(line.into()))
-}
-
-fn answer(json: Bytes) -> Response<Body> {
-    let mut response = Response::new(full(json));
-    response.headers_mut().insert(CONTENT_TYPE, JSON);
-    response.headers_mut().insert(GRPC_TYPE.0, GRPC_TYPE.1);
-    response
-}
-
-fn error_response(failure: &Failure) -> Response<Body> {
-    let mut response = Response::new(full(failure.body()));
-    *response.status_mut() = failure.status();
-    response.headers_mut().insert(CONTENT_TYPE, JSON);
-    if failure.code == UNAUTHENTICATED
-        && let Ok(text) = HeaderValue::from_str(&failure.message)
-    {
-        response.headers_mut().insert(WWW_AUTHENTICATE, text);
-    }
-    response
-}
-
-fn full(bytes: Bytes) -> Body {
-    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }

@@ -1,7 +1,7 @@
 //! WebSocket transport. Each client message is a chunk of the request body, and each response line is one message.
 
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
-use crate::{Body, Gateway, error_response, full};
+use crate::response::{Body, error_response, full};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{Bytes, BytesMut};
@@ -37,8 +37,12 @@ fn has_token(headers: &HeaderMap, name: HeaderName, token: &str) -> bool {
     tokens.any(|found| found.trim().eq_ignore_ascii_case(token))
 }
 
-/// Accepts the WebSocket, and serves it in a task of its own.
-pub(crate) fn accept(gateway: Gateway, mut request: Request<Body>) -> Response<Body> {
+/// Accepts the WebSocket, and serves it in a new task. `call` handles the request that it carries.
+pub(crate) fn accept<F: Future<Output = Response<Body>> + Send + 'static>(
+    mut request: Request<Body>,
+    json_bytes_max: usize,
+    call: impl FnOnce(Request<Body>) -> F + Send + 'static,
+) -> Response<Body> {
     let key = request.headers().get(SEC_WEBSOCKET_KEY).cloned();
     let is_known = request.headers().get(SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13");
     let (Some(key), true, &Method::GET) = (key, is_known, request.method()) else {
@@ -58,7 +62,7 @@ pub(crate) fn accept(gateway: Gateway, mut request: Request<Body>) -> Response<B
         request.headers_mut().insert(AUTHORIZATION, token);
     }
     let upgraded = upgrade::on(&mut request);
-    tokio::spawn(serve(gateway, request.into_parts().0, upgraded));
+    tokio::spawn(serve(request.into_parts().0, upgraded, json_bytes_max, call));
     response
 }
 
@@ -70,10 +74,15 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
 }
 
 /// Ends when the call has ended or the client has closed the WebSocket.
-async fn serve(gateway: Gateway, head: http::request::Parts, upgraded: OnUpgrade) {
+async fn serve<F: Future<Output = Response<Body>>>(
+    head: http::request::Parts,
+    upgraded: OnUpgrade,
+    json_bytes_max: usize,
+    call: impl FnOnce(Request<Body>) -> F,
+) {
     // Errors here and below mean that the client has disconnected, so they are not reported.
     let Ok(upgraded) = upgraded.await else { return };
-    let message_bytes_max = Some(gateway.0.json_bytes_max);
+    let message_bytes_max = Some(json_bytes_max);
     let config = WebSocketConfig::default()
         .read_buffer_size(BUFFER_BYTES)
         .write_buffer_size(0)
@@ -96,7 +105,7 @@ async fn serve(gateway: Gateway, head: http::request::Parts, upgraded: OnUpgrade
     let mut request = Request::from_parts(head, StreamBody::new(body).boxed_unsync());
     *request.method_mut() = Method::POST;
     let answering = async {
-        let mut answer = gateway.call(request).await.into_body();
+        let mut answer = call(request).await.into_body();
         let mut line = BytesMut::new();
         while let Some(Ok(frame)) = answer.frame().await {
             let Ok(data) = frame.into_data() else { continue };

@@ -5,20 +5,14 @@ use crate::error::{HandshakeError, Rejected, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
 use crate::protocol::Protocol;
 use crate::socket::Socket;
-use crate::stream::Stream;
+use crate::stream::{Stream, lingering_close};
 use crate::trust::{Trust, Trusted, Verifier};
 use rustls::ServerConfig;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-
-/// How long a rejected client has to read the reason.
-const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The maximum input that is discarded during that time.
-const LINGER_BYTES_MAX: u64 = 64 * 1024;
 
 /// TLS settings of a listener.
 #[derive(Clone, Debug)]
@@ -128,15 +122,4 @@ impl ResolvesServerCert for CertificateResolver {
         }
         Some(self.identity.clone())
     }
-}
-
-/// Closes the write side and drains the input. Closing a socket with unread input sends a reset, which can discard the
-/// last bytes sent.
-pub(crate) async fn lingering_close(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-    let drain = async {
-        if stream.shutdown().await.is_ok() {
-            let _read = tokio::io::copy(&mut (&mut stream).take(LINGER_BYTES_MAX), &mut tokio::io::sink()).await;
-        }
-    };
-    let _ = timeout(LINGER_TIMEOUT, drain).await;
 }

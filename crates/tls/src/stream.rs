@@ -2,14 +2,21 @@
 
 use crate::buffered::BufferedSocket;
 use crate::error::explain;
-use crate::server::lingering_close;
 use crate::socket::{Detached, Socket};
 use rustls::pki_types::CertificateDer;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::time::timeout;
+
+/// How long a rejected client has to read the reason.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The maximum input that is discarded during that time.
+const LINGER_BYTES_MAX: u64 = 64 * 1024;
 
 /// A connection with or without TLS. Callers always read and write plain text.
 #[derive(Debug)]
@@ -162,4 +169,15 @@ impl AsyncWrite for Stream {
             Stream::Tls(encrypted) => Pin::new(&mut encrypted.tls).poll_shutdown(cx),
         }
     }
+}
+
+/// Closes the write side and drains the input. Closing a socket with unread input sends a reset, which can discard the
+/// last bytes sent.
+pub(crate) async fn lingering_close(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    let drain = async {
+        if stream.shutdown().await.is_ok() {
+            let _read = tokio::io::copy(&mut (&mut stream).take(LINGER_BYTES_MAX), &mut tokio::io::sink()).await;
+        }
+    };
+    let _ = timeout(LINGER_TIMEOUT, drain).await;
 }

@@ -8,11 +8,11 @@ use x509_parser::nom;
 use x509_parser::x509::X509Version;
 
 use super::Unreadable;
+use super::algorithms::{Algorithm, Key};
 use super::extensions::Extensions;
 use super::name::Name;
 use super::refusal::{list, truncated};
 use super::serial::Serial;
-use super::signature::{Algorithm, Key};
 
 /// Owns all its parts, since trusted certificates outlive the file that they were read from.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::certificate::Certificate;
 use super::refusal::truncated;
-use super::{Refusal, Roots, policies, signature};
+use super::{Refusal, Roots, policy_path, signature};
 
 /// The maximum number of signature checks per search, as in Go. Each link needs one, so this also bounds the chain's
 /// length.
@@ -128,7 +128,7 @@ impl<'a> Search<'a> {
     }
 
     fn check_complete(&mut self, path: &[&Certificate]) -> Result<(), Refusal> {
-        if !policies::are_satisfied(path) {
+        if !policy_path::is_valid(path) {
             return Err(Refusal::Policy { certificate: path[0].label() });
         }
         self.check_purpose(path)?;

@@ -6,7 +6,7 @@ use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::extensions::{GeneralName, GeneralSubtree, NameConstraints};
 
 use super::Unreadable;
-use super::extensions::{Names, ascii};
+use super::alt_names::{Names, ascii};
 use super::refusal::truncated;
 
 /// What one authority permits and excludes.

@@ -6,7 +6,9 @@
 //! Only computes: reads no clock, opens no connection, keeps nothing between calls. [`Roots::system`] alone reads files.
 //! Whatever the other side sends, a call ends after a bounded amount of work and never panics.
 
+mod algorithms;
 mod allowed;
+mod alt_names;
 mod certificate;
 mod chain;
 mod constraints;
@@ -16,6 +18,7 @@ mod facts;
 mod host;
 mod name;
 mod policies;
+mod policy_path;
 mod refusal;
 mod revocation;
 mod roots;
