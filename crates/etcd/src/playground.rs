@@ -60,15 +60,16 @@ struct Arguments {
 
 /// Makes a playground member receive SIGTERM when the playground exits for any reason. Every `etcd` process calls this
 /// at startup. Fails if the playground has already exited.
+// RENAME: exit_with_parent
 pub fn end_with_it() -> Result<(), String> {
     let Ok(playground) = std::env::var(PARENT_PID_VARIABLE) else { return Ok(()) };
     rustix::process::set_parent_process_death_signal(Some(Signal::TERM))
-        .map_err(|error| format!("cannot ask to be stopped with the playground: {error}"))?;
+        .map_err(|error| format!("cannot set the parent-death signal: {error}"))?;
     let parent = rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get());
     if parent.to_string() == playground {
         Ok(())
     } else {
-        Err(format!("the playground that started this member, process {playground}, has ended"))
+        Err(format!("the playground that started this member, pid {playground}, has exited"))
     }
 }
 
@@ -174,11 +175,13 @@ fn member_count(members: usize) -> String {
 fn plan(arguments: &Arguments) -> Result<Vec<Member>, String> {
     let highest = u32::from(arguments.base_port) + u32::from(arguments.members - 1) * u32::from(PORT_STEP) + 1;
     if arguments.base_port == 0 {
-        return Err("--base-port 0 is no port: give the client port of the first member, for example 2379".to_owned());
+        return Err(
+            "--base-port 0 is not a valid port: give the client port of the first member, for example 2379".to_owned()
+        );
     }
     if highest > u32::from(u16::MAX) {
         return Err(format!(
-            "--base-port {} leaves no room for {} members: the last would need port {highest}",
+            "--base-port {} is too high for {} members: the last would need port {highest}",
             arguments.base_port, arguments.members
         ));
     }
@@ -236,22 +239,22 @@ async fn serve(
                 warn(&exit);
                 let summary = match members.iter().filter(|member| member.child.is_some()).count() {
                     0 => break,
-                    up if up >= quorum => format!("{up} of {count} members still up, {quorum} needed: the cluster goes on"),
-                    up => format!("{up} of {count} members still up, {quorum} needed: too few to go on"),
+                    up if up >= quorum => format!("{up} of {count} members still up, {quorum} needed: the cluster is still available"),
+                    up => format!("{up} of {count} members still up, {quorum} needed: quorum lost"),
                 };
-                warn(&format!("{summary}; kill -USR1 {pid} starts again what has ended"));
+                warn(&format!("{summary}; kill -USR1 {pid} restarts the exited members"));
             }
             _ = restart.recv() => {
                 for member in members.iter_mut().filter(|member| member.child.is_none()) {
                     match commands.start(member) {
-                        Ok(()) => print(&format!("member {} is started again, process {}\n", member.name, member.pid())),
+                        Ok(()) => print(&format!("member {} restarted, pid {}\n", member.name, member.pid())),
                         Err(reason) => warn(&reason),
                     }
                 }
             }
         }
     }
-    Err("all members have ended".to_owned())
+    Err("all members have exited".to_owned())
 }
 
 /// Waits for a leader and returns its name. On the first start, any exit is an error, because its cause is likely to
@@ -274,13 +277,13 @@ async fn wait_for_leader(
                 if !workspace.has_saved_layout() || urls.len() - 1 < quorum {
                     return Err(exit);
                 }
-                warn(&format!("{exit}; the others have the data, it goes on with them"));
+                warn(&format!("{exit}; continuing with the other members, which have the data"));
             }
             leader = tokio::time::timeout_at(deadline, first_leader(dialer, &urls)) => {
                 let Ok(leader) = leader else {
                     let logs: Vec<String> = members.iter().map(|member| member.log.display().to_string()).collect();
                     return Err(format!(
-                        "no leader within {} s; the members' logs say why: {}",
+                        "no leader within {} s; see the members' logs: {}",
                         START_TIMEOUT.as_secs(),
                         logs.join(", ")
                     ));
@@ -307,9 +310,9 @@ async fn next_exit(members: &mut [Member]) -> Option<String> {
     }
     let ((status, (name, log, log_start)), ..) = select_all(running).await;
     members.iter_mut().filter(|member| member.name == name).for_each(|member| member.child = None);
-    let describe_exit = status.map_or_else(|error| error.to_string(), describe_exit);
+    let status = status.map_or_else(|error| error.to_string(), describe_exit);
     let detail = last_error(&log, log_start).map_or_else(String::new, |line| format!("; its last error: {line}"));
-    Some(format!("member {name} ended with {describe_exit}{detail} (log: {})", log.display()))
+    Some(format!("member {name} exited with {status}{detail} (log: {})", log.display()))
 }
 
 /// "signal 9 (SIGKILL)", "exit status 1".
@@ -371,7 +374,7 @@ async fn stop(members: &mut [Member]) {
     for member in members {
         let Some(mut child) = member.child.take() else { continue };
         if tokio::time::timeout_at(deadline, child.wait()).await.is_err() {
-            warn(&format!("member {} does not stop; ending it", member.name));
+            warn(&format!("member {} did not stop in time; killing it", member.name));
             let _ = child.kill().await;
         }
     }

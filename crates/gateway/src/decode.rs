@@ -55,7 +55,7 @@ impl<'de> Visitor<'de> for Message<'_> {
                 continue;
             };
             if seen.contains(&field.number()) {
-                return Err(A::Error::custom(format!("the field {name:?} is there twice")));
+                return Err(A::Error::custom(format!("the field {name:?} appears twice")));
             }
             seen.push(field.number());
             let Some(value) = json.next_value_seed(Field(&field, self.1))? else { continue };
@@ -200,7 +200,7 @@ fn expected_type(kind: &Kind) -> &'static str {
         Kind::Bytes => "a string in base64",
         Kind::Enum(_) => "the name or the number of a value",
         Kind::Message(_) => "an object",
-        Kind::Uint32 | Kind::Uint64 | Kind::Fixed32 | Kind::Fixed64 => "a whole number from 0",
+        Kind::Uint32 | Kind::Uint64 | Kind::Fixed32 | Kind::Fixed64 => "a non-negative whole number",
         _ => "a whole number",
     }
 }

@@ -84,7 +84,7 @@ impl Requests {
                     }
                 }
                 Some(Err(error)) => {
-                    return Err(Failure::new(INVALID_ARGUMENT, format!("the request body broke off: {error}")));
+                    return Err(Failure::new(INVALID_ARGUMENT, format!("cannot read the request body: {error}")));
                 }
                 None => return self.end(),
             }

@@ -64,7 +64,7 @@ impl Objects {
         if self.received.len() > self.bytes_max { Err(self.too_long()) } else { Ok(None) }
     }
 
-    /// Checks that the body did not end within an object.
+    /// Checks that the body timed out after an object.
     pub fn end(&self) -> Result<(), Failure> {
         if self.received.iter().all(u8::is_ascii_whitespace) {
             return Ok(());

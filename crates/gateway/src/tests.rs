@@ -88,7 +88,7 @@ fn errors_name_the_field_and_position() {
         (r#"{"limit":1.5}"#, r#"the field "limit" must be a whole number at line 1 column 12"#),
         (r#"{"limit":9223372036854775808}"#, r#"the field "limit" must be a whole number at line 1 column 28"#),
         (r#"{"keys_only":1}"#, r#"the field "keys_only" must be true or false at line 1 column 14"#),
-        (r#"{"key":"","key":""}"#, r#"the field "key" is there twice at line 1 column 15"#),
+        (r#"{"key":"","key":""}"#, r#"the field "key" appears twice at line 1 column 15"#),
     ] {
         let error = read::<RangeRequest>("RangeRequest", json).unwrap_err();
         assert_eq!(error, format!("invalid RangeRequest: {expected}"), "{json}");

@@ -112,7 +112,8 @@ async fn serve<F: Future<Output = Response<Body>>>(
             line.extend_from_slice(&data);
             // Each line of a stream arrives in one frame. Only unary responses accumulate here.
             if line.len() > LINE_BYTES_MAX && !line.ends_with(b"\n") {
-                let text = format!("the response is longer than {LINE_BYTES_MAX} bytes; ask without a WebSocket");
+                let text =
+                    format!("the response is longer than {LINE_BYTES_MAX} bytes; send the request without a WebSocket");
                 line = BytesMut::from(&Failure::new(RESOURCE_EXHAUSTED, text).body()[..]);
                 break;
             }

@@ -28,6 +28,7 @@ pub struct ClientSettings {
     /// Versions and suites.
     pub protocol: Protocol,
     /// Application protocols in the order of preference.
+    // RENAME: alpn_protocols
     pub speaks: Vec<&'static str>,
 }
 
@@ -37,7 +38,7 @@ pub struct Client {
     servers: Option<Arc<Trusted>>,
     server_name: Option<String>,
     protocol: Protocol,
-    speaks: Vec<Vec<u8>>,
+    alpn: Vec<Vec<u8>>,
 }
 
 impl std::fmt::Debug for Client {
@@ -58,7 +59,7 @@ impl Client {
             servers: settings.servers.as_ref().map(Trusted::read).transpose()?.map(Arc::new),
             server_name: settings.server_name,
             protocol: settings.protocol,
-            speaks: settings.speaks.iter().map(|name| name.as_bytes().to_vec()).collect(),
+            alpn: settings.speaks.iter().map(|name| name.as_bytes().to_vec()).collect(),
         })
     }
 
@@ -104,7 +105,7 @@ impl Client {
             None => config.with_no_client_auth(),
             Some((_, identity)) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.get()))),
         };
-        config.alpn_protocols = self.speaks.clone();
+        config.alpn_protocols = self.alpn.clone();
         config.resumption = Resumption::disabled();
         Ok(config)
     }

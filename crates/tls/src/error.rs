@@ -15,7 +15,8 @@ pub enum HandshakeError {
     #[error("{0}")]
     Failed(io::Error),
     /// The handshake timed out.
-    #[error("TLS handshake did not end within {} s", .0.as_secs())]
+    #[error("TLS handshake timed out after {} s", .0.as_secs())]
+    // RENAME: TimedOut
     Late(Duration),
 }
 

@@ -89,10 +89,7 @@ impl<T> FromFiles<T> {
                 let is_logged =
                     |(known, logged_at): &(String, Instant)| *known == reason && logged_at.elapsed() < WARNING_INTERVAL;
                 if !state.last_error.as_ref().is_some_and(is_logged) {
-                    tracing::warn!(
-                        error = reason,
-                        "changed TLS files cannot be used; what was read before stays in use"
-                    );
+                    tracing::warn!(error = reason, "changed TLS files cannot be used; keeping the previous contents");
                     state.last_error = Some((reason, Instant::now()));
                 }
             }

@@ -51,7 +51,7 @@ pub(crate) fn alternative_names(hosts: &[String]) -> Result<Vec<SanType>, String
         Ok(address) => Ok(SanType::IpAddress(address)),
         Err(_) => Ia5String::try_from(host.as_str())
             .map(SanType::DnsName)
-            .map_err(|error| format!("{host:?} is no host name: {error}")),
+            .map_err(|error| format!("{host:?} is not a valid host name: {error}")),
     };
     hosts.iter().map(name).collect()
 }
@@ -64,7 +64,7 @@ fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, String>
     parameters.distinguished_name = name;
     let now = SystemTime::now();
     let days = years.checked_mul(365).filter(|days| *days <= 365 * 1_000);
-    let days = days.ok_or_else(|| format!("certificates cannot be valid for {years} years; 1000 is the most"))?;
+    let days = days.ok_or_else(|| format!("certificates cannot be valid for {years} years; the maximum is 1000"))?;
     parameters.not_before = now.into();
     parameters.not_after = (now + Duration::from_secs(days * 24 * 60 * 60)).into();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

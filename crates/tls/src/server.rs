@@ -24,6 +24,7 @@ pub struct ServerSettings {
     /// Versions and suites.
     pub protocol: Protocol,
     /// Application protocols in the order of preference.
+    // RENAME: alpn_protocols
     pub speaks: Vec<&'static str>,
 }
 
@@ -33,7 +34,7 @@ pub struct Server {
     identity: Identity,
     clients: Option<Arc<Trusted>>,
     protocol: Protocol,
-    speaks: Vec<Vec<u8>>,
+    alpn: Vec<Vec<u8>>,
 }
 
 impl std::fmt::Debug for Server {
@@ -53,7 +54,7 @@ impl Server {
             pair: settings.pair,
             clients: settings.clients.as_ref().map(Trusted::read).transpose()?.map(Arc::new),
             protocol: settings.protocol,
-            speaks: settings.speaks.iter().map(|name| name.as_bytes().to_vec()).collect(),
+            alpn: settings.speaks.iter().map(|name| name.as_bytes().to_vec()).collect(),
         })
     }
 
@@ -101,7 +102,7 @@ impl Server {
             Some(_) => config.with_client_cert_verifier(verifier),
         }
         .with_cert_resolver(resolver);
-        config.alpn_protocols = self.speaks.clone();
+        config.alpn_protocols = self.alpn.clone();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(config)

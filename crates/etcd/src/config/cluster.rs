@@ -36,7 +36,7 @@ impl InitialCluster {
             return None;
         }
         let message = "initial cluster has an even number of members: it tolerates no more failures than with one member \
-                       fewer, and half of it lost stops it";
+                       fewer, and loses its quorum if half of them fail";
         let note = Note::new(Level::Warn, message);
         Some(note.with("members", count as u64).with("tolerated-failures", (count as u64 - 1) / 2))
     }
@@ -107,7 +107,7 @@ impl Config {
         if !missing.is_empty() {
             let twice = match listed.len() {
                 0 | 1 => String::new(),
-                urls => format!("; {name} stands there {urls} times: is one of them another member?"),
+                urls => format!("; {name} is listed {urls} times: is one of them another member?"),
             };
             return Err(format!(
                 "--initial-cluster has {} but missing from --initial-advertise-peer-urls={} ({difference}{twice})",

@@ -23,7 +23,7 @@ const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
 impl Config {
     /// Reads and validates the values. Warnings are added to `notes`.
     pub fn new(values: &Values, notes: &mut Vec<Note>) -> Result<Config, String> {
-        let (log, log_places) = log::settings(values)?;
+        let (log, targets) = log::settings(values)?;
         let name = values.text("name");
         let lacks_advertised = values.is_given("listen-client-urls") && !values.is_given("advertise-client-urls");
         if lacks_advertised && !values.is_from_file() {
@@ -90,7 +90,7 @@ impl Config {
             force_new_cluster: values.boolean("force-new-cluster"),
             unsafe_no_fsync: values.boolean("unsafe-no-fsync"),
             log,
-            log_places,
+            log_places: targets,
             name,
             record: Vec::new(),
         };
@@ -163,7 +163,7 @@ impl Config {
             notes.push(Note::new(Level::Warn, message).with("name", self.name.as_str()));
         }
         if values.is_given("listen-client-urls") && !values.is_given("advertise-client-urls") {
-            let message = "advertise-client-urls is missing in the configuration file; clients are told the default";
+            let message = "advertise-client-urls is missing in the configuration file; advertising the default";
             notes.push(Note::new(Level::Warn, message).with("urls", url::texts(&self.advertise_client_urls)));
         }
         for (flag, urls) in [
@@ -171,7 +171,7 @@ impl Config {
             ("initial-advertise-peer-urls", &self.initial_advertise_peer_urls),
         ] {
             for url in urls.iter().filter(|url| matches!(url.host(), "0.0.0.0" | "::" | "[::]")) {
-                let message = "advertised URL names no machine: whoever is told so looks on its own";
+                let message = "advertised URL is a wildcard address; other machines cannot connect to it";
                 notes.push(Note::new(Level::Warn, message).with("flag", flag).with("url", url.to_string()));
             }
         }
@@ -187,7 +187,7 @@ impl Config {
         }
         if values.uint("bootstrap-defrag-threshold-megabytes") > 0 {
             notes.push(
-                Note::new(Level::Info, "Skipping defragmentation").with("reason", "space is given back by itself"),
+                Note::new(Level::Info, "Skipping defragmentation").with("reason", "space is reclaimed automatically"),
             );
         }
         if self.unsafe_no_fsync {
@@ -250,7 +250,7 @@ fn host_whitelist(values: &Values) -> Vec<String> {
 
 fn progress_interval(values: &Values) -> Result<Duration, String> {
     let Value::Duration(nanoseconds) = values.get("watch-progress-notify-interval") else {
-        return Err("watch-progress-notify-interval is no duration".to_owned());
+        return Err("watch-progress-notify-interval is not a duration".to_owned());
     };
     let interval = Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0));
     Ok(interval.max(WATCH_PROGRESS_INTERVAL_MIN))

@@ -106,7 +106,7 @@ pub fn pairs(text: &str) -> Result<Vec<(&str, bool)>, String> {
     let pair = |pair| -> Result<(&str, bool), String> {
         let (name, value) = str::split_once(pair, '=').ok_or_else(|| format!("missing bool value for {pair}"))?;
         let (name, value) = (name.trim(), value.trim());
-        let value = parse_bool(value).ok_or_else(|| format!("invalid value of {name}={value}: it is no boolean"))?;
+        let value = parse_bool(value).ok_or_else(|| format!("invalid value of {name}={value}: not a boolean"))?;
         if !matches!(name, "AllAlpha" | "AllBeta") && GATES.iter().all(|gate| gate.name != name) {
             return Err(format!("unrecognized feature gate: {name}"));
         }

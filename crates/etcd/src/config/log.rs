@@ -10,7 +10,7 @@ pub(super) fn settings(values: &Values) -> Result<(logging::Settings, Targets), 
     if logger != "zap" {
         return Err(format!("unknown logger option {logger:?}"));
     }
-    let Value::List(names) = values.get("log-outputs") else { return Err("log-outputs is no list".to_owned()) };
+    let Value::List(names) = values.get("log-outputs") else { return Err("log-outputs is not a list".to_owned()) };
     let rotation = values.boolean("enable-log-rotation").then(|| values.text("log-rotation-config-json"));
     let (outputs, targets) = outputs::read(&names, rotation.as_deref())?;
     let settings = logging::Settings {

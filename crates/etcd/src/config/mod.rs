@@ -146,6 +146,7 @@ pub struct Config {
     /// Level, format and standard streams of the log.
     pub log: logging::Settings,
     /// Additional log outputs: files and the journal.
+    // RENAME: log_targets
     pub log_places: logging::outputs::Targets,
     /// The fields of [`Config::start_record`].
     record: Vec<(&'static str, serde_json::Value)>,
@@ -169,7 +170,7 @@ fn check_directory(path: &Path) -> Result<(), String> {
     match std::fs::metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => match std::fs::read_link(path) {
             Ok(target) => Err(format!(
-                "--data-dir {shown} is a symbolic link to {}, which is not there: a volume that is not mounted?",
+                "--data-dir {shown} is a symbolic link to {}, which does not exist; is its volume not mounted?",
                 target.display()
             )),
             Err(_) => Ok(()),

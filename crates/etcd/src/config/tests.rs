@@ -107,7 +107,7 @@ fn metrics_are_extensive_when_asked_for() {
 fn wildcard_advertised_urls_cause_a_warning() {
     let warnings = |line: &str| -> Vec<String> {
         let (_, notes) = run(line).unwrap();
-        let notes = notes.into_iter().filter(|note| note.message.starts_with("advertised URL names no machine"));
+        let notes = notes.into_iter().filter(|note| note.message.starts_with("advertised URL is a wildcard address"));
         notes.map(|note| format!("{} {}", note.fields[0].1, note.fields[1].1).replace('"', "")).collect()
     };
     assert!(warnings("--advertise-client-urls http://10.0.0.1:1,http://localhost:2").is_empty());

@@ -83,8 +83,8 @@ impl Settings {
             if let Some((winner, other)) = same.max_by_key(|(number, other)| (other.key.as_str(), *number))
                 && winner != number
             {
-                let advice = format!("the one in line {} counts", other.line);
-                self.warn("the key stands twice in the configuration file", entry.line, &key, &advice);
+                let advice = format!("the value in line {} is used", other.line);
+                self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
                 continue;
             }
             let inner = format!("{}.", key.to_ascii_lowercase());
@@ -207,7 +207,7 @@ fn list(flag: &Flag, nodes: &[std::rc::Rc<Node>]) -> Result<Value, String> {
     }
     let word = |node: &std::rc::Rc<Node>| match &node.value {
         Tree::Scalar { text, .. } => Ok(text.clone()),
-        _ => Err(format!("line {} has no single value", node.line)),
+        _ => Err(format!("line {} is not a single value", node.line)),
     };
     let words = nodes.iter().map(word).collect::<Result<Vec<String>, String>>()?;
     match flag.kind {

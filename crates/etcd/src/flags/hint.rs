@@ -24,7 +24,7 @@ const TYPOS_MAX: usize = 2;
 /// The hint for an unknown flag.
 pub(super) fn unknown(name: &str) -> String {
     if REMOVED.contains(&name) {
-        return format!("--{name}: etcd had this flag and has it no more; leave it out");
+        return format!("--{name}: this flag was removed from etcd; omit it");
     }
     let names = FLAGS.iter().flat_map(Flag::names);
     let close = names.map(|known| (distance(name, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX).min();
@@ -38,7 +38,7 @@ pub(super) fn unknown(name: &str) -> String {
 pub(super) fn unknown_key(key: &str) -> String {
     let typed = key.to_ascii_lowercase().replace('_', "-");
     if REMOVED.contains(&typed.as_str()) {
-        return "etcd had this setting and has it no more; leave it out".to_owned();
+        return "this setting was removed from etcd; omit it".to_owned();
     }
     let name = typed.rsplit('.').next().unwrap_or_default();
     // Detects a flag name whose key in the file differs, and a key in the wrong section.
@@ -56,7 +56,7 @@ pub(super) fn unknown_key(key: &str) -> String {
 /// The hint for a missing or invalid flag value.
 pub(super) fn value(flag: &Flag) -> String {
     let takes = match flag.kind {
-        Kind::Bool => format!(" takes true or false, behind = (--{}=false)", flag.name),
+        Kind::Bool => format!(" takes true or false, after = (--{}=false)", flag.name),
         kind => takes(kind).to_owned(),
     };
     format!("--{}{takes}: {}", flag.name, flag.doc)
@@ -84,7 +84,7 @@ fn takes(kind: Kind) -> &'static str {
 
 /// The hint for a positional argument after a boolean flag, whose value must follow `=`.
 pub(super) fn switch(before: &str, word: &str) -> String {
-    format!("a switch takes its value behind =, as in {before}={word}")
+    format!("a boolean flag takes its value after =, as in {before}={word}")
 }
 
 /// The Levenshtein distance.
@@ -126,7 +126,7 @@ mod tests {
             assert_eq!(unknown(typed), format!("--{typed}: did you mean --{meant}?"));
         }
         assert_eq!(unknown("nothing-like-it"), "etcd --help lists all flags");
-        assert!(unknown("enable-v2").contains("has it no more"));
+        assert!(unknown("enable-v2").contains("was removed"));
         for name in REMOVED {
             assert!(FLAGS.iter().all(|flag| flag.names().all(|known| known != name)), "--{name} still exists");
         }

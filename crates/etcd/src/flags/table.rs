@@ -222,13 +222,13 @@ const fn ignored(
 
 const NO_BBOLT: &str = "data is not kept in bbolt";
 const NO_FILES: &str = "old log segments and snapshots are removed as soon as nothing needs them";
-const NO_DEFRAG: &str = "space is given back by itself, there is no defragmentation";
+const NO_DEFRAG: &str = "space is reclaimed automatically, there is no defragmentation";
 const NO_V2: &str = "there is no v2 store";
 const NO_AUTH: &str = "there is no authentication yet";
 const COMPARED: &str = "members are always compared";
-const WITH_DISCOVERY: &str = "it only counts with --discovery-endpoints";
+const WITH_DISCOVERY: &str = "it only applies with --discovery-endpoints";
 const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";
-const WITH_TRACING: &str = "it only counts with --enable-distributed-tracing";
+const WITH_TRACING: &str = "it only applies with --enable-distributed-tracing";
 
 /// Every flag, in the order of help.
 #[rustfmt::skip]
@@ -244,7 +244,7 @@ pub const FLAGS: &[Flag] = &[
     works(Member, "initial-election-tick-advance", Bool, "true", "Whether to fast-forward initial election ticks on boot for faster election."),
     works(Member, "listen-peer-urls", Urls, "http://localhost:2380", "List of URLs to listen on for peer traffic."),
     works(Member, "listen-client-urls", Urls, "http://localhost:2379", "List of URLs to listen on for client grpc traffic and http as long as --listen-client-http-urls is not specified."),
-    works(Member, "listen-client-http-urls", Urls, "", "List of URLs to listen on for http client traffic besides. Both kinds of listeners answer HTTP and gRPC."),
+    works(Member, "listen-client-http-urls", Urls, "", "List of additional URLs to listen on for http client traffic. Both kinds of listeners answer HTTP and gRPC."),
     ignored(NO_FILES, Member, "max-snapshots", Uint, "5", "Maximum number of snapshot files to retain (0 is unlimited). Deprecated.")
         .deprecated("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
     ignored(NO_FILES, Member, "max-wals", Uint, "5", "Maximum number of wal files to retain (0 is unlimited)."),
@@ -359,13 +359,13 @@ pub const FLAGS: &[Flag] = &[
         .alias(&["experimental-corrupt-check-time"]),
     always(COMPARED, Features, "compact-hash-check-time", Duration, "1m", "Duration of time between leader checks followers compaction hashes.")
         .alias(&["experimental-compact-hash-check-time"]),
-    ignored("a compaction never holds up other work", Features, "compaction-batch-limit", Int, "1000", "Sets the maximum revisions deleted in each compaction batch.")
+    ignored("a compaction never blocks other work", Features, "compaction-batch-limit", Int, "1000", "Sets the maximum revisions deleted in each compaction batch.")
         .alias(&["experimental-compaction-batch-limit"]),
-    ignored("a compaction never holds up other work", Features, "compaction-sleep-interval", Duration, "10ms", "Sets the sleep interval between each compaction batch.")
+    ignored("a compaction never blocks other work", Features, "compaction-sleep-interval", Duration, "10ms", "Sets the sleep interval between each compaction batch.")
         .alias(&["experimental-compaction-sleep-interval"]),
     works(Features, "watch-progress-notify-interval", Duration, "10m", "Duration of periodical watch progress notification.")
         .alias(&["experimental-watch-progress-notify-interval"]),
-    ignored("the cluster's version is looked after at a fixed interval", Features, "downgrade-check-time", Duration, "5s", "Duration of time between two downgrade status checks.")
+    ignored("the cluster's version is checked at a fixed interval", Features, "downgrade-check-time", Duration, "5s", "Duration of time between two downgrade status checks.")
         .alias(&["experimental-downgrade-check-time"]),
     works(Features, "warning-apply-duration", Duration, "100ms", "Warning is generated if requests take more than this duration.")
         .alias(&["experimental-warning-apply-duration"]),
@@ -374,7 +374,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "max-learners", Int, "1", "Sets the maximum number of learners that can be available in the cluster membership.")
         .alias(&["experimental-max-learners"]),
     works(Features, "auto-promote-learners", Bool, "false", "Promote learners that have caught up, without 'etcdctl member promote'."),
-    works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when there is room again. Set to false to disarm it with 'etcdctl alarm disarm'."),
+    works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again. Set to false to disarm it with 'etcdctl alarm disarm'."),
     always(COMPARED, Features, "experimental-initial-corrupt-check", Bool, "false", "Former name of the feature gate InitialCorruptCheck."),
     always(COMPARED, Features, "experimental-compact-hash-check-enabled", Bool, "false", "Former name of the feature gate CompactHashCheck."),
     works(Features, "experimental-enable-lease-checkpoint", Bool, "false", "Former name of the feature gate LeaseCheckpoint."),

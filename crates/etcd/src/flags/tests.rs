@@ -124,17 +124,20 @@ fn a_positional_argument_exits_with_1() {
 fn a_hint_follows_the_usage() {
     for (line, hint) in [
         ("--listen-client-url http://a:1", "--listen-client-url: did you mean --listen-client-urls?"),
-        ("--enable-v2=false", "--enable-v2: etcd had this flag and has it no more; leave it out"),
+        ("--enable-v2=false", "--enable-v2: this flag was removed from etcd; omit it"),
         ("--heartbeat-interval 100ms", "--heartbeat-interval takes a whole number without a sign or unit: "),
         ("--listen-client-urls 10.0.0.1:2379", "--listen-client-urls takes URLs such as http://10.0.0.1:2379"),
         ("--name", "--name: "),
-        ("--pre-vote=maybe", "--pre-vote takes true or false, behind = (--pre-vote=false): "),
+        ("--pre-vote=maybe", "--pre-vote takes true or false, after = (--pre-vote=false): "),
     ] {
         let last = exit(line).text.lines().last().map(str::to_owned).unwrap_or_default();
         assert!(last.starts_with(hint), "{line}: {last}");
     }
     let switch = exit("--name x --pre-vote false").message;
-    assert_eq!(switch, "\"false\" is not a valid flag (a switch takes its value behind =, as in --pre-vote=false)");
+    assert_eq!(
+        switch,
+        "\"false\" is not a valid flag (a boolean flag takes its value after =, as in --pre-vote=false)"
+    );
 }
 
 #[test]

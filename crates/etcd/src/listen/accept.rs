@@ -27,6 +27,7 @@ pub struct Endpoint {
     /// A port or a unix socket.
     pub listener: tls::Listener,
     /// With TLS or without.
+    // RENAME: tls_mode
     pub speech: Speech,
 }
 
@@ -42,12 +43,12 @@ pub(super) async fn accept<F, S>(
     S: Send,
 {
     metrics::touch();
-    let Endpoint { listener, speech } = endpoint;
-    let limit = if matches!(speech, Speech::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
+    let (listener, tls_mode) = (endpoint.listener, endpoint.speech);
+    let limit = if matches!(tls_mode, Speech::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
     // Half of the file descriptors are reserved for established connections and for the member itself.
     let limit = limit.min(crate::limits::open_files() / 2);
     let undecided = Undecided::new(limit);
-    let shared = Arc::new((speech, Rejections::of_clients()));
+    let shared = Arc::new((tls_mode, Rejections::of_clients()));
     let mut throttle = Throttle::new(WARNING_INTERVAL);
     let mut end = pin!(shutdown_signal(stopped.clone()));
     loop {
@@ -74,13 +75,14 @@ pub(super) async fn accept<F, S>(
             tracing::warn!(
                 "most" = limit,
                 "suppressed-lines" = suppressed,
-                "too many clients have connected and not said what they want; the oldest one makes room"
+                "too many client connections have not completed their handshake; closing the oldest"
             );
         }
         let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
         let dispatched = edge.serve(socket, move |socket| async move {
-            let (speech, rejections): &(Speech, Rejections) = &shared;
-            let detected = slot.hold(tokio::time::timeout(handshake_timeout, detect(speech, socket, rejections))).await;
+            let (tls_mode, rejections): &(Speech, Rejections) = &shared;
+            let detected =
+                slot.hold(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections))).await;
             drop(slot);
             match detected {
                 Some(Ok(Ok(accepted))) => {
@@ -94,7 +96,7 @@ pub(super) async fn accept<F, S>(
             }
         });
         if let Err(error) = dispatched {
-            tracing::warn!(%error, "cannot hand over a client's connection");
+            tracing::warn!(%error, "cannot move a client connection to an edge thread");
         }
     }
 }

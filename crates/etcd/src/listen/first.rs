@@ -27,6 +27,7 @@ const PROBES: u32 = 9;
 
 /// Whether an endpoint accepts plain text, TLS or both.
 #[derive(Clone, Debug)]
+// RENAME: TlsMode
 pub enum Speech {
     /// In plain text only.
     Plain,
@@ -48,15 +49,15 @@ pub(super) struct Accepted {
 ///
 /// As in Go's server, TLS on a plain-text port is treated as HTTP/1. The client's library recognizes from the 400
 /// response that the port has no TLS. A warning is logged.
-pub(super) async fn detect(speech: &Speech, socket: Socket, rejections: &Rejections) -> Result<Accepted, Rejected> {
+pub(super) async fn detect(tls_mode: &Speech, socket: Socket, rejections: &Rejections) -> Result<Accepted, Rejected> {
     // Responses are small and latency-sensitive. The socket still works if either option cannot be set.
     let _ = socket.set_nodelay();
     let _ = enable_keepalive(&socket);
-    let stream = match speech {
+    let stream = match tls_mode {
         // No peek is needed, because `sniff` reads the first byte.
         Speech::Plain => Stream::Plain(socket),
         // Boxed, so that plain-text connections do not carry the large handshake future.
-        Speech::Tls(_) | Speech::Both(_) => Box::pin(open(speech, socket, rejections)).await?,
+        Speech::Tls(_) | Speech::Both(_) => Box::pin(open(tls_mode, socket, rejections)).await?,
     };
     let (stream, first) = sniff(stream).await.map_err(Rejected::disconnected)?;
     if first.first() == Some(&TLS) && !stream.is_tls() {
@@ -78,9 +79,9 @@ fn enable_keepalive(socket: &Socket) -> io::Result<()> {
 
 /// Like [`detect`], but only peeks at the first byte to detect TLS, and consumes no application data. An idle client
 /// costs only its socket.
-pub(crate) async fn open(speech: &Speech, socket: Socket, rejections: &Rejections) -> Result<Stream, Rejected> {
+pub(crate) async fn open(tls_mode: &Speech, socket: Socket, rejections: &Rejections) -> Result<Stream, Rejected> {
     let is_tls = peek(&socket).await.map_err(Rejected::disconnected)? == TLS;
-    match speech {
+    match tls_mode {
         Speech::Tls(secured) | Speech::Both(secured) if is_tls => return handshake(secured, socket).await,
         Speech::Tls(_) => return Err(Rejected { address: socket.peer(), reason: Reason::NoTls }),
         Speech::Plain if is_tls => rejections.tell(&Rejected { address: socket.peer(), reason: Reason::OnlyPlain }),

@@ -49,10 +49,12 @@ pub(crate) struct Rejections {
 }
 
 impl Rejections {
+    // RENAME: for_clients
     pub fn of_clients() -> Rejections {
         Rejections::new("rejected connection on client endpoint")
     }
 
+    // RENAME: for_peers
     pub fn of_peers() -> Rejections {
         Rejections::new("rejected connection on peer endpoint")
     }
@@ -61,6 +63,7 @@ impl Rejections {
         Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)) }
     }
 
+    // RENAME: log
     pub fn tell(&self, rejected: &Rejected) {
         let Rejected { address, reason } = rejected;
         let is_disconnect = match reason {

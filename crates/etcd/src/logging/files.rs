@@ -101,7 +101,7 @@ fn drive(sinks: Vec<Sink>, entries: &Receiver<Entry>, dropped: &AtomicU64) {
 }
 
 fn dropped_warning(missing: u64) -> Line {
-    let message = "lines of the log were dropped, because writing them failed or took too long";
+    let message = "log lines were dropped because writing them failed or took too long";
     line_of(&Note::new(Level::Warn, message).with("count", missing))
 }
 

@@ -69,6 +69,7 @@ impl Level {
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 
 /// Records below this level are not written.
+// RENAME: current
 pub fn present() -> Level {
     Level::NAMES[usize::from(LEVEL.load(Ordering::Relaxed))].0
 }

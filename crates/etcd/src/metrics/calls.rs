@@ -123,6 +123,7 @@ fn kind(method: &Method) -> &'static str {
 }
 
 /// Records the metrics of a call in flight. Dropping it without `end` records a cancellation or an exceeded deadline.
+// RENAME: CallMetrics
 pub struct Counted {
     row: &'static Row,
     /// The latency histogram and the start time, if enabled.
@@ -153,6 +154,7 @@ impl Counted {
     }
 
     /// Records an error while receiving from a stream. Cancellations, timeouts and disconnects do not count.
+    // RENAME: stream_failed
     pub fn broke(&self, status: &Status) {
         if let Some(failures) = &self.row.failures
             && !matches!(status.code(), Code::Canceled | Code::DeadlineExceeded | Code::Unavailable)

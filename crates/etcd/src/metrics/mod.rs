@@ -35,6 +35,7 @@ pub use scrape::{TEXT, render};
 pub use watches::{hub, told};
 
 /// Registers all metrics, so that unused ones are exported and the first call does not pay for it.
+// RENAME: register_all
 pub fn touch() {
     LazyLock::force(&TABLE);
     LazyLock::force(&CALLS);
@@ -46,6 +47,7 @@ pub fn touch() {
 }
 
 /// Applies the configuration at startup. `--metrics=extensive` enables the latency histograms of calls.
+// RENAME: configure
 pub fn begin(config: &Config) {
     touch();
     if config.metrics_extensive {
@@ -90,6 +92,7 @@ pub fn proposals_failed(count: usize) {
 }
 
 /// Records a range read from a View.
+// RENAME: range_read
 pub fn ranged(took: Duration, success: bool) {
     TABLE.ranges_read.inc();
     let histogram = if success { &TABLE.range_success } else { &TABLE.range_failure };
@@ -109,6 +112,7 @@ pub fn hashed(since: Instant, to_revision: bool) {
 }
 
 /// Records a batch of failed reads. It counts once, because, as in etcd, one read index serves all waiting reads.
+// RENAME: reads_failed
 pub fn reads_given_up(reads: &[(ReadId, TurnedBack)]) {
     if !reads.is_empty() {
         TABLE.reads_slow.inc();
@@ -146,6 +150,7 @@ pub fn client_request(stream: bool, version: &str) {
 }
 
 /// Increments a gauge until it is dropped.
+// RENAME: InFlight
 pub struct Now(&'static prometheus::IntGauge);
 
 impl Now {

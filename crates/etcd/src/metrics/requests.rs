@@ -203,6 +203,7 @@ pub fn read(kind: Read, since: Instant, success: bool) {
 }
 
 /// Times a read that may wait. Dropping it without `end` records a failure, because the client has given up.
+// RENAME: ReadTimer
 pub struct Reading {
     kind: Read,
     started: Instant,

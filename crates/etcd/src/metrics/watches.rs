@@ -70,6 +70,7 @@ pub fn hub(stats: member::hub::Stats) {
 }
 
 /// Records the time to send a watch response.
+// RENAME: watch_response_sent
 pub fn told(since: Instant, response: &Response) {
     let watches = &*WATCHES;
     let took = since.elapsed();

@@ -27,7 +27,7 @@ impl Commands {
         let pair = |member: &Member| format!("{}={}", member.name, commands.url(member.peer_port));
         commands.cluster = members.iter().map(pair).collect::<Vec<_>>().join(",");
         let lines: String = members.iter().map(|member| commands.line(member) + "\n").collect();
-        let text = format!("# What the playground starts its members with, each as a process of its own.\n{lines}");
+        let text = format!("# The commands that start the playground's members, one process each.\n{lines}");
         let file = commands.file.display();
         std::fs::write(&commands.file, text).map_err(|error| format!("cannot write {file}: {error}"))?;
         Ok(commands)

@@ -17,7 +17,7 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
     let endpoints: Vec<String> = members.iter().map(endpoint).collect();
     let (count, quorum) = (members.len(), members.len() / 2 + 1);
     let survives = match count - quorum {
-        0 => "It has no member to spare.".to_owned(),
+        0 => "It cannot survive the loss of a member.".to_owned(),
         spare => format!("It works while {quorum} members are up, so it survives the loss of {spare}."),
     };
     let etcdctl = quoted(&etcdctl.to_string_lossy());
@@ -48,8 +48,8 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 {last} get name\n\
          \x20 {first} endpoint health --cluster\n\
          \x20 {first} watch name\n\n\
-         End a member with kill -9 and its process id: the others go on. If it was the leader, requests to the others\n\
-         wait for the next one, about a second. kill -USR1 {} starts it again.\n\
+         Kill a member with kill -9 and its pid: the others keep running. If it was the leader, requests to the others\n\
+         wait for the next one, about a second. kill -USR1 {} restarts it.\n\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",
         endpoints.join(","),
         members.iter().map(process_of).collect::<Vec<_>>().join(", "),
@@ -62,7 +62,7 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
 /// The member's name and pid, such as "m1 4711".
 fn process_of(member: &Member) -> String {
     match member.pid() {
-        0 => format!("{} has ended", member.name),
+        0 => format!("{} has exited", member.name),
         process => format!("{} {process}", member.name),
     }
 }

@@ -71,7 +71,7 @@ impl Workspace {
                     "{shown} was made with {before}, not with {layout}: give {before}, or another --data-dir"
                 )),
                 None => Err(format!(
-                    "{file} should say what the directory was made with, as \"{layout}\", and says {text:?}: mend it, or give another --data-dir"
+                    "{file} should contain flags such as \"{layout}\", but contains {text:?}: fix it, or give another --data-dir"
                 )),
             },
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -91,7 +91,8 @@ impl Workspace {
     /// Where the certificates of a secured playground are.
     pub fn keys(&self) -> Result<PathBuf, String> {
         // The path is absolute, so that the example commands work in any directory.
-        std::path::absolute(self.directory.join("tls")).map_err(|error| format!("cannot tell where this is: {error}"))
+        std::path::absolute(self.directory.join("tls"))
+            .map_err(|error| format!("cannot determine the working directory: {error}"))
     }
 
     /// Records the layout. Call this after the cluster has formed: only then are the flags known to work, and a start
@@ -153,7 +154,7 @@ fn members_in(directory: &Path) -> Result<u16, String> {
     let more = if others.len() > SHOWN_MAX { ", …" } else { "" };
     others.truncate(SHOWN_MAX);
     Err(format!(
-        "{} (--data-dir) is not a playground's, it holds other things ({}{more}): give a new or an empty directory",
+        "{} (--data-dir) is not a playground directory, it contains other files ({}{more}): give a new or an empty directory",
         directory.display(),
         others.join(", ")
     ))

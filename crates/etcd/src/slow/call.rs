@@ -215,7 +215,7 @@ fn outcome(answer: Option<&Result<Answer, Status>>, is_answered: bool) -> String
         Some(Err(status)) => format!("{}: {}", status.code().name(), status.message()),
         None => {
             assert!(!is_answered, "an answered call has a response");
-            "the client has given up".to_owned()
+            "canceled by the client".to_owned()
         }
     }
 }

@@ -82,7 +82,7 @@ impl Certificate {
 fn cause(error: nom::Err<X509Error>) -> Unreadable {
     match error {
         nom::Err::Incomplete(_) | nom::Err::Error(X509Error::Der(_) | X509Error::NomError(_)) => {
-            Unreadable::new("it is no complete certificate")
+            Unreadable::new("it is not a complete certificate")
         }
         nom::Err::Error(error) | nom::Err::Failure(error) => Unreadable::new(error.to_string()),
     }

@@ -9,6 +9,7 @@ use super::certificate::Certificate;
 
 /// Certificate fields for logs, metrics and authentication by common name. They are not verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
+// RENAME: CertificateInfo
 pub struct Facts {
     /// The last part first: `CN=node1,O=etcd`. Empty if the certificate has none.
     pub subject: String,

@@ -72,7 +72,7 @@ pub enum Refusal {
     #[error("certificate of {certificate} has the unknown critical extension {extension}")]
     Extension { certificate: String, extension: String },
     /// One of its names violates a CA's name constraints.
-    #[error("certificate of {certificate} has the name {name}, for which {authority} may not vouch")]
+    #[error("certificate of {certificate} has the name {name}, which violates the name constraints of {authority}")]
     Constraint { certificate: String, name: String, authority: String },
     /// An authority above it demands policies that the chain does not have.
     #[error("certificate of {certificate} does not follow the policies that its authorities demand")]

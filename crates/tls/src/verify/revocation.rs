@@ -30,7 +30,7 @@ impl RevocationList {
         for der in lists {
             let der = der?;
             let (_, list) = CertificateRevocationList::from_der(&der)
-                .map_err(|_| Unreadable::new("it is no revocation list, neither in DER nor in PEM"))?;
+                .map_err(|_| Unreadable::new("it is not a revocation list in DER or PEM format"))?;
             serials.extend(list.iter_revoked_certificates().map(|revoked| Serial::listed(revoked.raw_serial())));
         }
         Ok(RevocationList { serials })

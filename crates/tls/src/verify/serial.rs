@@ -14,7 +14,7 @@ impl Serial {
         match bytes {
             [] => Err(Unreadable::new("its serial number is empty")),
             [0x80..=0xff, ..] => Err(Unreadable::new("its serial number is negative")),
-            [0, 0..=0x7f, ..] => Err(Unreadable::new("its serial number has needless zeros")),
+            [0, 0..=0x7f, ..] => Err(Unreadable::new("its serial number has redundant leading zeros")),
             _ => Ok(Serial::listed(bytes)),
         }
     }

@@ -35,7 +35,8 @@ fn check(root: &Identity, names: &[(u8, &[u8])], accepted: bool) {
             (IP, _) => "::1".to_owned(),
             _ => String::from_utf8(name.to_vec()).unwrap(),
         };
-        let message = format!("certificate of CN=node has the name {name}, for which CN=root may not vouch");
+        let message =
+            format!("certificate of CN=node has the name {name}, which violates the name constraints of CN=root");
         presented.refused(&message);
     }
 }
@@ -110,10 +111,10 @@ fn constraints_apply_to_the_whole_chain() {
     let sent = [&middle, &lower];
     server(&Draft::new("node").dns("a.example").signed_by(&lower), &sent, &[&root]).accepted();
     server(&Draft::new("node").dns("b.example").signed_by(&lower), &sent, &[&root])
-        .refused("certificate of CN=node has the name b.example, for which CN=middle may not vouch");
+        .refused("certificate of CN=node has the name b.example, which violates the name constraints of CN=middle");
     let lower = Draft::authority("lower").dns("b.example").signed_by(&middle);
     server(&Draft::new("node").dns("a.example").signed_by(&lower), &[&middle, &lower], &[&root])
-        .refused("certificate of CN=lower has the name b.example, for which CN=middle may not vouch");
+        .refused("certificate of CN=lower has the name b.example, which violates the name constraints of CN=middle");
 }
 
 #[test]

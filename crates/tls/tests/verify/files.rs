@@ -73,7 +73,7 @@ fn revoked_certificates_are_refused_by_serial_number() {
     for wrong in [&b""[..], b"0", pem(&root.der).as_bytes(), &root.der] {
         assert_eq!(
             RevocationList::parse(wrong).unwrap_err().to_string(),
-            "it is no revocation list, neither in DER nor in PEM"
+            "it is not a revocation list in DER or PEM format"
         );
     }
     let broken = revocation_list(&version_2, &[&[2], &[1]]);

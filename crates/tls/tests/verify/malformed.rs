@@ -13,8 +13,8 @@ fn serial_numbers_are_non_negative_and_minimal() {
     }
     for (serial, cause) in [
         (&[0x80][..], "is negative"),
-        (&[0, 0x7f], "has needless zeros"),
-        (&[0, 0], "has needless zeros"),
+        (&[0, 0x7f], "has redundant leading zeros"),
+        (&[0, 0], "has redundant leading zeros"),
         (&[], "is empty"),
     ] {
         server(&leaf(serial), &[], &[&root]).refused(&format!("certificate cannot be read: its serial number {cause}"));
@@ -61,9 +61,9 @@ fn malformed_certificates_are_refused() {
         }
     };
     refused([&good.der[..], &[0]].concat(), "there are bytes after its end");
-    refused(good.der[..good.der.len() - 1].to_vec(), "it is no complete certificate");
-    refused(vec![], "it is no complete certificate");
-    refused(b"-----BEGIN CERTIFICATE-----".to_vec(), "it is no complete certificate");
+    refused(good.der[..good.der.len() - 1].to_vec(), "it is not a complete certificate");
+    refused(vec![], "it is not a complete certificate");
+    refused(b"-----BEGIN CERTIFICATE-----".to_vec(), "it is not a complete certificate");
     let no_text = value(0x31, &[&sequence(&[&oid("2.5.4.3"), &value(0x04, &[b"node"])])]);
     for (draft, cause) in [
         (

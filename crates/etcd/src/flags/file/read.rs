@@ -19,9 +19,9 @@ pub fn read(path: &str) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
     let file = std::fs::File::open(path).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut content));
     match file {
-        Ok(length) if length as u64 > bytes_max => {
-            Err(format!("it is larger than {bytes_max} bytes, so it is no configuration file; check the path"))
-        }
+        Ok(length) if length as u64 > bytes_max => Err(format!(
+            "it is larger than {bytes_max} bytes, which is too large for a configuration file; check the path"
+        )),
         Ok(_) => Ok(content),
         Err(error) => Err(explain(&error)),
     }

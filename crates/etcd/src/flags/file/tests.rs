@@ -209,12 +209,12 @@ fn likely_mistakes_cause_warnings() {
         ),
         (
             "enable-v2: true",
-            "unknown key in the configuration file is ignored: enable-v2 etcd.yml:3 etcd had this setting and has it no \
-             more; leave it out",
+            "unknown key in the configuration file is ignored: enable-v2 etcd.yml:3 this setting was removed from \
+             etcd; omit it",
         ),
         (
             "max-txn-ops: 5\nmax-txn-ops: 6",
-            "the key stands twice in the configuration file: max-txn-ops etcd.yml:3 the one in line 4 counts",
+            "duplicate key in the configuration file: max-txn-ops etcd.yml:3 the value in line 4 is used",
         ),
         (
             "grpc-keepalive-interval: 10",
@@ -226,7 +226,7 @@ fn likely_mistakes_cause_warnings() {
         ("v2-deprecation: not-yet", "--v2-deprecation is deprecated and scheduled for removal in v3.8."),
         (
             "listen-client-urls: http://127.0.0.1:1",
-            "advertise-client-urls is missing in the configuration file; clients are told the default:",
+            "advertise-client-urls is missing in the configuration file; advertising the default:",
         ),
     ] {
         let messages = warnings(text);
@@ -321,7 +321,7 @@ const INVALID: [(&str, &str); 39] = [
         "feature-gates: Foo=true",
         ":1: feature-gates: invalid value \"Foo=true\": unrecognized feature gate: Foo; it takes ",
     ),
-    ("log-outputs: [[a]]", ":1: log-outputs: line 1 has no single value. "),
+    ("log-outputs: [[a]]", ":1: log-outputs: line 1 is not a single value. "),
     (
         "client-transport-security: a.pem",
         ":1: client-transport-security: it is a section; write its keys below it, indented: cert-file, key-file, ",

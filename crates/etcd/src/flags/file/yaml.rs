@@ -131,16 +131,13 @@ impl<'a> Events<'a> {
                 (Value::Scalar { text, is_quoted: false }, Value::List(nodes)) if text == "<<" => {
                     for node in nodes {
                         let Value::Map(entries) = &node.value else {
-                            return Err((
-                                node.line,
-                                "<< takes sections, which other keys have named with &".to_owned(),
-                            ));
+                            return Err((node.line, "<< takes mappings or aliases of mappings".to_owned()));
                         };
                         merge(&mut merged, entries);
                     }
                 }
                 (Value::Scalar { text, .. }, _) => map.push(Entry { key: text.clone(), line: key.line, node }),
-                _ => return Err((key.line, "a key must be a word".to_owned())),
+                _ => return Err((key.line, "a key must be a scalar".to_owned())),
             }
         }
     }
