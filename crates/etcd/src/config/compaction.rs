@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use super::text;
 use crate::flags::{Value, Values, parse_duration};
 
 /// History that is kept; older revisions are compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// That of so long.
+    /// Keep the history of this period.
     Period(Duration),
-    /// So many revisions.
+    /// Keep this many revisions.
     Revisions(i64),
 }
 
-/// None: nothing is compacted by itself.
+/// Returns `None` if automatic compaction is disabled.
 pub(super) fn retention(values: &Values) -> Result<Option<Retention>, String> {
     let nanoseconds = nanoseconds(values)?;
     Ok(match (nanoseconds, is_by_revision(values)) {
@@ -24,19 +23,19 @@ pub(super) fn retention(values: &Values) -> Result<Option<Retention>, String> {
     })
 }
 
-/// As etcd shows it: also a number of revisions is a duration there.
-pub(super) fn shown(values: &Values) -> String {
+/// Formats the retention for the log. etcd prints it as a duration even if it is a number of revisions.
+pub(super) fn display(values: &Values) -> String {
     Value::Duration(nanoseconds(values).unwrap_or_default()).to_string()
 }
 
 fn is_by_revision(values: &Values) -> bool {
-    text(values, "auto-compaction-mode") == "revision"
+    values.text("auto-compaction-mode") == "revision"
 }
 
 /// A bare number is hours or revisions. A duration is nanoseconds, in either mode.
 fn nanoseconds(values: &Values) -> Result<i64, String> {
     const HOUR_NANOSECONDS: i64 = 3_600_000_000_000;
-    let given = text(values, "auto-compaction-retention");
+    let given = values.text("auto-compaction-retention");
     let number = match given.parse::<i64>() {
         _ if given.is_empty() => Some(0),
         Ok(revisions) if is_by_revision(values) => Some(revisions),

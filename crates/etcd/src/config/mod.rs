@@ -1,11 +1,11 @@
-//! What a member is told before it starts: typed, checked, and then never changed.
+//! A member's configuration: typed, validated and immutable.
 //!
-//! [`Config::new`] takes the values of the flag table and refuses what cannot be run, with etcd's words where etcd has
-//! words. It reads nothing but its arguments. What can only be judged at boot (the data directory, whether the cluster is
-//! new, what names resolve to) is asked for later, by methods here and in [`cluster`].
+//! [`Config::new`] validates the flag values and uses etcd's error messages where they exist. It does no I/O. Checks
+//! that depend on the data directory or on name resolution run at startup, through methods here and in [`cluster`].
 
 pub mod cluster;
 mod compaction;
+mod from_flags;
 pub mod gates;
 pub(crate) mod host;
 mod log;
@@ -24,77 +24,68 @@ pub use gates::Gates;
 pub use security::Security;
 pub use url::Url;
 
-use crate::flags::{Value, Values};
-use crate::logging::{self, Level, Note};
+use crate::logging;
 
-/// Flags that say which cluster a new member belongs to. With data they are not asked.
+/// Flags that define the cluster of a new member. They are ignored once the member has data.
 pub const FOR_FIRST_START: [&str; 3] = ["initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 /// The name a member has when none is given.
 pub const DEFAULT_NAME: &str = "default";
 /// The quota of the store when `--quota-backend-bytes` is 0.
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 * 1024 * 1024 * 1024;
-/// The longest election timeout taken.
+/// The maximum election timeout.
 pub const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 /// Progress notifications come at most this often.
 pub const WATCH_PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Clients are asked at most this often whether they are there.
-const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// How often they are asked otherwise, and how long they may take to answer.
-const KEEPALIVE_DEFAULT: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60), Duration::from_secs(20));
-/// Time between two checkpoints of a lease, where they are made. As with etcd there is no flag for it.
+/// The interval between lease checkpoints, if they are enabled. As in etcd, there is no flag for it.
 pub const LEASE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// Shorter timeouts of connections between members are raised to this.
-const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// Requests above this size are taken when asked for, with a warning.
-const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
 
 /// Whether the cluster is to be started or exists already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterState {
     /// All members of `--initial-cluster` start it together.
     New,
-    /// It runs, and this member was added to it.
+    /// The cluster is running, and this member was added to it.
     Existing,
 }
 
-/// Everything a member is told.
+/// A member's configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// Human-readable name of this member.
     pub name: String,
-    /// Where it keeps its data.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// Where its write-ahead log is, if that is outside the data directory.
+    /// The directory of the write-ahead log, if it is outside the data directory.
     pub wal_dir: Option<PathBuf>,
-    /// Where it listens for members. Never empty.
+    /// Listen URLs for peers. Never empty.
     pub listen_peer_urls: Vec<Url>,
-    /// Where it listens for clients. Never empty.
+    /// Listen URLs for clients. Never empty.
     pub listen_client_urls: Vec<Url>,
-    /// Where it listens for clients besides.
+    /// Additional listen URLs for clients.
     pub listen_client_http_urls: Vec<Url>,
-    /// Where it answers `/metrics` and `/health` besides.
+    /// Additional listen URLs for `/metrics` and `/health`.
     pub listen_metrics_urls: Vec<Url>,
-    /// Measure how long each kind of call takes (`--metrics=extensive`). Any other word means basic, as with etcd.
+    /// Record latency per gRPC method (`--metrics=extensive`). Any other value means basic, as in etcd.
     pub metrics_extensive: bool,
     /// `--feature-gates`, as the metrics show them.
-    pub feature_gates: Vec<gates::Shown>,
-    /// Where other members reach it, at first.
+    pub feature_gates: Vec<gates::GateStatus>,
+    /// The peer URLs that are advertised at the first start.
     pub initial_advertise_peer_urls: Vec<Url>,
     /// The address that connections to other members come from. None: the system chooses.
     pub local_address: Option<IpAddr>,
-    /// Where clients reach it.
+    /// The advertised client URLs.
     pub advertise_client_urls: Vec<Url>,
     /// Text of `--initial-cluster`; see [`Config::new_cluster`] and [`Config::join_cluster`].
     pub initial_cluster: String,
-    /// New or existing; without meaning once there is data.
+    /// New or existing. Ignored once the member has data.
     pub initial_cluster_state: ClusterState,
-    /// Goes into the ids of a new cluster and its members.
+    /// An input to the ids of a new cluster and its members.
     pub initial_cluster_token: String,
-    /// Which flags that only count at a first start were given.
+    /// The flags of [`FOR_FIRST_START`] that were set.
     pub given_for_first_start: Vec<&'static str>,
     /// Time between a leader's heartbeats: one tick.
     pub heartbeat_interval: Duration,
-    /// Silence after which a follower asks for votes. At least five ticks.
+    /// Time without a leader's message after which a follower starts an election. At least five ticks.
     pub election_timeout: Duration,
     /// Applied entries between persisted snapshots.
     pub snapshot_count: u64,
@@ -102,31 +93,31 @@ pub struct Config {
     pub snapshot_catchup_entries: u64,
     /// Size at which the store refuses to grow. None: no bound.
     pub quota_bytes: Option<u64>,
-    /// Largest request taken.
+    /// The maximum request size.
     pub max_request_bytes: usize,
-    /// Most operations in one transaction.
+    /// The maximum number of operations in a transaction.
     pub max_txn_ops: usize,
-    /// Most learners that the cluster may have, as this member sees it. All members must have the same.
+    /// The maximum number of learners. All members must use the same value.
     pub max_learners: usize,
-    /// The history that is kept, if older history goes by itself.
+    /// The history that automatic compaction keeps, if it is enabled.
     pub retention: Option<Retention>,
-    /// Disarm this member's NOSPACE alarm when there is room again.
+    /// Disarm this member's NOSPACE alarm when space is available again.
     pub auto_disarm_nospace: bool,
-    /// As leader, make voters of learners that have caught up.
+    /// As leader, promote learners that have caught up.
     pub auto_promote_learners: bool,
-    /// Refuse changes of the members that put a majority at risk.
+    /// Reject membership changes that risk a loss of quorum.
     pub strict_reconfig_check: bool,
     /// Streams one client connection may have open.
     pub max_concurrent_streams: u32,
-    /// How often an idle client is asked whether it is there, and how long it may take to answer.
+    /// The interval and timeout of keepalive pings to idle clients.
     pub keepalive: (Duration, Duration),
     /// Let others listen on the same ports (`SO_REUSEPORT`).
     pub socket_reuse_port: bool,
     /// TLS.
     pub security: Security,
-    /// Origins whose scripts may read what clients are answered over HTTP. None: all.
+    /// Allowed origins of cross-origin requests. Empty allows all.
     pub cors: Vec<String>,
-    /// Host names that HTTP requests without TLS may ask for. None: all.
+    /// Allowed `Host` names of HTTP requests without TLS. Empty allows all.
     pub host_whitelist: Vec<String>,
     /// Serve the JSON gateway.
     pub enable_grpc_gateway: bool,
@@ -136,212 +127,39 @@ pub struct Config {
     pub warning_unary_request_duration: Duration,
     /// A request that takes longer to apply is logged.
     pub warning_apply_duration: Duration,
-    /// A connection between members on which nothing comes, or nothing can be sent, for so long is closed.
+    /// The read and write timeouts of peer connections.
     pub raft_timeouts: (Duration, Duration),
     /// Keep the memory of the process out of swap space.
     pub memory_mlock: bool,
-    /// Ask whether one would be elected before disturbing a leader.
+    /// Run raft's pre-vote phase before an election.
     pub pre_vote: bool,
     /// Shorten the first election when starting.
     pub initial_election_tick_advance: bool,
-    /// How often an idle watch is told where it stands.
+    /// The interval between progress notifications to an idle watch.
     pub watch_progress_notify_interval: Duration,
     /// Time between two checkpoints of a lease, if the gate `LeaseCheckpoint` is on.
     pub lease_checkpoint_interval: Option<Duration>,
-    /// Go on alone with the data of a cluster that has lost its majority.
+    /// Start a one-member cluster from the data of a cluster that has lost its quorum.
     pub force_new_cluster: bool,
     /// Do not wait for the disk. Loses data on power failure.
     pub unsafe_no_fsync: bool,
-    /// Level, format and place of the log.
+    /// Level, format and standard streams of the log.
     pub log: logging::Settings,
-    /// Files, and the journal, that the log goes to besides.
-    pub log_places: logging::outputs::Places,
-    /// What the flags say, for the log: see [`Config::start_record`].
+    /// Additional log outputs: files and the journal.
+    // RENAME: log_targets
+    pub log_places: logging::outputs::Targets,
+    /// The fields of [`Config::start_record`].
     record: Vec<(&'static str, serde_json::Value)>,
 }
 
 impl Config {
-    /// Reads and checks the values. What is only worth a remark is added to `notes`.
-    pub fn new(values: &Values, notes: &mut Vec<Note>) -> Result<Config, String> {
-        let (log, log_places) = log::settings(values)?;
-        let name = text(values, "name");
-        let lacks_advertised = values.is_given("listen-client-urls") && !values.is_given("advertise-client-urls");
-        if lacks_advertised && !values.is_from_file() {
-            return Err("--advertise-client-urls is required when --listen-client-urls is set explicitly".to_owned());
-        }
-        let initial_advertise_peer_urls =
-            host::advertised(values, "initial-advertise-peer-urls", "listen-peer-urls", notes);
-        unused::check(values)?;
-        let security = Security::new(values)?;
-        let (gates, feature_gates) = gates(values)?;
-        let data_dir = PathBuf::from(data_dir(values, &name));
-        let mut config = Config {
-            wal_dir: wal_dir(values, &data_dir),
-            data_dir,
-            listen_peer_urls: urls(values, "listen-peer-urls"),
-            listen_client_urls: urls(values, "listen-client-urls"),
-            listen_client_http_urls: urls(values, "listen-client-http-urls"),
-            listen_metrics_urls: urls(values, "listen-metrics-urls"),
-            metrics_extensive: text(values, "metrics") == "extensive",
-            feature_gates,
-            advertise_client_urls: host::advertised(values, "advertise-client-urls", "listen-client-urls", notes),
-            initial_cluster: initial_cluster(values, &name, &initial_advertise_peer_urls),
-            local_address: gates.set_member_local_addr.then(|| local_address(&initial_advertise_peer_urls)).flatten(),
-            initial_advertise_peer_urls,
-            initial_cluster_state: match text(values, "initial-cluster-state").as_str() {
-                "new" => ClusterState::New,
-                "existing" => ClusterState::Existing,
-                other => return Err(format!("unexpected clusterState {other:?}")),
-            },
-            initial_cluster_token: text(values, "initial-cluster-token"),
-            given_for_first_start: FOR_FIRST_START.into_iter().filter(|name| values.is_given(name)).collect(),
-            heartbeat_interval: Duration::from_millis(uint(values, "heartbeat-interval")),
-            election_timeout: Duration::from_millis(uint(values, "election-timeout")),
-            snapshot_count: uint(values, "snapshot-count"),
-            snapshot_catchup_entries: uint(values, "snapshot-catchup-entries"),
-            quota_bytes: quota(int(values, "quota-backend-bytes")),
-            max_request_bytes: size(values, "max-request-bytes")?,
-            max_txn_ops: size(values, "max-txn-ops")?,
-            max_learners: usize::try_from(int(values, "max-learners"))
-                .map_err(|_| "--max-learners must not be negative".to_owned())?,
-            retention: compaction::retention(values)?,
-            auto_disarm_nospace: boolean(values, "auto-disarm-nospace"),
-            auto_promote_learners: boolean(values, "auto-promote-learners"),
-            strict_reconfig_check: boolean(values, "strict-reconfig-check"),
-            max_concurrent_streams: u32::try_from(uint(values, "max-concurrent-streams")).unwrap_or(u32::MAX),
-            keepalive: keepalive(values),
-            socket_reuse_port: boolean(values, "socket-reuse-port"),
-            security,
-            cors: url::texts(&urls(values, "cors")),
-            host_whitelist: host_whitelist(values),
-            enable_grpc_gateway: boolean(values, "enable-grpc-gateway"),
-            enable_pprof: boolean(values, "enable-pprof"),
-            warning_unary_request_duration: duration(values, "warning-unary-request-duration"),
-            warning_apply_duration: duration(values, "warning-apply-duration"),
-            raft_timeouts: (
-                duration(values, "raft-read-timeout").max(RAFT_TIMEOUT_MIN),
-                duration(values, "raft-write-timeout").max(RAFT_TIMEOUT_MIN),
-            ),
-            memory_mlock: boolean(values, "memory-mlock"),
-            pre_vote: boolean(values, "pre-vote"),
-            initial_election_tick_advance: boolean(values, "initial-election-tick-advance"),
-            watch_progress_notify_interval: progress_interval(values)?,
-            lease_checkpoint_interval: gates.lease_checkpoint.then_some(LEASE_CHECKPOINT_INTERVAL),
-            force_new_cluster: boolean(values, "force-new-cluster"),
-            unsafe_no_fsync: boolean(values, "unsafe-no-fsync"),
-            log,
-            log_places,
-            name,
-            record: Vec::new(),
-        };
-        config.check()?;
-        config.record = record::fields(&config, values);
-        config.remark(values, notes);
-        Ok(config)
-    }
-
-    /// What the values mean together, in etcd's order.
-    fn check(&self) -> Result<(), String> {
-        for (flag, urls) in [
-            ("listen-peer-urls", &self.listen_peer_urls),
-            ("listen-client-urls", &self.listen_client_urls),
-            ("listen-client-http-urls", &self.listen_client_http_urls),
-            ("listen-metrics-urls", &self.listen_metrics_urls),
-        ] {
-            let refused = |reason| format!("{reason} (--{flag})");
-            urls.iter().try_for_each(Url::check_listen).map_err(refused)?;
-        }
-        let is_taken = |url: &&Url| self.listen_client_urls.iter().any(|other| other.is_beside(url));
-        if let Some(url) = self.listen_client_http_urls.iter().find(is_taken) {
-            return Err(format!(
-                "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
-            ));
-        }
-        for url in &self.initial_advertise_peer_urls {
-            url.check_advertise().map_err(|reason| {
-                format!("--initial-advertise-peer-urls {:?} must be \"host:port\" ({reason})", url.to_string())
-            })?;
-        }
-        for url in &self.advertise_client_urls {
-            url.check_advertise().map_err(|reason| {
-                format!(
-                    "--advertise-client-urls {:?} must be in the format \"host:port\", \"unix:/path/to/socket\" or \
-                     \"unixs:/path/to/socket\" ({reason})",
-                    url.to_string()
-                )
-            })?;
-        }
-        let tick_ms = self.heartbeat_interval.as_millis();
-        let election_ms = self.election_timeout.as_millis();
-        if tick_ms == 0 {
-            return Err("--heartbeat-interval must be >0 (set to 0ms)".to_owned());
-        }
-        if election_ms == 0 {
-            return Err("--election-timeout must be >0 (set to 0ms)".to_owned());
-        }
-        if tick_ms.saturating_mul(5) > election_ms {
-            return Err(format!(
-                "--election-timeout[{election_ms}ms] should be at least as 5 times as --heartbeat-interval[{tick_ms}ms]"
-            ));
-        }
-        if election_ms > u128::from(ELECTION_TIMEOUT_MS_MAX) {
-            return Err(format!(
-                "--election-timeout[{election_ms}ms] is too long, and should be set less than \
-                 {ELECTION_TIMEOUT_MS_MAX}ms"
-            ));
-        }
-        if self.max_txn_ops == 0 || self.max_request_bytes == 0 {
-            return Err("--max-txn-ops and --max-request-bytes must be >0".to_owned());
-        }
-        Ok(())
-    }
-
-    fn remark(&self, values: &Values, notes: &mut Vec<Note>) {
-        if self.name == DEFAULT_NAME {
-            let message = "it isn't recommended to use default name, please set a value for --name. Note that etcd might \
-                           run into issue when multiple members have the same default name";
-            notes.push(Note::new(Level::Warn, message).with("name", self.name.as_str()));
-        }
-        if values.is_given("listen-client-urls") && !values.is_given("advertise-client-urls") {
-            let message = "advertise-client-urls is missing in the configuration file; clients are told the default";
-            notes.push(Note::new(Level::Warn, message).with("urls", url::texts(&self.advertise_client_urls)));
-        }
-        for (flag, urls) in [
-            ("advertise-client-urls", &self.advertise_client_urls),
-            ("initial-advertise-peer-urls", &self.initial_advertise_peer_urls),
-        ] {
-            for url in urls.iter().filter(|url| matches!(url.host(), "0.0.0.0" | "::" | "[::]")) {
-                let message = "advertised URL names no machine: whoever is told so looks on its own";
-                notes.push(Note::new(Level::Warn, message).with("flag", flag).with("url", url.to_string()));
-            }
-        }
-        if !values.is_given("data-dir") {
-            let note = Note::new(Level::Warn, "'data-dir' was empty; using default");
-            notes.push(note.with("data-dir", self.data_dir.display().to_string()));
-        }
-        let request_bytes = self.max_request_bytes as u64;
-        if request_bytes > REQUEST_BYTES_RECOMMENDED {
-            let note = Note::new(Level::Warn, "exceeded recommended request limit");
-            let note = note.with("max-request-bytes", request_bytes);
-            notes.push(note.with("recommended-request-bytes", REQUEST_BYTES_RECOMMENDED));
-        }
-        if uint(values, "bootstrap-defrag-threshold-megabytes") > 0 {
-            notes.push(
-                Note::new(Level::Info, "Skipping defragmentation").with("reason", "space is given back by itself"),
-            );
-        }
-        if self.unsafe_no_fsync {
-            notes.push(Note::new(Level::Warn, "fsync is off: acknowledged writes are lost if the machine stops"));
-        }
-    }
-
     /// One election timeout in ticks.
     pub fn election_ticks(&self) -> u64 {
         let ticks = self.election_timeout.as_millis() / self.heartbeat_interval.as_millis();
         u64::try_from(ticks).unwrap_or(u64::MAX)
     }
 
-    /// Says why the data directory cannot be used, naming it. A directory that is not there yet is fine.
+    /// Checks that the data directory is usable or does not exist yet.
     pub fn check_data_dir(&self) -> Result<(), String> {
         check_directory(&self.data_dir)
     }
@@ -352,7 +170,7 @@ fn check_directory(path: &Path) -> Result<(), String> {
     match std::fs::metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => match std::fs::read_link(path) {
             Ok(target) => Err(format!(
-                "--data-dir {shown} is a symbolic link to {}, which is not there: a volume that is not mounted?",
+                "--data-dir {shown} is a symbolic link to {}, which does not exist; is its volume not mounted?",
                 target.display()
             )),
             Err(_) => Ok(()),
@@ -363,119 +181,6 @@ fn check_directory(path: &Path) -> Result<(), String> {
             Ok(_) => Ok(()),
             Err(error) => Err(format!("failed to list data directory {shown}: {error}")),
         },
-    }
-}
-
-/// `--wal-dir`, unless that is where etcd has its log anyway.
-fn wal_dir(values: &Values, data_dir: &Path) -> Option<PathBuf> {
-    let given = PathBuf::from(text(values, "wal-dir"));
-    (!given.as_os_str().is_empty() && given != data_dir.join("member/wal")).then_some(given)
-}
-
-fn data_dir(values: &Values, name: &str) -> String {
-    let given = text(values, "data-dir");
-    if values.is_given("data-dir") && !given.is_empty() { given } else { format!("{name}.etcd") }
-}
-
-/// What was given, else this member alone under the URLs it advertises.
-fn initial_cluster(values: &Values, name: &str, advertised: &[Url]) -> String {
-    if values.is_given("initial-cluster") {
-        return text(values, "initial-cluster");
-    }
-    advertised.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
-}
-
-/// The first address that other machines can know, as with etcd.
-fn local_address(advertised: &[Url]) -> Option<IpAddr> {
-    let mut addresses = advertised.iter().filter_map(|url| url.host().parse::<IpAddr>().ok());
-    addresses.find(|address| !address.is_loopback() && !address.is_unspecified())
-}
-
-fn quota(given: i64) -> Option<u64> {
-    match given {
-        0 => Some(QUOTA_BYTES_DEFAULT),
-        _ => u64::try_from(given).ok(),
-    }
-}
-
-/// As with etcd the defaults count unless both are above 0, and a second is the shortest interval.
-fn keepalive(values: &Values) -> (Duration, Duration) {
-    let time = |name| match values.get(name) {
-        Value::Duration(nanoseconds @ 1..) => Some(Duration::from_nanos(nanoseconds.unsigned_abs())),
-        _ => None,
-    };
-    match (time("grpc-keepalive-interval"), time("grpc-keepalive-timeout")) {
-        (Some(interval), Some(timeout)) => (interval.max(KEEPALIVE_INTERVAL_MIN), timeout),
-        _ => KEEPALIVE_DEFAULT,
-    }
-}
-
-/// As with etcd, an empty list and a list with `*` allow every name.
-fn host_whitelist(values: &Values) -> Vec<String> {
-    match values.get("host-whitelist") {
-        Value::List(names) if !names.iter().any(|name| name == "*") => names,
-        _ => Vec::new(),
-    }
-}
-
-/// A duration below 0 is none.
-fn duration(values: &Values, name: &str) -> Duration {
-    match values.get(name) {
-        Value::Duration(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
-        _ => Duration::ZERO,
-    }
-}
-
-fn progress_interval(values: &Values) -> Result<Duration, String> {
-    let Value::Duration(nanoseconds) = values.get("watch-progress-notify-interval") else {
-        return Err("watch-progress-notify-interval is no duration".to_owned());
-    };
-    let interval = Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0));
-    Ok(interval.max(WATCH_PROGRESS_INTERVAL_MIN))
-}
-
-/// The gates, and what they were called before there were gates.
-fn gates(values: &Values) -> Result<(Gates, Vec<gates::Shown>), String> {
-    let former = |name| values.is_given(name).then(|| boolean(values, name));
-    let checkpoint = former("experimental-enable-lease-checkpoint");
-    let persist = former("experimental-enable-lease-checkpoint-persist");
-    let text = text(values, "feature-gates");
-    Ok((Gates::read(&text, checkpoint, persist)?, gates::all(&text, checkpoint, persist)?))
-}
-
-fn text(values: &Values, name: &str) -> String {
-    match values.get(name) {
-        Value::Text(text) => text,
-        other => other.to_string(),
-    }
-}
-
-fn boolean(values: &Values, name: &str) -> bool {
-    values.get(name) == Value::Bool(true)
-}
-
-fn uint(values: &Values, name: &str) -> u64 {
-    let value = values.get(name);
-    assert!(matches!(value, Value::Uint(_)), "--{name} is an unsigned number");
-    if let Value::Uint(value) = value { value } else { 0 }
-}
-
-fn int(values: &Values, name: &str) -> i64 {
-    let value = values.get(name);
-    assert!(matches!(value, Value::Int(_)), "--{name} is a number");
-    if let Value::Int(value) = value { value } else { 0 }
-}
-
-fn size(values: &Values, name: &str) -> Result<usize, String> {
-    usize::try_from(uint(values, name)).map_err(|_| format!("--{name} is too large"))
-}
-
-/// The URLs given; empty text stands for the default.
-fn urls(values: &Values, name: &str) -> Vec<Url> {
-    let default = || crate::flags::table::find(name).map(crate::flags::Flag::default_value);
-    match (values.get(name), default()) {
-        (Value::Urls(Some(urls)), _) | (_, Some(Value::Urls(Some(urls)))) => urls,
-        _ => Vec::new(),
     }
 }
 

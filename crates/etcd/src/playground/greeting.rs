@@ -1,10 +1,11 @@
-//! What the playground prints once its cluster works: where everything is, and commands to try, which run as they are printed.
+//! The text that is printed when the cluster is ready: endpoints, files, and example commands that can be pasted into a
+//! shell.
 
-use super::Member;
 use super::commands::{Commands, quoted};
+use super::member::Member;
 use std::path::Path;
 
-/// The client port that `etcdctl` asks when no endpoint is given.
+/// The default client port of `etcdctl`.
 const DEFAULT_PORT: u16 = 2379;
 
 /// The whole greeting. `etcdctl` is the path of that program.
@@ -16,7 +17,7 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
     let endpoints: Vec<String> = members.iter().map(endpoint).collect();
     let (count, quorum) = (members.len(), members.len() / 2 + 1);
     let survives = match count - quorum {
-        0 => "It has no member to spare.".to_owned(),
+        0 => "It cannot survive the loss of a member.".to_owned(),
         spare => format!("It works while {quorum} members are up, so it survives the loss of {spare}."),
     };
     let etcdctl = quoted(&etcdctl.to_string_lossy());
@@ -47,8 +48,8 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 {last} get name\n\
          \x20 {first} endpoint health --cluster\n\
          \x20 {first} watch name\n\n\
-         End a member with kill -9 and its process id: the others go on. If it was the leader, requests to the others\n\
-         wait for the next one, about a second. kill -USR1 {} starts it again.\n\
+         Kill a member with kill -9 and its pid: the others keep running. If it was the leader, requests to the others\n\
+         wait for the next one, about a second. kill -USR1 {} restarts it.\n\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",
         endpoints.join(","),
         members.iter().map(process_of).collect::<Vec<_>>().join(", "),
@@ -58,10 +59,10 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
     )
 }
 
-/// "m1 4711", "m2 has ended".
+/// The member's name and pid, such as "m1 4711".
 fn process_of(member: &Member) -> String {
-    match member.process() {
-        0 => format!("{} has ended", member.name),
+    match member.pid() {
+        0 => format!("{} has exited", member.name),
         process => format!("{} {process}", member.name),
     }
 }

@@ -1,4 +1,4 @@
-//! Certificates that their authority has taken back.
+//! Certificate revocation lists.
 
 use std::collections::HashSet;
 
@@ -13,7 +13,7 @@ use crate::pem;
 
 /// A revocation list (CRL), reduced to the serial numbers on it.
 ///
-/// As in etcd, nothing else counts: not who signed the list or the certificate, and not until when the list is good.
+/// As in etcd, the list's signature and expiry and the certificate's issuer are ignored.
 #[derive(Clone, Debug, Default)]
 pub struct RevocationList {
     serials: HashSet<Serial>,
@@ -30,7 +30,7 @@ impl RevocationList {
         for der in lists {
             let der = der?;
             let (_, list) = CertificateRevocationList::from_der(&der)
-                .map_err(|_| Unreadable::new("it is no revocation list, neither in DER nor in PEM"))?;
+                .map_err(|_| Unreadable::new("it is not a revocation list in DER or PEM format"))?;
             serials.extend(list.iter_revoked_certificates().map(|revoked| Serial::listed(revoked.raw_serial())));
         }
         Ok(RevocationList { serials })
