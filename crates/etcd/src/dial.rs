@@ -1,13 +1,16 @@
 //! Connections to URLs of members: over TCP or a unix socket, with TLS where the URL says so.
 
-use crate::secure::HANDSHAKE_PATIENCE;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tls::{Client, Expiry, Handshakes, Socket, Stream};
 use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
+
+/// The timeout of incoming and outgoing TLS handshakes (etcd's value).
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Makes connections. Cloning gives another handle to the same certificates.
 #[derive(Clone, Debug, Default)]
@@ -104,7 +107,7 @@ impl Dialer {
             tokio::task::spawn_blocking(move || _ = tls.get()).await?;
         }
         let (handshakes, client) = tls.get().as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
-        handshakes.connect(client.clone(), socket, host, HANDSHAKE_PATIENCE).await.map_err(io::Error::other)
+        handshakes.connect(client.clone(), socket, host, HANDSHAKE_TIMEOUT).await.map_err(io::Error::other)
     }
 }
 

@@ -3,20 +3,16 @@
 pub mod expiry;
 
 use crate::config::{Config, Url, security::Security, security::Side};
-use crate::dial::Dialer;
+use crate::dial::{Dialer, HANDSHAKE_TIMEOUT};
 use crate::origin;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use tls::verify::Allowed;
 use tls::{
     Client, ClientSettings, Expiry, HandshakeError, Handshakes, Pair, Protocol, Server, ServerSettings, Socket, Stream,
     Trust,
 };
-
-/// How long a handshake may take, as with etcd.
-pub const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// What HTTP/2 and HTTP/1 are called in a handshake.
 const HTTP: [&str; 2] = ["h2", "http/1.1"];
@@ -37,7 +33,7 @@ impl Secured {
     /// # Errors
     /// Why there is no connection: a [`tls::Rejected`] or a [`Stranger`](origin::Stranger).
     pub async fn accept(&self, socket: Socket) -> io::Result<Stream> {
-        let shaken = self.handshakes.accept(self.server.clone(), socket, HANDSHAKE_PATIENCE).await;
+        let shaken = self.handshakes.accept(self.server.clone(), socket, HANDSHAKE_TIMEOUT).await;
         let stream = shaken.map_err(|rejected| {
             let kind = match &rejected.cause {
                 HandshakeError::Failed(error) => error.kind(),

@@ -3,7 +3,7 @@
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use h2::server::SendResponse;
@@ -17,7 +17,7 @@ use super::fields::is_refused;
 use super::message::{Begun, Compression, Decoder, Framed, Held};
 use super::metadata::{self, Metadata};
 use super::status::{Code, Status};
-use super::stream::{Inbound, Outbound, Wire};
+use super::stream::{Inbound, Outbound, Wire, unless_gone};
 use super::{Limits, Method, Service, plain};
 
 /// Longest message that is sent, as etcd limits it.
@@ -189,22 +189,6 @@ fn not_a_call(head: &http::request::Parts) -> Option<Response<()>> {
         return Some(answer(StatusCode::METHOD_NOT_ALLOWED, Code::Internal, text));
     }
     None
-}
-
-/// The outcome, or `None` as soon as the client is gone, which is looked at only when the work has to wait.
-///
-/// This and [`before`] borrow the work: taken by value, it would lie twice in the future of each.
-pub(super) async fn unless_gone<T>(
-    mut poll_gone: impl FnMut(&mut Context<'_>) -> Poll<()>,
-    mut work: Pin<&mut impl Future<Output = T>>,
-) -> Option<T> {
-    poll_fn(|context| {
-        if let Poll::Ready(outcome) = work.as_mut().poll(context) {
-            return Poll::Ready(Some(outcome));
-        }
-        poll_gone(context).map(|()| None)
-    })
-    .await
 }
 
 /// The outcome, or the failure of a call whose deadline has passed.

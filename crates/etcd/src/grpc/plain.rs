@@ -14,8 +14,7 @@ use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame};
 
-use super::exchange::unless_gone;
-use super::stream::Wire;
+use super::stream::{Wire, unless_gone};
 use super::{HttpBody, Service};
 
 /// Answers one request. Returns what is left of it, or nothing if the client is gone.

@@ -3,6 +3,7 @@
 //! A handler need not watch for its client's leaving. The exchange drops it.
 
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
@@ -216,4 +217,20 @@ impl Outbound {
     pub fn send(&self, message: Bytes) -> Result<(), Status> {
         self.lock().send(message)
     }
+}
+
+/// The outcome, or `None` as soon as the client is gone, which is looked at only when the work has to wait.
+///
+/// This and [`before`] borrow the work: taken by value, it would lie twice in the future of each.
+pub(super) async fn unless_gone<T>(
+    mut poll_gone: impl FnMut(&mut Context<'_>) -> Poll<()>,
+    mut work: Pin<&mut impl Future<Output = T>>,
+) -> Option<T> {
+    poll_fn(|context| {
+        if let Poll::Ready(outcome) = work.as_mut().poll(context) {
+            return Poll::Ready(Some(outcome));
+        }
+        poll_gone(context).map(|()| None)
+    })
+    .await
 }

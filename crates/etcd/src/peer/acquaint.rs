@@ -6,55 +6,10 @@
 //! a member that has run, this one stops, and does again at each start (`boot/first_start.rs`). Somebody who leads was asked,
 //! so then it is over; and must be before this member is published, because from then on it *has* run.
 
-use super::Inner;
-use super::remote::{self, Remote};
+use super::remote::Remote;
+use super::transport::Inner;
 use crate::ask;
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
-
-/// Who is heard.
-#[derive(Default)]
-pub(super) struct Wary {
-    is_on: AtomicBool,
-    /// Who was asked, and who could not be, with the reason.
-    asked: Mutex<BTreeMap<u64, Result<(), String>>>,
-}
-
-impl Wary {
-    pub fn begin(&self) {
-        self.is_on.store(true, Ordering::Release);
-    }
-
-    pub fn end(&self) {
-        self.is_on.store(false, Ordering::Release);
-    }
-
-    pub fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Acquire)
-    }
-
-    pub fn hears(&self, id: u64) -> bool {
-        !self.is_on() || matches!(remote::lock(&self.asked).get(&id), Some(Ok(())))
-    }
-
-    /// Why a member is not heard, once that is known.
-    pub fn why_deaf_to(&self, id: u64) -> Option<String> {
-        let asked = remote::lock(&self.asked);
-        asked.get(&id).filter(|_| self.is_on())?.clone().err()
-    }
-
-    fn hear(&self, id: u64) {
-        remote::lock(&self.asked).insert(id, Ok(()));
-    }
-
-    fn cannot_ask(&self, id: u64, url: &str, error: &str) {
-        let why = format!(
-            "it is not heard, because it cannot be asked at {url}/members whether this member has run before: {error}"
-        );
-        remote::lock(&self.asked).insert(id, Err(why));
-    }
-}
+use std::sync::{Arc, Weak};
 
 pub(super) fn start(inner: &Arc<Inner>, remote: &Arc<Remote>) {
     if !inner.wary.hears(remote.id) {

@@ -11,8 +11,9 @@ use store::chain::Report;
 use tokio::task::JoinSet;
 
 use super::client::{self, Lane, RequestError};
+use super::headers::hex;
 use super::remote::{Remote, lock};
-use super::{Inner, hex};
+use super::transport::Inner;
 
 /// Answered with [`Report::encode`].
 pub(super) const PATH: &str = "/quorate/chain";

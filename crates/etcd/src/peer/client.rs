@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, Full, Limited, combinators::BoxBody};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
@@ -124,13 +124,6 @@ pub(super) fn request(method: Method, url: &str, path: &str, body: RequestBody) 
         request.headers_mut().insert(http::header::HOST, host);
     }
     request
-}
-
-/// Adds a header whose value is known to be printable; anything else is left out.
-pub(super) fn set(headers: &mut http::HeaderMap, name: &'static str, value: &str) {
-    if let Ok(value) = HeaderValue::from_str(value) {
-        headers.insert(HeaderName::from_static(name), value);
-    }
 }
 
 pub(super) fn no_body() -> RequestBody {

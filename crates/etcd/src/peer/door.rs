@@ -3,21 +3,20 @@
 //! Refusals have etcd's status and words, by which etcd's members decide whether to retry, to give up, or to stop. Whoever is
 //! refused asks again ten times a second, so the operator is told now and then: who asked, from where, and what is wrong.
 
-use super::client::set;
 use super::frame::StreamKind;
+use super::headers::{BINDS, header, hex, set};
 use super::outbox::StreamBody;
-use super::remote;
-use super::server::{Answer, header, text};
-use super::{BINDS, Inner, Peers, Rejected, hex};
+use super::refusals::wrong_member;
+use super::reply::{Answer, text};
+use super::transport::Inner;
+use super::{links, remote};
 use crate::version::{self, Version};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
-
-/// Between two lines about the same asker and the same reason.
-pub(super) const PAUSE: Duration = Duration::from_secs(60);
+use std::sync::Arc;
+use std::time::Instant;
 
 /// Where a request has come from, among its extensions.
 #[derive(Clone, Copy)]
@@ -79,17 +78,16 @@ impl Refusal {
 }
 
 /// A member dials the stream on which we shall write to it.
-pub(super) fn stream(peers: &Peers, path: &str, request: &Request<Incoming>) -> Answer {
-    let mut answer = match open_stream(peers, path, request.headers()) {
+pub(super) fn stream(inner: &Arc<Inner>, path: &str, request: &Request<Incoming>) -> Answer {
+    let mut answer = match open_stream(inner, path, request.headers()) {
         Ok(body) => Response::new(Either::Right(body)),
-        Err(refusal) => refused(&peers.inner, request, refusal),
+        Err(refusal) => refused(inner, request, refusal),
     };
     set(answer.headers_mut(), "x-server-version", version::SERVER);
     answer
 }
 
-fn open_stream(peers: &Peers, path: &str, headers: &HeaderMap) -> Result<StreamBody, Refusal> {
-    let inner = &peers.inner;
+fn open_stream(inner: &Arc<Inner>, path: &str, headers: &HeaderMap) -> Result<StreamBody, Refusal> {
     compatible(inner, headers)?;
     let (folder, from) = path.rsplit_once('/').unwrap_or((path, ""));
     let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == folder).ok_or(Refusal::Path)?;
@@ -98,7 +96,7 @@ fn open_stream(peers: &Peers, path: &str, headers: &HeaderMap) -> Result<StreamB
         return Err(Refusal::Removed);
     }
     let Some(remote) = inner.member(from) else {
-        peers.meet(from, peer_urls(headers));
+        links::meet(inner, from, peer_urls(headers));
         return Err(Refusal::Unknown);
     };
     if header(headers, "x-raft-to") != Some(&hex(inner.identity.member_id)) {
@@ -113,13 +111,13 @@ fn open_stream(peers: &Peers, path: &str, headers: &HeaderMap) -> Result<StreamB
 }
 
 /// Refuses members of other clusters and of other ages; remembers where strangers can be answered.
-pub(super) fn greet(peers: &Peers, request: &Request<Incoming>) -> Option<Answer> {
-    let refusal = of_this_cluster(&peers.inner, request);
+pub(super) fn greet(inner: &Arc<Inner>, request: &Request<Incoming>) -> Option<Answer> {
+    let refusal = of_this_cluster(inner, request);
     if refusal.is_none()
         && let Some(from) =
             header(request.headers(), "x-server-from").and_then(|from| u64::from_str_radix(from, 16).ok())
     {
-        peers.meet(from, peer_urls(request.headers()));
+        links::meet(inner, from, peer_urls(request.headers()));
     }
     refusal
 }
@@ -164,39 +162,6 @@ fn refused(inner: &Inner, request: &Request<Incoming>, refusal: Refusal) -> Answ
         );
     }
     text(status, words)
-}
-
-/// A message that came and does not reach raft. Its sender goes on sending.
-pub(super) fn say_rejected(inner: &Inner, from: u64, rejected: &Rejected) {
-    let from = hex(from);
-    let kind = format!("{from} {rejected}");
-    let Some(untold) = remote::lock(&inner.refusals).due(&kind, Instant::now()) else { return };
-    let reason = match rejected {
-        Rejected::Mismatch(to) => wrong_member(&hex(*to), &hex(inner.identity.member_id)),
-        Rejected::Removed => "it has been removed from the cluster; it is told so".to_owned(),
-        Rejected::Bare | Rejected::Local | Rejected::Proposal(_) => "no member of this version sends such".to_owned(),
-    };
-    tracing::warn!("remote-peer-id" = from, error = %rejected, reason, "suppressed-lines" = untold, "failed to process Raft message");
-}
-
-fn wrong_member(wanted: &str, me: &str) -> String {
-    format!(
-        "it wants member {wanted}, this is {me}: a peer URL leads to the wrong member (were data directories or addresses \
-         exchanged?), or this one has replaced that one"
-    )
-}
-
-/// What another member says when it refuses this one, with what it means.
-pub(super) fn explained(said: &str) -> String {
-    let meaning = match said {
-        "cluster ID mismatch" => {
-            "it is of another cluster, by its --initial-cluster, --initial-cluster-token or --data-dir, or by this one's"
-        }
-        "to field mismatch" => "its peer URL leads to another member: were data directories or addresses exchanged?",
-        "incompatible version" => "the two versions do not go together",
-        _ => return said.to_owned(),
-    };
-    format!("{said} ({meaning})")
 }
 
 fn peer_urls(headers: &HeaderMap) -> Vec<String> {

@@ -6,10 +6,11 @@ use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 
-use super::client::{self, Lane};
+use super::client::{self, Lane, RequestError};
+use super::headers::{hex, set};
 use super::local::RemainingLease;
 use super::remote::Remote;
-use super::{Inner, RequestError};
+use super::transport::Inner;
 
 /// Why the leader's word on a lease is not known.
 #[derive(Debug, thiserror::Error)]
@@ -88,8 +89,8 @@ async fn attempt(inner: &Inner, remote: &Remote, path: &str, body: Bytes) -> Res
     let url = remote.url().ok_or(ForwardError::NotPrimary)?;
     let build = || {
         let mut request = client::request(Method::POST, &url, path, client::full_body(body.clone()));
-        client::set(request.headers_mut(), "content-type", "application/protobuf");
-        client::set(request.headers_mut(), "x-etcd-cluster-id", &super::hex(inner.identity.cluster_id));
+        set(request.headers_mut(), "content-type", "application/protobuf");
+        set(request.headers_mut(), "x-etcd-cluster-id", &hex(inner.identity.cluster_id));
         request
     };
     // A renewal may be repeated: if the idle connection was closed meanwhile, a fresh one is tried.

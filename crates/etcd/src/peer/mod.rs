@@ -20,160 +20,57 @@ mod chunks;
 mod client;
 mod door;
 pub mod frame;
+mod headers;
 mod io;
 mod lease;
+mod links;
 mod local;
 mod outbox;
 mod pipeline;
 mod probe;
 mod promotion;
 mod reader;
+mod refusals;
 mod remote;
+mod reply;
+mod sender_filter;
 mod server;
+mod settings;
 mod snapshot;
+mod transport;
 mod wire;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use http::HeaderMap;
 use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use client::RequestError;
+pub(crate) use headers::hex;
 pub use lease::ForwardError;
 pub use local::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
 };
 pub use outbox::{STREAM_QUEUE_BYTES_MAX, STREAM_QUEUE_MAX};
 pub use remote::{Counters, PIPELINE_QUEUE_MAX};
+pub use settings::{Identity, Runtimes, Timeouts};
 
 use crate::dial::Dialer;
 use crate::line::{self, Line};
 use crate::logging::throttle::Throttle;
 use crate::secure::Secured;
-use frame::SharedAppends;
-use remote::{Remote, Sent};
-
-/// A header of members that keep to the term to which a proposal is bound ([`raft::Raft::binding_term`]). Others append such a
-/// proposal in any term, so none is sent to them.
-const BINDS: &str = "x-quorate-binds";
-
-/// Strangers with whom we speak because they spoke to us first.
-const STRANGERS_MAX: usize = 64;
-
-/// Who we are in the cluster.
-#[derive(Debug, Clone)]
-pub struct Identity {
-    /// This member.
-    pub member_id: u64,
-    /// Its cluster.
-    pub cluster_id: u64,
-    /// Where others reach it, as `http://host:port`.
-    pub peer_urls: Vec<String>,
-}
-
-/// How long things may take.
-#[derive(Debug, Clone, Copy)]
-pub struct Timeouts {
-    /// Until a connection stands.
-    pub dial: Duration,
-    /// At least this long from one attempt to dial a stream to the next.
-    pub redial: Duration,
-    /// A stream that brings nothing for so long is dead.
-    pub read: Duration,
-    /// A peer that reads nothing for so long is dead.
-    pub write: Duration,
-    /// From one probe to the next.
-    pub probe: Duration,
-    /// A snapshot may stand still for so long, and its answer may take so long: both ends wait for disks.
-    pub snapshot: Duration,
-}
-
-/// What `read` and `write` are if nothing else is asked for.
-const IO_TIMEOUT: Duration = Duration::from_secs(5);
-
-impl Timeouts {
-    /// etcd's.
-    pub fn new(election_timeout: Duration) -> Timeouts {
-        Timeouts {
-            dial: Duration::from_secs(1) + election_timeout,
-            redial: Duration::from_millis(100),
-            read: IO_TIMEOUT,
-            write: IO_TIMEOUT,
-            probe: Duration::from_secs(4),
-            snapshot: Duration::from_secs(120),
-        }
-    }
-
-    /// How often an idle stream shows that it lives. A longer `read` does not count: the other member may have a shorter one.
-    fn heartbeat(&self) -> Duration {
-        self.read.min(IO_TIMEOUT) / 3
-    }
-}
-
-impl From<Duration> for Timeouts {
-    fn from(election_timeout: Duration) -> Timeouts {
-        Timeouts::new(election_timeout)
-    }
-}
-
-/// Where the links live: two, since who takes in appends may wait for the disk, and nobody else may.
-#[derive(Debug, Clone)]
-pub struct Runtimes {
-    /// Everything but the streams that bring appends.
-    pub links: tokio::runtime::Handle,
-    /// Those.
-    pub appends: tokio::runtime::Handle,
-}
-
-impl From<tokio::runtime::Handle> for Runtimes {
-    /// One for both.
-    fn from(links: tokio::runtime::Handle) -> Runtimes {
-        Runtimes { appends: links.clone(), links }
-    }
-}
+use remote::{REFUSAL_LOG_INTERVAL, Sent};
+use sender_filter::Wary;
+use transport::{Inner, Remotes};
 
 /// All links of this member. Cloning gives another handle to the same links.
 #[derive(Clone)]
 pub struct Peers {
     inner: Arc<Inner>,
-}
-
-struct Inner {
-    identity: Identity,
-    timeouts: Timeouts,
-    local: Arc<dyn Local>,
-    runtimes: Runtimes,
-    dialer: Dialer,
-    shared: Arc<SharedAppends>,
-    remotes: ArcSwap<Remotes>,
-    /// Held while `remotes` is replaced.
-    changing: std::sync::Mutex<()>,
-    /// Who is not heard yet.
-    wary: acquaint::Wary,
-    /// What has been said lately of those who were turned away.
-    refusals: std::sync::Mutex<Throttle>,
-    /// Whose snapshots are being received.
-    receiving: std::sync::Mutex<BTreeSet<snapshot::Sender>>,
-}
-
-#[derive(Clone, Default)]
-struct Remotes {
-    /// Members of the roster.
-    members: BTreeMap<u64, Arc<Remote>>,
-    /// Senders that are in no roster we know: we lag behind, or they are new. Only the pipeline goes to them.
-    /// The first is the one that was met first.
-    strangers: Vec<Arc<Remote>>,
-}
-
-impl Remotes {
-    fn get(&self, id: u64) -> Option<&Arc<Remote>> {
-        self.members.get(&id).or_else(|| self.strangers.iter().find(|stranger| stranger.id == id))
-    }
 }
 
 impl Peers {
@@ -194,8 +91,8 @@ impl Peers {
             shared: Arc::default(),
             remotes: ArcSwap::default(),
             changing: std::sync::Mutex::default(),
-            wary: acquaint::Wary::default(),
-            refusals: std::sync::Mutex::new(Throttle::new(door::PAUSE)),
+            wary: Wary::default(),
+            refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             receiving: std::sync::Mutex::default(),
         };
         Peers { inner: Arc::new(inner) }
@@ -239,7 +136,7 @@ impl Peers {
                 }
                 None => {
                     tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "started remote peer");
-                    self.begin(id, urls, true)
+                    links::begin(&self.inner, id, urls, true)
                 }
             };
             after.members.insert(id, remote);
@@ -315,7 +212,7 @@ impl Peers {
 
     /// Answers members until the future is dropped, which closes every connection. With `tls` they have to speak it.
     pub async fn serve(self, listener: tls::Listener, tls: Option<Secured>) {
-        server::serve(self, listener, tls).await;
+        server::serve(self.inner, listener, tls).await;
     }
 
     /// Answers what comes on one connection until it ends; `address` is who the operator is told of.
@@ -324,7 +221,7 @@ impl Peers {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let stream = io::Timed::over(stream, self.inner.timeouts.write);
-        server::serve_connection(self.clone(), stream, Some(address)).await;
+        server::serve_connection(self.inner.clone(), stream, Some(address)).await;
     }
 
     /// The hash chains of the other members: of those that answer in time, and know what that is.
@@ -352,164 +249,6 @@ impl Peers {
         let _changing = remote::lock(&self.inner.changing);
         let before = self.inner.remotes.swap(Arc::default());
         before.members.values().chain(&before.strangers).for_each(|remote| remote.stop());
-    }
-
-    /// Starts the tasks of a link.
-    fn begin(&self, id: u64, urls: Vec<String>, is_member: bool) -> Arc<Remote> {
-        let inner = &self.inner;
-        let (remote, inbox) = Remote::new(id, urls);
-        let remote = Arc::new(remote);
-        pipeline::start(inner, &remote, inbox);
-        acquaint::start(inner, &remote);
-        if is_member {
-            reader::start(inner, &remote);
-            probe::start(inner, &remote);
-        }
-        remote
-    }
-
-    /// Somebody not in our roster wrote: remember where it can be answered.
-    fn meet(&self, id: u64, urls: Vec<String>) {
-        let inner = &self.inner;
-        let remotes = inner.remotes.load();
-        if id == inner.identity.member_id || urls.is_empty() || remotes.get(id).is_some() || inner.local.is_removed(id)
-        {
-            return;
-        }
-        let _changing = remote::lock(&inner.changing);
-        let mut after = Remotes::clone(&inner.remotes.load());
-        if after.get(id).is_some() {
-            return;
-        }
-        // Whoever is let go is met again with the next word from there.
-        if after.strangers.len() >= STRANGERS_MAX {
-            after.strangers.remove(0).stop();
-        }
-        tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "added new remote peer");
-        after.strangers.push(self.begin(id, urls, false));
-        inner.remotes.store(Arc::new(after));
-    }
-}
-
-impl Inner {
-    fn member(&self, id: u64) -> Option<Arc<Remote>> {
-        self.remotes.load().members.get(&id).cloned()
-    }
-
-    /// Runs for as long as the remote is ours.
-    fn spawn(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
-        remote.adopt(self.runtimes.links.spawn(task).abort_handle());
-    }
-
-    /// The same, where the disk may be waited for.
-    fn spawn_appends(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
-        remote.adopt(self.runtimes.appends.spawn(task).abort_handle());
-    }
-
-    /// Who we are, on every request between members.
-    fn introduce(&self, headers: &mut HeaderMap, to: Option<u64>) {
-        client::set(headers, "x-server-from", &hex(self.identity.member_id));
-        client::set(headers, "x-server-version", crate::version::SERVER);
-        client::set(headers, "x-min-cluster-version", crate::version::MIN_CLUSTER);
-        client::set(headers, "x-etcd-cluster-id", &hex(self.identity.cluster_id));
-        client::set(headers, "x-peerurls", &self.identity.peer_urls.join(","));
-        client::set(headers, BINDS, "1");
-        if let Some(to) = to {
-            client::set(headers, "x-raft-to", &hex(to));
-        }
-    }
-
-    /// Hands a received message to raft, unless it is none of our business.
-    fn deliver(&self, message: Message) -> Result<(), Rejected> {
-        if message.kind.is_local() {
-            return Err(Rejected::Local);
-        }
-        // A snapshot counts only when its file has been received: raft would
-        // stand on a position that Store can never reach.
-        if message.kind == MessageKind::Snap {
-            return Err(Rejected::Bare);
-        }
-        self.deliver_checked(message)
-    }
-
-    /// Delivers a snapshot's message whose file is there, durable.
-    fn deliver_snapshot(&self, message: Message) -> Result<(), Rejected> {
-        assert!(message.kind == MessageKind::Snap, "only a snapshot comes with a file");
-        self.deliver_checked(message)
-    }
-
-    fn deliver_checked(&self, mut message: Message) -> Result<(), Rejected> {
-        self.check(&message)?;
-        if !self.wary.hears(message.from) {
-            // As if the network had lost it.
-            return Ok(());
-        }
-        // What another member appends is decided; what it only proposes can still be kept out of the log. Others of the
-        // same message are of other clients.
-        if message.kind == MessageKind::Prop {
-            let mut refused = None;
-            let mut is_understood =
-                |entry: &_| member::core::understood(entry).map_err(|why| refused = Some(why)).is_ok();
-            message.entries.retain(&mut is_understood);
-            match refused.map(Rejected::Proposal) {
-                Some(refused) if message.entries.is_empty() => return Err(refused),
-                Some(refused) => tracing::warn!("remote-peer-id" = %hex(message.from), "{refused}"),
-                None => {}
-            }
-        }
-        self.local.deliver(message);
-        Ok(())
-    }
-
-    /// Whether a message is from and to somebody who may be heard.
-    fn check(&self, message: &Message) -> Result<(), Rejected> {
-        if self.local.is_removed(message.from) {
-            return Err(Rejected::Removed);
-        }
-        if message.to != self.identity.member_id {
-            return Err(Rejected::Mismatch(message.to));
-        }
-        Ok(())
-    }
-
-    /// As [`Peers::discard_snapshot`].
-    fn discard_snapshot(&self, index: u64) {
-        let local = self.local.clone();
-        self.runtimes.links.spawn_blocking(move || local.discard_snapshot(index));
-    }
-
-    /// Another member says that we are no longer one.
-    fn told_removed(&self, by: u64) {
-        tracing::error!("remote-peer-id" = %hex(by), "the member has been permanently removed from the cluster");
-        self.local.removed();
-    }
-}
-
-/// Why a received message does not reach raft.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum Rejected {
-    #[error("cannot process a snapshot without its body")]
-    Bare,
-    #[error("cannot process message from removed member")]
-    Removed,
-    /// For the member with this id.
-    #[error("cannot process message to mismatch member")]
-    Mismatch(u64),
-    #[error("error processing raft message")]
-    Local,
-    #[error("refused a proposal that this version cannot carry out, so that it does not get into the log: {0}")]
-    Proposal(String),
-}
-
-/// An id as members write it to each other: lower case, no leading zeros.
-pub(crate) fn hex(id: u64) -> String {
-    format!("{id:x}")
-}
-
-impl Drop for Inner {
-    fn drop(&mut self) {
-        let remotes = self.remotes.load();
-        remotes.members.values().chain(&remotes.strangers).for_each(|remote| remote.stop());
     }
 }
 

@@ -7,9 +7,11 @@ use raft::{Message, MessageKind};
 use tokio::sync::Mutex;
 
 use super::client::{self, Lane, RequestError};
+use super::headers::set;
 use super::outbox::Inbox;
 use super::remote::{Remote, count, is_bound};
-use super::{Inner, door, wire};
+use super::transport::Inner;
+use super::{refusals, wire};
 
 /// Where messages are posted.
 pub(super) const PATH: &str = "/raft";
@@ -69,7 +71,7 @@ async fn post(inner: &Inner, remote: &Remote, lane: &mut Option<Lane>, message: 
         // Members that do not keep to a proposal's term do not know the other path.
         let path = if is_bound(message) { BOUND_PATH } else { PATH };
         let mut request = client::request(Method::POST, url, path, client::full_body(bytes.clone()));
-        client::set(request.headers_mut(), "content-type", "application/protobuf");
+        set(request.headers_mut(), "content-type", "application/protobuf");
         inner.introduce(request.headers_mut(), None);
         request
     };
@@ -112,6 +114,6 @@ pub(super) fn check(status: StatusCode, body: &[u8]) -> Result<(), PostError> {
         StatusCode::NO_CONTENT => Ok(()),
         // A member may also say 403 because it is not the one we meant (3.6); that is no reason to stop.
         StatusCode::FORBIDDEN if body.windows(REMOVED.len()).any(|words| words == REMOVED) => Err(PostError::Removed),
-        _ => Err(PostError::Status { status, body: door::explained(String::from_utf8_lossy(body).trim()) }),
+        _ => Err(PostError::Status { status, body: refusals::explained(String::from_utf8_lossy(body).trim()) }),
     }
 }

@@ -7,8 +7,9 @@ use http::{Method, StatusCode};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::client::{self, Lane, RequestError};
+use super::headers::hex;
 use super::remote::Remote;
-use super::{Inner, hex};
+use super::transport::Inner;
 
 /// The answer to a probe, `{"OK":true,"Now":"<time>"}`.
 #[derive(serde::Deserialize)]

@@ -4,9 +4,10 @@ use http::{Method, StatusCode};
 use proto::etcdserverpb::Member;
 
 use super::client::{self, Lane};
+use super::headers::hex;
 use super::local::PromoteError;
-use super::server::{self, Answer, text};
-use super::{Inner, hex};
+use super::reply::{self, Answer, text};
+use super::transport::Inner;
 
 /// The id follows, as a decimal number.
 pub(super) const PREFIX: &str = "/members/promote/";
@@ -19,14 +20,14 @@ pub(super) async fn answer(inner: &Inner, path: &str) -> Answer {
         return text(StatusCode::NOT_FOUND, &format!("member {asked} not found in cluster"));
     };
     let error = match inner.local.promote(id).await {
-        Ok(members) => return server::members(members),
+        Ok(members) => return reply::members(members),
         Err(error) => error,
     };
     tracing::warn!("member-id" = %hex(id), error = %error, "failed to promote a member");
     let status = match error {
         PromoteError::NotFound => StatusCode::NOT_FOUND,
         PromoteError::NotLearner | PromoteError::NotReady => StatusCode::PRECONDITION_FAILED,
-        PromoteError::Other(_) => return server::internal_error(),
+        PromoteError::Other(_) => return reply::internal_error(),
     };
     text(status, &error.to_string())
 }
@@ -47,7 +48,7 @@ pub(super) async fn ask(inner: &Inner, leader: u64, id: u64) -> Result<Vec<Membe
     let words = String::from_utf8_lossy(&body);
     let says = |error: PromoteError| words.contains(&error.to_string());
     match status {
-        StatusCode::OK => server::read_members(&body).map_err(|error| other(&error)),
+        StatusCode::OK => reply::read_members(&body).map_err(|error| other(&error)),
         StatusCode::NOT_FOUND => Err(PromoteError::NotFound),
         StatusCode::PRECONDITION_FAILED if says(PromoteError::NotReady) => Err(PromoteError::NotReady),
         StatusCode::PRECONDITION_FAILED if says(PromoteError::NotLearner) => Err(PromoteError::NotLearner),

@@ -11,8 +11,10 @@ use tokio::time::Instant;
 
 use super::client::{self, Lane, RequestError};
 use super::frame::{Decoder, FrameError, Received, StreamKind};
+use super::headers::hex;
+use super::refusals;
 use super::remote::{Remote, count};
-use super::{Inner, door, hex};
+use super::transport::Inner;
 
 /// Why a stream was not opened, or ended.
 #[derive(Debug, thiserror::Error)]
@@ -107,7 +109,7 @@ async fn dial(inner: &Inner, remote: &Remote, kind: StreamKind, url: &str) -> Re
             let (_, _, body) = client::read_answer(url, answer).await?;
             let reason = String::from_utf8_lossy(&body).trim().to_owned();
             remote.ignored(&reason);
-            Err(StreamError::Precondition(format!("{url} refuses this member: {}", door::explained(&reason))))
+            Err(StreamError::Precondition(format!("{url} refuses this member: {}", refusals::explained(&reason))))
         }
         other => Err(StreamError::Status(other)),
     }
@@ -142,7 +144,7 @@ fn deliver_all(inner: &Inner, remote: &Remote, decoder: &mut Decoder) -> Result<
     while let Some(received) = decoder.next()? {
         let Received::Message(message) = received else { continue };
         if let Err(rejected) = inner.deliver(message) {
-            door::say_rejected(inner, remote.id, &rejected);
+            refusals::say_rejected(inner, remote.id, &rejected);
         }
     }
     Ok(())

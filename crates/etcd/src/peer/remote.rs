@@ -11,19 +11,23 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use raft::{Message, MessageKind};
 use tokio::task::AbortHandle;
 
 use super::client::Lane;
 use super::frame::StreamKind;
+use super::headers::hex;
+use super::local::Local;
 use super::outbox::{Inbox, Outbox, Refused, STREAM_QUEUE_MAX, queue};
-use super::{Local, door, hex};
 use crate::logging::throttle::Throttle;
 
 /// Messages that may wait for the pipeline (etcd's number).
 pub const PIPELINE_QUEUE_MAX: usize = 64;
+
+/// The minimum time between two log lines about refusals with the same peer and reason.
+pub(super) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Idle connections kept.
 const LANES_MAX: usize = 8;
@@ -96,7 +100,7 @@ impl Remote {
             message: Mutex::new(None),
             pipeline,
             active: Mutex::new(Active::default()),
-            refusals: Mutex::new(Throttle::new(door::PAUSE)),
+            refusals: Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             snapshot_under_way: AtomicBool::new(false),
             no_chain_until: Mutex::new(None),
             lanes: Mutex::new(Vec::new()),

@@ -8,19 +8,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Either, Full};
+use http::{Method, Request, StatusCode};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use prost::Message as _;
-use proto::etcdserverpb::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, Member, ResponseHeader,
-};
+use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use raft::MessageKind;
-use serde_json::value::RawValue;
-use store::roster;
 use tls::Listener;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::is_rt_shutdown_err;
@@ -29,13 +25,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::chain;
-use super::client::set;
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
+use super::headers::{header, hex, set};
 use super::io::Timed;
 use super::local::LeaseError;
-use super::outbox::StreamBody;
+use super::reply::{Answer, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{Receiving, Stored, Storing};
-use super::{Inner, Peers, Rejected, door, hex, pipeline, promotion, wire};
+use super::transport::{Inner, Rejected};
+use super::{door, pipeline, promotion, refusals, wire};
 use crate::line::Line;
 use crate::listen::Speech;
 use crate::listen::first::open;
@@ -53,12 +50,10 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause after the system refused a connection (no descriptors, for example).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) type Answer = Response<Either<Full<Bytes>, StreamBody>>;
-
 /// Accepts for ever. Dropping the future closes every connection.
 ///
 /// With TLS a connection counts as a member's once its handshake is over: those that never end theirs keep no member out.
-pub(super) async fn serve(peers: Peers, listener: Listener, tls: Option<Secured>) {
+pub(super) async fn serve(inner: Arc<Inner>, listener: Listener, tls: Option<Secured>) {
     let mut connections = JoinSet::new();
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let undecided = Undecided::new(CONNECTIONS_MAX);
@@ -70,7 +65,7 @@ pub(super) async fn serve(peers: Peers, listener: Listener, tls: Option<Secured>
         }
         match listener.accept().await {
             Ok(socket) => {
-                let (peers, shared, room) = (peers.clone(), shared.clone(), room.clone());
+                let (inner, shared, room) = (inner.clone(), shared.clone(), room.clone());
                 let (mut place, _) = undecided.enter();
                 connections.spawn(async move {
                     let (speech, rejections): &(Speech, Rejections) = &shared;
@@ -88,8 +83,8 @@ pub(super) async fn serve(peers: Peers, listener: Listener, tls: Option<Secured>
                         Some(Ok(Ok((_, Err(_)))) | Err(_)) | None => return,
                     };
                     drop(place);
-                    let stream = Timed::over(stream, peers.inner.timeouts.write);
-                    serve_connection(peers, stream, address).await;
+                    let stream = Timed::over(stream, inner.timeouts.write);
+                    serve_connection(inner, stream, address).await;
                 });
             }
             // The member stops.
@@ -104,15 +99,15 @@ pub(super) async fn serve(peers: Peers, listener: Listener, tls: Option<Secured>
 
 /// Answers what comes on one connection until it ends.
 /// `address` is who the operator is told of; a unix socket has none.
-pub(super) async fn serve_connection<S>(peers: Peers, stream: Timed<S>, address: Option<SocketAddr>)
+pub(super) async fn serve_connection<S>(inner: Arc<Inner>, stream: Timed<S>, address: Option<SocketAddr>)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let line = Line::new(peers.inner.runtimes.links.clone());
+    let line = Line::new(inner.runtimes.links.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
-        let peers = peers.clone();
+        let inner = inner.clone();
         request.extensions_mut().insert(door::From(address));
-        async move { Ok::<_, Infallible>(answer(&peers, request).await) }
+        async move { Ok::<_, Infallible>(answer(&inner, request).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
@@ -126,8 +121,7 @@ fn told(address: Option<SocketAddr>, error: &dyn std::error::Error) {
     tracing::debug!("remote-addr" = ?address, error = %error, "connection of peer ended");
 }
 
-async fn answer(peers: &Peers, request: Request<Incoming>) -> Answer {
-    let inner = &peers.inner;
+async fn answer(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
     let path = request.uri().path().to_owned();
     let (want, answer) = match path.as_str() {
         pipeline::PATH | pipeline::BOUND_PATH => (Method::POST, Path::Pipeline),
@@ -150,9 +144,9 @@ async fn answer(peers: &Peers, request: Request<Incoming>) -> Answer {
         return answer;
     } else {
         match answer {
-            Path::Pipeline => posted(peers, request).await,
-            Path::Snapshot => snapshot(peers, request).await,
-            Path::Stream => door::stream(peers, &path, &request),
+            Path::Pipeline => posted(inner, request).await,
+            Path::Snapshot => snapshot(inner, request).await,
+            Path::Stream => door::stream(inner, &path, &request),
             Path::Probing => probing(),
             Path::Members => members(inner.local.members()),
             Path::Promotion => promotion::answer(inner, &path).await,
@@ -186,9 +180,8 @@ enum Path {
 // ── raft ────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /// One message in one request.
-async fn posted(peers: &Peers, request: Request<Incoming>) -> Answer {
-    let inner = &peers.inner;
-    if let Some(refusal) = door::greet(peers, &request) {
+async fn posted(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
+    if let Some(refusal) = door::greet(inner, &request) {
         return refusal;
     }
     let body = match read_body(inner, request.into_body(), FRAME_BYTES_MAX as usize).await {
@@ -211,7 +204,7 @@ fn delivered(inner: &Inner, from: u64, outcome: Result<(), Rejected>) -> Answer 
     match outcome {
         Ok(()) => empty(StatusCode::NO_CONTENT),
         Err(rejected) => {
-            door::say_rejected(inner, from, &rejected);
+            refusals::say_rejected(inner, from, &rejected);
             match rejected {
                 Rejected::Proposal(_) => text(StatusCode::BAD_REQUEST, &rejected.to_string()),
                 Rejected::Local | Rejected::Bare => text(StatusCode::INTERNAL_SERVER_ERROR, &rejected.to_string()),
@@ -225,9 +218,8 @@ fn delivered(inner: &Inner, from: u64, outcome: Result<(), Rejected>) -> Answer 
 }
 
 /// A message and a state.
-async fn snapshot(peers: &Peers, request: Request<Incoming>) -> Answer {
-    let inner = &peers.inner;
-    if let Some(refusal) = door::greet(peers, &request) {
+async fn snapshot(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
+    if let Some(refusal) = door::greet(inner, &request) {
         return refusal;
     }
     let mut body = request.into_body();
@@ -308,21 +300,6 @@ fn probing() -> Answer {
 }
 
 // ── the rest ────────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-/// The members in an answer like ours.
-pub(super) fn read_members(body: &[u8]) -> Result<Vec<Member>, String> {
-    let members: Vec<&RawValue> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    let read = |one: &&RawValue| roster::member_from_json(one.get().as_bytes()).map(|member| Member::from(&member));
-    members.iter().map(read).collect::<Result<_, _>>().map_err(|error| error.to_string())
-}
-
-pub(super) fn members(members: Vec<Member>) -> Answer {
-    let texts = members.into_iter().map(|Member { id, name, peer_urls, client_urls, is_learner }| {
-        let json = roster::member_to_json(&roster::Member { id, peer_urls, is_learner, name, client_urls });
-        String::from_utf8_lossy(&json).into_owned()
-    });
-    json(format!("[{}]\n", texts.collect::<Vec<_>>().join(",")))
-}
 
 async fn downgrade_enabled(inner: &Inner) -> Answer {
     match inner.local.downgrade_enabled().await {
@@ -474,45 +451,4 @@ async fn read_body(inner: &Inner, mut body: Incoming, limit: usize) -> Result<By
         }
     }
     Ok(chunks.take(chunks.len()).unwrap_or_default())
-}
-
-pub(super) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    headers.get(name)?.to_str().ok()
-}
-
-fn empty(status: StatusCode) -> Answer {
-    let mut answer = Response::new(Either::Left(Full::default()));
-    *answer.status_mut() = status;
-    answer
-}
-
-fn with_type(status: StatusCode, kind: &str, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(Either::Left(Full::new(body.into())));
-    *answer.status_mut() = status;
-    set(answer.headers_mut(), "content-type", kind);
-    answer
-}
-
-/// A refusal as Go's `http.Error` writes it.
-pub(super) fn text(status: StatusCode, words: &str) -> Answer {
-    let mut answer = with_type(status, "text/plain; charset=utf-8", format!("{words}\n"));
-    set(answer.headers_mut(), "x-content-type-options", "nosniff");
-    answer
-}
-
-/// What etcd says of errors that have no words of their own here.
-pub(super) fn internal_error() -> Answer {
-    with_type(StatusCode::INTERNAL_SERVER_ERROR, "application/json", r#"{"message":"Internal Server Error"}"#)
-}
-
-fn plain(body: String) -> Answer {
-    with_type(StatusCode::OK, "text/plain; charset=utf-8", body)
-}
-
-fn json(body: String) -> Answer {
-    with_type(StatusCode::OK, "application/json", body)
-}
-
-fn protobuf(body: Vec<u8>) -> Answer {
-    with_type(StatusCode::OK, "application/protobuf", body)
 }

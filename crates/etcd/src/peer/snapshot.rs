@@ -19,10 +19,12 @@ use raft::{Message, Snapshot};
 use tokio::sync::{mpsc, oneshot};
 
 use super::client::{self, Lane};
+use super::frame;
+use super::headers::{hex, set};
 use super::local::{SnapshotSink, SnapshotWriter};
 use super::pipeline::{self, PostError};
 use super::remote::{Remote, count, lock};
-use super::{Inner, Rejected, frame, hex};
+use super::transport::{Inner, Rejected, Sender};
 
 /// Pieces of a body between the thread that makes or stores them and the network.
 const PIECES_MAX: usize = 8;
@@ -90,7 +92,7 @@ async fn send(inner: &Arc<Inner>, remote: &Remote, mut message: Message) -> Resu
             .await
             .inspect_err(|_| remote.avoid(&url))?;
         let mut request = client::request(Method::POST, &url, "/raft/snapshot", body.boxed());
-        client::set(request.headers_mut(), "content-type", "application/octet-stream");
+        set(request.headers_mut(), "content-type", "application/octet-stream");
         inner.introduce(request.headers_mut(), Some(remote.id));
         let mut answer = std::pin::pin!(async {
             let answer = lane.request(request).await?;
@@ -157,14 +159,6 @@ impl Body for PiecesBody {
             None => Poll::Ready(Some(Err(io::Error::other("the snapshot's writer has stopped")))),
         }
     }
-}
-
-/// Who sends a snapshot, as far as that can be known: all that are in no roster
-/// of ours count as one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Sender {
-    Member(u64),
-    Stranger,
 }
 
 /// The right to send one. The thread that stores has it, whatever becomes of the request, and gives it back when it has

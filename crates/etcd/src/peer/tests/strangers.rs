@@ -1,6 +1,7 @@
 //! What is answered to who does not belong here, or says nonsense.
 
 use super::*;
+use crate::peer::links::STRANGERS_MAX;
 
 const GOOD: &str =
     "x-server-from: 1\r\nx-server-version: 3.5.1\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: c1\r\n";
