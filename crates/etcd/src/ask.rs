@@ -1,10 +1,9 @@
 //! Asking other members over HTTP: who they are, which version they run.
 
 use crate::dial::Dialer;
+use crate::http_client::{self, Lane, RequestError};
 use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::rt::TokioIo;
+use http::{HeaderMap, Method, StatusCode};
 use std::time::Duration;
 use store::roster::{self, Member};
 
@@ -35,25 +34,18 @@ pub async fn get(authority: &str, path: &str, patience: Duration) -> Result<Answ
 /// # Errors
 /// In words, without the address: the caller names it.
 pub async fn get_through(dialer: &Dialer, url: &str, path: &str, patience: Duration) -> Result<Answer, String> {
-    match tokio::time::timeout(patience, get_patiently(dialer, url, path)).await {
-        Ok(answer) => answer,
+    match tokio::time::timeout(patience, get_without_timeout(dialer, url, path)).await {
+        Ok(answer) => answer.map_err(RequestError::into_reason),
         Err(_) => Err(format!("no answer within {} ms", patience.as_millis())),
     }
 }
 
-async fn get_patiently(dialer: &Dialer, url: &str, path: &str) -> Result<Answer, String> {
-    let words = |error: &dyn std::fmt::Display| error.to_string();
-    let stream = dialer.dial(url).await.map_err(|error| words(&error))?;
-    let authority = url.split_once("://").map_or(url, |(_, authority)| authority);
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
-    let (mut sender, connection) = handshake.await.map_err(|error| words(&error))?;
-    let connection = tokio::spawn(connection);
-    let request = Request::get(path).header(http::header::HOST, authority).body(Empty::<Bytes>::new());
-    let response = sender.send_request(request.map_err(|error| words(&error))?).await.map_err(|error| words(&error))?;
-    let (head, body) = response.into_parts();
-    let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(|error| words(&error))?.to_bytes();
-    connection.abort();
-    Ok(Answer { status: head.status, headers: head.headers, body })
+async fn get_without_timeout(dialer: &Dialer, url: &str, path: &str) -> Result<Answer, RequestError> {
+    let stream = dialer.dial(url).await.map_err(|error| RequestError::unreachable(url, error))?;
+    let mut lane = Lane::over(url, stream).await?;
+    let answer = lane.request(http_client::request(Method::GET, url, path, http_client::no_body())).await?;
+    let (status, headers, body) = http_client::read_limited(url, answer, ANSWER_BYTES_MAX).await?;
+    Ok(Answer { status, headers, body })
 }
 
 /// What a member says of its cluster.

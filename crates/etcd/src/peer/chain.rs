@@ -10,10 +10,10 @@ use http::{Method, StatusCode};
 use store::chain::Report;
 use tokio::task::JoinSet;
 
-use super::client::{self, Lane, RequestError};
 use super::headers::hex;
 use super::remote::{Remote, lock};
 use super::transport::Inner;
+use crate::http_client::{self, Lane, RequestError};
 
 /// Answered with [`Report::encode`].
 pub(super) const PATH: &str = "/quorate/chain";
@@ -54,10 +54,10 @@ async fn ask(inner: &Inner, remote: &Remote) -> Result<Option<Report>, RequestEr
         Some(idle) => idle,
         None => Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.write).await?,
     };
-    let mut request = client::request(Method::GET, &url, PATH, client::no_body());
+    let mut request = http_client::request(Method::GET, &url, PATH, http_client::no_body());
     inner.introduce(request.headers_mut(), Some(remote.id));
     let answer = lane.request(request).await?;
-    let (status, _, body) = client::read_answer(&url, answer).await?;
+    let (status, _, body) = http_client::read_answer(&url, answer).await?;
     remote.keep_lane(lane);
     if status != StatusCode::OK {
         *lock(&remote.no_chain_until) = Some(Instant::now() + STRANGE_FOR);

@@ -6,11 +6,11 @@ use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 
-use super::client::{self, Lane, RequestError};
 use super::headers::{hex, set};
 use super::local::RemainingLease;
 use super::remote::Remote;
 use super::transport::Inner;
+use crate::http_client::{self, Lane, RequestError};
 
 /// Why the leader's word on a lease is not known.
 #[derive(Debug, thiserror::Error)]
@@ -88,7 +88,7 @@ async fn ask(inner: &Inner, leader: u64, path: &str, body: Bytes) -> Result<Opti
 async fn attempt(inner: &Inner, remote: &Remote, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), ForwardError> {
     let url = remote.url().ok_or(ForwardError::NotPrimary)?;
     let build = || {
-        let mut request = client::request(Method::POST, &url, path, client::full_body(body.clone()));
+        let mut request = http_client::request(Method::POST, &url, path, http_client::full_body(body.clone()));
         set(request.headers_mut(), "content-type", "application/protobuf");
         set(request.headers_mut(), "x-etcd-cluster-id", &hex(inner.identity.cluster_id));
         request
@@ -106,7 +106,7 @@ async fn attempt(inner: &Inner, remote: &Remote, path: &str, body: Bytes) -> Res
             (lane, answer)
         }
     };
-    let (status, _, text) = client::read_answer(&url, answer).await?;
+    let (status, _, text) = http_client::read_answer(&url, answer).await?;
     remote.keep_lane(lane);
     Ok((status, text))
 }

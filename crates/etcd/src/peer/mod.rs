@@ -17,11 +17,9 @@
 mod acquaint;
 mod chain;
 mod chunks;
-mod client;
 mod door;
 pub mod frame;
 mod headers;
-mod io;
 mod lease;
 mod links;
 mod local;
@@ -49,7 +47,7 @@ use arc_swap::ArcSwap;
 use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use client::RequestError;
+pub use crate::http_client::RequestError;
 pub(crate) use headers::hex;
 pub use lease::ForwardError;
 pub use local::{
@@ -63,6 +61,7 @@ use crate::dial::Dialer;
 use crate::line::{self, Line};
 use crate::logging::throttle::Throttle;
 use crate::secure::Secured;
+use crate::write_timeout::Timed;
 use remote::{REFUSAL_LOG_INTERVAL, Sent};
 use sender_filter::Wary;
 use transport::{Inner, Remotes};
@@ -220,7 +219,7 @@ impl Peers {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let stream = io::Timed::over(stream, self.inner.timeouts.write);
+        let stream = Timed::over(stream, self.inner.timeouts.write);
         server::serve_connection(self.inner.clone(), stream, Some(address)).await;
     }
 

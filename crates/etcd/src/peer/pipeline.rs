@@ -6,12 +6,12 @@ use http::{Method, StatusCode};
 use raft::{Message, MessageKind};
 use tokio::sync::Mutex;
 
-use super::client::{self, Lane, RequestError};
 use super::headers::set;
 use super::outbox::Inbox;
 use super::remote::{Remote, count, is_bound};
 use super::transport::Inner;
 use super::{refusals, wire};
+use crate::http_client::{self, Lane, RequestError};
 
 /// Where messages are posted.
 pub(super) const PATH: &str = "/raft";
@@ -70,7 +70,7 @@ async fn post(inner: &Inner, remote: &Remote, lane: &mut Option<Lane>, message: 
     let build = |url: &str| {
         // Members that do not keep to a proposal's term do not know the other path.
         let path = if is_bound(message) { BOUND_PATH } else { PATH };
-        let mut request = client::request(Method::POST, url, path, client::full_body(bytes.clone()));
+        let mut request = http_client::request(Method::POST, url, path, http_client::full_body(bytes.clone()));
         set(request.headers_mut(), "content-type", "application/protobuf");
         inner.introduce(request.headers_mut(), None);
         request
@@ -82,14 +82,14 @@ async fn post(inner: &Inner, remote: &Remote, lane: &mut Option<Lane>, message: 
         if let Some(idle) = lane.as_mut().filter(|idle| may_repeat && idle.is_open()) {
             let url = idle.url().to_owned();
             if let Ok(answer) = idle.request(build(&url)).await {
-                return client::read_answer(&url, answer).await.map_err(PostError::from);
+                return http_client::read_answer(&url, answer).await.map_err(PostError::from);
             }
         }
         let url = remote.url().ok_or(PostError::NoUrl)?;
         let attempt = async {
             let fresh = lane.insert(Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.write).await?);
             let answer = fresh.request(build(&url)).await?;
-            client::read_answer(&url, answer).await
+            http_client::read_answer(&url, answer).await
         };
         attempt.await.map_err(|error| {
             remote.avoid(&url);

@@ -6,10 +6,10 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::client::{self, Lane, RequestError};
 use super::headers::hex;
 use super::remote::Remote;
 use super::transport::Inner;
+use crate::http_client::{self, Lane, RequestError};
 
 /// The answer to a probe, `{"OK":true,"Now":"<time>"}`.
 #[derive(serde::Deserialize)]
@@ -53,8 +53,8 @@ async fn probe(inner: &Inner, lane: &mut Option<Lane>, url: &str) -> Result<(), 
         Some(open) if open.is_open() && open.url() == url => open,
         _ => lane.insert(Lane::open(&inner.dialer, url, inner.timeouts.dial, inner.timeouts.write).await?),
     };
-    let answer = lane.request(client::request(Method::GET, url, "/raft/probing", client::no_body())).await?;
-    let (status, _, body) = client::read_answer(url, answer).await?;
+    let answer = lane.request(http_client::request(Method::GET, url, "/raft/probing", http_client::no_body())).await?;
+    let (status, _, body) = http_client::read_answer(url, answer).await?;
     match serde_json::from_slice::<Health>(&body) {
         Ok(health) if health.ok && status == StatusCode::OK => Ok(()),
         _ => Err(RequestError::failed(url, format!("status {status}"))),

@@ -3,11 +3,11 @@
 use http::{Method, StatusCode};
 use proto::etcdserverpb::Member;
 
-use super::client::{self, Lane};
 use super::headers::hex;
 use super::local::PromoteError;
 use super::reply::{self, Answer, text};
 use super::transport::Inner;
+use crate::http_client::{self, Lane};
 
 /// The id follows, as a decimal number.
 pub(super) const PREFIX: &str = "/members/promote/";
@@ -38,9 +38,9 @@ pub(super) async fn ask(inner: &Inner, leader: u64, id: u64) -> Result<Vec<Membe
     let url = inner.member(leader).and_then(|remote| remote.url()).ok_or_else(|| other(&"the leader is not known"))?;
     let asking = async {
         let mut lane = Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.write).await?;
-        let request = client::request(Method::POST, &url, &format!("{PREFIX}{id}"), client::no_body());
+        let request = http_client::request(Method::POST, &url, &format!("{PREFIX}{id}"), http_client::no_body());
         let answer = lane.request(request).await?;
-        client::read_answer(&url, answer).await
+        http_client::read_answer(&url, answer).await
     };
     let patience = inner.timeouts.dial + inner.timeouts.read;
     let answered = tokio::time::timeout(patience, asking).await.map_err(|late| other(&late))?;

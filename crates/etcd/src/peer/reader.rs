@@ -9,12 +9,12 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use tokio::time::Instant;
 
-use super::client::{self, Lane, RequestError};
 use super::frame::{Decoder, FrameError, Received, StreamKind};
 use super::headers::hex;
 use super::refusals;
 use super::remote::{Remote, count};
 use super::transport::Inner;
+use crate::http_client::{self, Lane, RequestError};
 
 /// Why a stream was not opened, or ended.
 #[derive(Debug, thiserror::Error)]
@@ -95,7 +95,7 @@ async fn open(inner: &Inner, remote: &Remote, kind: StreamKind) -> Result<Incomi
 async fn dial(inner: &Inner, remote: &Remote, kind: StreamKind, url: &str) -> Result<Incoming, StreamError> {
     let mut lane = Lane::open(&inner.dialer, url, inner.timeouts.dial, inner.timeouts.write).await?;
     let path = format!("{}/{}", kind.path(), hex(inner.identity.member_id));
-    let mut request = client::request(Method::GET, url, &path, client::no_body());
+    let mut request = http_client::request(Method::GET, url, &path, http_client::no_body());
     inner.introduce(request.headers_mut(), Some(remote.id));
     let answer = match tokio::time::timeout(inner.timeouts.read, lane.request(request)).await {
         Ok(answer) => answer?,
@@ -106,7 +106,7 @@ async fn dial(inner: &Inner, remote: &Remote, kind: StreamKind, url: &str) -> Re
         StatusCode::GONE => Err(StreamError::Removed),
         StatusCode::NOT_FOUND => Err(StreamError::NotFound(hex(remote.id), hex(inner.identity.member_id))),
         StatusCode::PRECONDITION_FAILED => {
-            let (_, _, body) = client::read_answer(url, answer).await?;
+            let (_, _, body) = http_client::read_answer(url, answer).await?;
             let reason = String::from_utf8_lossy(&body).trim().to_owned();
             remote.ignored(&reason);
             Err(StreamError::Precondition(format!("{url} refuses this member: {}", refusals::explained(&reason))))

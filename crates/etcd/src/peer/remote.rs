@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 use raft::{Message, MessageKind};
 use tokio::task::AbortHandle;
 
-use super::client::Lane;
 use super::frame::StreamKind;
 use super::headers::hex;
 use super::local::Local;
 use super::outbox::{Inbox, Outbox, Refused, STREAM_QUEUE_MAX, queue};
+use crate::http_client::Lane;
 use crate::logging::throttle::Throttle;
 
 /// Messages that may wait for the pipeline (etcd's number).

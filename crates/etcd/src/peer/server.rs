@@ -27,7 +27,6 @@ use tokio::time::timeout;
 use super::chain;
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
 use super::headers::{header, hex, set};
-use super::io::Timed;
 use super::local::LeaseError;
 use super::reply::{Answer, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{Receiving, Stored, Storing};
@@ -40,6 +39,7 @@ use crate::listen::rejected::Rejections;
 use crate::secure::Secured;
 use crate::undecided::Undecided;
 use crate::version;
+use crate::write_timeout::Timed;
 
 /// Connections open at a time; further ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 1024;

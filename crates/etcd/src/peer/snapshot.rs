@@ -18,13 +18,13 @@ use hyper::body::{Body, Frame};
 use raft::{Message, Snapshot};
 use tokio::sync::{mpsc, oneshot};
 
-use super::client::{self, Lane};
 use super::frame;
 use super::headers::{hex, set};
 use super::local::{SnapshotSink, SnapshotWriter};
 use super::pipeline::{self, PostError};
 use super::remote::{Remote, count, lock};
 use super::transport::{Inner, Rejected, Sender};
+use crate::http_client::{self, Lane};
 
 /// Pieces of a body between the thread that makes or stores them and the network.
 const PIECES_MAX: usize = 8;
@@ -91,12 +91,12 @@ async fn send(inner: &Arc<Inner>, remote: &Remote, mut message: Message) -> Resu
         let mut lane = Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.snapshot)
             .await
             .inspect_err(|_| remote.avoid(&url))?;
-        let mut request = client::request(Method::POST, &url, "/raft/snapshot", body.boxed());
+        let mut request = http_client::request(Method::POST, &url, "/raft/snapshot", body.boxed());
         set(request.headers_mut(), "content-type", "application/octet-stream");
         inner.introduce(request.headers_mut(), Some(remote.id));
         let mut answer = std::pin::pin!(async {
             let answer = lane.request(request).await?;
-            client::read_answer(&url, answer).await
+            http_client::read_answer(&url, answer).await
         });
         // While the body goes out the lane's timeout watches; afterwards the answer has its own time.
         let (status, _, text) = tokio::select! {

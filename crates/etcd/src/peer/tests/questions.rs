@@ -3,6 +3,7 @@
 use http::{Method, StatusCode};
 
 use super::*;
+use crate::http_client;
 
 #[tokio::test]
 async fn questions_besides_raft() {
@@ -84,7 +85,7 @@ async fn leases_are_asked_for_at_the_leader() {
 
 #[tokio::test]
 async fn requests_are_built_as_etcd_expects_them() {
-    let request = client::request(Method::POST, "http://h:1", "/raft", client::no_body());
+    let request = http_client::request(Method::POST, "http://h:1", "/raft", http_client::no_body());
     assert_eq!((request.uri().path(), request.headers()["host"].to_str().unwrap()), ("/raft", "h:1"));
     assert!(matches!(pipeline::check(StatusCode::NO_CONTENT, b""), Ok(())));
     let removed = b"{\"message\":\"cannot process message from removed member\"}";

@@ -9,15 +9,16 @@ use http_body_util::{BodyExt, Empty, Full, Limited, combinators::BoxBody};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::io::Timed;
 use crate::dial::Dialer;
+use crate::write_timeout::Timed;
 
 /// A short answer's body may have this many bytes.
-pub(super) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// What a request carries.
-pub(super) type RequestBody = BoxBody<Bytes, std::io::Error>;
+pub(crate) type RequestBody = BoxBody<Bytes, std::io::Error>;
 
 /// Why a request has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -41,12 +42,18 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    pub(super) fn unreachable(url: &str, reason: impl ToString) -> Self {
+    pub(crate) fn unreachable(url: &str, reason: impl ToString) -> Self {
         RequestError::Unreachable { url: url.to_owned(), reason: reason.to_string() }
     }
 
-    pub(super) fn failed(url: &str, reason: impl ToString) -> Self {
+    pub(crate) fn failed(url: &str, reason: impl ToString) -> Self {
         RequestError::Failed { url: url.to_owned(), reason: reason.to_string() }
+    }
+
+    /// The error's text without the URL.
+    pub(crate) fn into_reason(self) -> String {
+        let (RequestError::Unreachable { reason, .. } | RequestError::Failed { reason, .. }) = self;
+        reason
     }
 
     /// With what is behind the error: a refused certificate, for one.
@@ -68,7 +75,7 @@ impl RequestError {
 }
 
 /// An open connection.
-pub(super) struct Lane {
+pub(crate) struct Lane {
     url: String,
     sender: SendRequest<RequestBody>,
 }
@@ -86,6 +93,14 @@ impl Lane {
             Ok(Err(error)) => return Err(RequestError::unreachable(url, error)),
             Err(_) => return Err(RequestError::unreachable(url, "dial timed out")),
         };
+        Lane::over(url, stream).await
+    }
+
+    /// Starts HTTP/1 on an established stream. The caller is responsible for timeouts.
+    pub async fn over(
+        url: &str,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    ) -> Result<Lane, RequestError> {
         let (sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| RequestError::unreachable(url, error))?;
         // Ends when the sender and the answer's body are dropped, or the peer closes.
@@ -114,7 +129,7 @@ impl Lane {
 }
 
 /// A request without headers but the host's.
-pub(super) fn request(method: Method, url: &str, path: &str, body: RequestBody) -> Request<RequestBody> {
+pub(crate) fn request(method: Method, url: &str, path: &str, body: RequestBody) -> Request<RequestBody> {
     let mut request = Request::new(body);
     *request.method_mut() = method;
     // Paths here are made of constants and hexadecimal numbers.
@@ -126,21 +141,30 @@ pub(super) fn request(method: Method, url: &str, path: &str, body: RequestBody) 
     request
 }
 
-pub(super) fn no_body() -> RequestBody {
+pub(crate) fn no_body() -> RequestBody {
     Empty::new().map_err(|never| match never {}).boxed()
 }
 
-pub(super) fn full_body(bytes: Bytes) -> RequestBody {
+pub(crate) fn full_body(bytes: Bytes) -> RequestBody {
     Full::new(bytes).map_err(|never| match never {}).boxed()
 }
 
 /// The status and the whole, bounded body.
-pub(super) async fn read_answer(
+pub(crate) async fn read_answer(
     url: &str,
     answer: Response<Incoming>,
 ) -> Result<(StatusCode, http::HeaderMap, Bytes), RequestError> {
+    read_limited(url, answer, ANSWER_BYTES_MAX).await
+}
+
+/// Reads a whole response. Fails if the body is longer than `bytes_max`.
+pub(crate) async fn read_limited(
+    url: &str,
+    answer: Response<Incoming>,
+    bytes_max: usize,
+) -> Result<(StatusCode, http::HeaderMap, Bytes), RequestError> {
     let (head, body) = answer.into_parts();
-    let body = Limited::new(body, ANSWER_BYTES_MAX);
+    let body = Limited::new(body, bytes_max);
     let body = body.collect().await.map_err(|error| RequestError::failed(url, error))?;
     Ok((head.status, head.headers, body.to_bytes()))
 }

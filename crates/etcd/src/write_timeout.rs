@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
 /// A connection with a limit on how long a write may stand still.
-pub(super) struct Timed<S> {
+pub(crate) struct Timed<S> {
     stream: S,
     write_timeout: Duration,
     stalled: Option<Pin<Box<Sleep>>>,
