@@ -14,6 +14,7 @@
 //! This crate must never hold stubs, routes that do something, defaults,
 //! checks or any other logic. It knows no transport and no store.
 
+pub mod huffman;
 pub mod methods;
 pub mod status;
 

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use super::huffman::Code;
+use proto::huffman;
 
 /// What a dynamic table may hold when nobody said otherwise, in octets.
 pub const TABLE_SIZE: usize = 4096;
@@ -41,7 +41,6 @@ struct Field {
 
 /// The reading side of one connection.
 pub struct Decoder {
-    code: Code,
     /// Newest first.
     dynamic: VecDeque<Field>,
     /// Octets the dynamic table holds, overhead included.
@@ -53,7 +52,7 @@ pub struct Decoder {
 impl Decoder {
     /// A decoder with an empty table of the default size.
     pub fn new() -> Self {
-        Self { code: Code::new(), dynamic: VecDeque::new(), size: 0, size_max: TABLE_SIZE }
+        Self { dynamic: VecDeque::new(), size: 0, size_max: TABLE_SIZE }
     }
 
     /// Calls `each` with the name and value of every field of a whole block.
@@ -96,17 +95,17 @@ impl Decoder {
 
     fn literal(&self, block: &mut &[u8], prefix: u32) -> Option<Field> {
         let index = integer(block, prefix)?;
-        let name = if index == 0 { self.string(block)? } else { self.entry(index)?.0.to_vec() };
-        let value = self.string(block)?;
+        let name = if index == 0 { Self::string(block)? } else { self.entry(index)?.0.to_vec() };
+        let value = Self::string(block)?;
         Some(Field { name, value })
     }
 
-    fn string(&self, block: &mut &[u8]) -> Option<Vec<u8>> {
+    fn string(block: &mut &[u8]) -> Option<Vec<u8>> {
         let coded = block.first()? & 0x80 != 0;
         let length = integer(block, 7)?;
         let (bytes, rest) = block.split_at_checked(length)?;
         *block = rest;
-        if coded { self.code.decode(bytes) } else { Some(bytes.to_vec()) }
+        if coded { huffman::decode(bytes) } else { Some(bytes.to_vec()) }
     }
 
     fn insert(&mut self, field: Field) {

@@ -9,4 +9,3 @@
 pub mod connection;
 mod frame;
 pub mod hpack;
-mod huffman;

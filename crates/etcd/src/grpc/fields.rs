@@ -17,9 +17,9 @@
 //! request that refers to a replaced field is treated as the first one. Everything else stays as it is, also what is no
 //! HPACK: the library ends the connection then, as it has to.
 
-use super::huffman;
 use http::uri::{Authority, Scheme};
 use http::{HeaderMap, Method};
+use proto::huffman;
 use std::ops::Range;
 
 /// Places among the fields that everybody knows (RFC 7541, appendix A).

@@ -22,7 +22,6 @@ mod connection;
 mod exchange;
 mod fields;
 mod heads;
-mod huffman;
 pub mod message;
 pub mod metadata;
 mod plain;
