@@ -16,10 +16,10 @@ use anyhow::{Context, Result, ensure};
 use client::{Client, Config};
 
 use crate::cluster::{Cluster, Shape};
-use crate::compare::Plan;
 use crate::figure::Measurement;
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
+use crate::plan::Plan;
 use crate::request::Kind;
 use crate::{machine, started};
 

@@ -24,6 +24,7 @@ use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
 use crate::machine::{self, Machine};
 use crate::origin::Origin;
+use crate::plan::Plan;
 use crate::request::Kind;
 use crate::{backup, failover, report, restart};
 
@@ -45,29 +46,6 @@ const ALONE: [Alone; 3] = [
         format!("snapshot {:.1} s  restore {:.1} s", m.snapshot_us / 1e6, m.restore_us / 1e6)
     }),
 ];
-
-/// What to compare, and how long.
-pub struct Plan {
-    pub ours: PathBuf,
-    pub etcd: PathBuf,
-    pub members: usize,
-    pub rounds: usize,
-    /// What is measured of each load.
-    pub measured: Duration,
-    pub keys: usize,
-    pub value_bytes: usize,
-    /// Puts before memory is measured.
-    pub fill: u64,
-    /// MiB of values in the member whose snapshots are measured.
-    pub backup_mib: usize,
-    /// Names of loads; none means all.
-    pub only: Vec<String>,
-    /// Flags for every member of both.
-    pub extra: Vec<String>,
-    /// Where clusters get their directories.
-    pub directory: PathBuf,
-    pub json: Option<PathBuf>,
-}
 
 /// What the run found out besides figures.
 #[derive(Default, Serialize)]

@@ -11,10 +11,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use crate::cluster::{Cluster, Shape};
-use crate::compare::Plan;
 use crate::figure::Measurement;
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load};
+use crate::plan::Plan;
 use crate::request::Kind;
 use crate::started;
 

@@ -7,93 +7,36 @@
 //! per connection and are answered in their order. The clock is read twice per batch of replies, not per
 //! reply: a latency is from the write of its batch to the read of another.
 
+mod blocking;
 mod encrypted;
 pub mod endpoint;
 mod watch;
 mod wire;
+mod workload;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use prost::Message;
-use tokio::task::LocalSet;
 use tokio::time::{Instant, timeout};
 
-use crate::grpc;
 use crate::histogram::Histogram;
 use crate::keyspace::{Chance, Keyspace};
 use crate::request::Kind;
+use blocking::on_this_thread;
 use endpoint::Endpoint;
-use wire::{PATIENCE, Wire};
+use wire::{PATIENCE, STREAM_TAG, Wire};
+
+pub use blocking::call;
+pub use workload::{Extent, Load, Outcome};
 
 /// How often somebody looks whether replies still come.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// Different words of failure that are kept apart; the rest are only counted.
 const FAILURES_MAX: usize = 20;
-
-/// What to send, and for how long.
-#[derive(Clone, Debug)]
-pub struct Load {
-    pub kind: Kind,
-    /// For watches: streams, each with [`watch::WATCHERS_PER_STREAM`] watchers.
-    pub connections: usize,
-    /// Requests in flight on each connection; for watches, puts that not every
-    /// watcher has been told of.
-    pub in_flight: usize,
-    pub extent: Extent,
-}
-
-impl Load {
-    /// So many requests as fast as they go, over the keys in turn.
-    pub fn fill(kind: Kind, requests: u64) -> Self {
-        Self { kind, connections: 10, in_flight: 100, extent: Extent::Requests(requests) }
-    }
-}
-
-/// When a load ends.
-#[derive(Clone, Copy, Debug)]
-pub enum Extent {
-    /// After a time; what is answered while it warms up does not count.
-    Time { warm_up: Duration, measured: Duration },
-    /// After so many requests, over the keys in turn.
-    Requests(u64),
-}
-
-impl Extent {
-    /// From when on replies count, when requests end, and how many are sent at most.
-    fn from(self, now: Instant) -> (Instant, Option<Instant>, u64) {
-        match self {
-            Self::Time { warm_up, measured } => (now + warm_up, Some(now + warm_up + measured), u64::MAX),
-            Self::Requests(count) => (now, None, count),
-        }
-    }
-}
-
-/// What came of a load.
-pub struct Outcome {
-    /// Seconds that were measured.
-    pub seconds: f64,
-    /// Latencies of the replies within them that went well.
-    pub latencies: Histogram,
-    /// Replies that went well in all, warm-up and end included.
-    pub answered: u64,
-    /// What went wrong, in words, and how often, over the whole load.
-    pub failures: BTreeMap<String, u64>,
-    /// The longest time that a request took, whatever came of it.
-    pub longest: Duration,
-}
-
-impl Outcome {
-    /// Replies per second.
-    pub fn rate(&self) -> f64 {
-        self.latencies.count() as f64 / self.seconds
-    }
-}
 
 /// What the connections of one load share.
 struct Run {
@@ -126,9 +69,6 @@ struct Tally {
     failures: BTreeMap<String, u64>,
     longest: Duration,
 }
-
-/// The tag of a connection's stream, which stays in flight itself.
-const STREAM_TAG: u32 = u32::MAX;
 
 /// One connection: socket, protocol, counts.
 struct Line {
@@ -194,31 +134,6 @@ pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Resu
         outcome.seconds = (run.end.unwrap_or(run.last.get()) - run.begin).as_secs_f64();
         Ok(outcome)
     })
-}
-
-/// One request on a connection of its own, and its reply.
-///
-/// # Errors
-/// When the server cannot be reached, does not answer, or answers with an error.
-pub fn call<M: Message + Default>(endpoint: &Endpoint, path: &str, request: &impl Message) -> Result<M> {
-    on_this_thread(async {
-        let mut wire = Wire::open(endpoint, path).await?;
-        let mut body = Vec::new();
-        grpc::frame(request, &mut body);
-        wire.connection.request(0, &body);
-        let mut reply = None;
-        while reply.is_none() {
-            wire.flush()?;
-            timeout(PATIENCE, wire.read()).await.context("no answer")??;
-            wire.receive(|_, body| reply = Some(body.and_then(grpc::message)))?;
-        }
-        reply.expect("the loop ends with one").map_err(|words| anyhow!("{path}: {words}"))
-    })
-}
-
-fn on_this_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("a runtime")?;
-    LocalSet::new().block_on(&runtime, work)
 }
 
 impl Line {

@@ -26,6 +26,7 @@ mod keyspace;
 mod load;
 mod machine;
 mod origin;
+mod plan;
 mod report;
 mod request;
 mod restart;
@@ -41,9 +42,9 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use serde_json::json;
 
-use compare::Plan;
 use keyspace::Keyspace;
 use load::{Extent, Load, endpoint::Endpoint};
+use plan::Plan;
 use request::Kind;
 use tls::Pair;
 

@@ -12,11 +12,11 @@ use anyhow::{Result, anyhow, ensure};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 
 use crate::cluster::{self, Cluster, Shape};
-use crate::compare::Plan;
 use crate::figure::Measurement;
 use crate::grpc;
 use crate::keyspace::Keyspace;
 use crate::load::{self, Load};
+use crate::plan::Plan;
 use crate::request::Kind;
 
 /// Fills one member of this program, kills it and starts it again.

@@ -23,20 +23,18 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::blocking::{call, on_this_thread};
 use super::endpoint::Endpoint;
-use super::wire::{PATIENCE, Wire};
-use super::{Load, Outcome, STREAM_TAG, call, on_this_thread};
+use super::wire::{PATIENCE, STREAM_TAG, Wire};
+use super::workload::{Load, Outcome};
 use crate::grpc;
 use crate::histogram::Histogram;
 use crate::keyspace::Keyspace;
 use crate::request::Kind;
-use story::Story;
+use story::{KEY, Story};
 
 /// Watchers that share a stream, as those of one client do.
 pub const WATCHERS_PER_STREAM: usize = 100;
-
-/// The number of the key that is watched.
-const KEY: usize = 0;
 
 /// What the putter and the streams share.
 struct Scene {

@@ -20,6 +20,9 @@ use crate::http2::hpack::Scheme;
 /// How long a server may take to accept, to greet, or to send any reply at all.
 pub const PATIENCE: Duration = Duration::from_secs(15);
 
+/// The tag of a connection's stream, which stays in flight itself.
+pub const STREAM_TAG: u32 = u32::MAX;
+
 /// Room for what one read of the socket brings.
 const READ_BYTES: usize = 64 << 10;
 

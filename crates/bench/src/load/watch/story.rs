@@ -20,6 +20,9 @@ use tokio::time::Instant;
 
 use crate::keyspace::Keyspace;
 
+/// The number of the key that is watched.
+pub const KEY: usize = 0;
+
 /// A put, by number.
 struct Put {
     sent: Instant,
@@ -107,7 +110,7 @@ impl Story {
     /// A watcher that has been told `count` events is told one more.
     fn tell(&mut self, keyspace: &Keyspace, count: usize, known: i64, event: &Event) -> Result<Instant, String> {
         let kv = event.kv.as_ref().ok_or("an event without a key")?;
-        if event.r#type != EventType::Put as i32 || kv.key != keyspace.key(super::KEY) {
+        if event.r#type != EventType::Put as i32 || kv.key != keyspace.key(KEY) {
             return Err("an event that is no put of the key".to_owned());
         }
         let (version, revision) = (kv.version, kv.mod_revision);

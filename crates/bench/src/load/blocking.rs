@@ -1,0 +1,35 @@
+//! Blocking calls, each on a runtime of the calling thread.
+
+use anyhow::{Context, Result, anyhow};
+use prost::Message;
+use tokio::task::LocalSet;
+use tokio::time::timeout;
+
+use super::endpoint::Endpoint;
+use super::wire::{PATIENCE, Wire};
+use crate::grpc;
+
+/// One request on a connection of its own, and its reply.
+///
+/// # Errors
+/// When the server cannot be reached, does not answer, or answers with an error.
+pub fn call<M: Message + Default>(endpoint: &Endpoint, path: &str, request: &impl Message) -> Result<M> {
+    on_this_thread(async {
+        let mut wire = Wire::open(endpoint, path).await?;
+        let mut body = Vec::new();
+        grpc::frame(request, &mut body);
+        wire.connection.request(0, &body);
+        let mut reply = None;
+        while reply.is_none() {
+            wire.flush()?;
+            timeout(PATIENCE, wire.read()).await.context("no answer")??;
+            wire.receive(|_, body| reply = Some(body.and_then(grpc::message)))?;
+        }
+        reply.expect("the loop ends with one").map_err(|words| anyhow!("{path}: {words}"))
+    })
+}
+
+pub(super) fn on_this_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("a runtime")?;
+    LocalSet::new().block_on(&runtime, work)
+}
