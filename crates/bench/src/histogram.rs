@@ -1,78 +1,45 @@
-//! Latencies counted in buckets whose width grows with their value, so that a
-//! percentile is never off by more than one part in 128 and recording is two
-//! shifts and an addition. It knows nothing of clocks.
+//! A histogram of latencies.
 
 use std::time::Duration;
 
-/// Each power of two is cut into this many buckets (as a power of two).
-const PRECISION_BITS: u32 = 7;
-const PER_OCTAVE: usize = 1 << PRECISION_BITS;
+/// Quantiles are accurate to better than 1 %. A third digit would make the histogram of every connection about eight
+/// times as large.
+const SIGNIFICANT_DIGITS: u8 = 2;
 
-/// Buckets enough for any number of nanoseconds in 64 bits.
-const BUCKETS: usize = PER_OCTAVE * (64 - PRECISION_BITS as usize + 1);
+/// Longer durations are recorded as this one.
+const DURATION_MAX: Duration = Duration::from_secs(3600);
 
-/// A count of durations.
+/// Counts durations, in nanoseconds. Recording never allocates.
 #[derive(Clone)]
-pub struct Histogram {
-    buckets: Vec<u64>,
-    count: u64,
-    max: u64,
-}
+pub struct Histogram(hdrhistogram::Histogram<u64>);
 
 impl Histogram {
-    /// One without durations.
+    /// An empty histogram.
     pub fn new() -> Self {
-        Self { buckets: vec![0; BUCKETS], count: 0, max: 0 }
+        let counts = hdrhistogram::Histogram::new_with_max(DURATION_MAX.as_nanos() as u64, SIGNIFICANT_DIGITS);
+        Self(counts.expect("the bounds are valid"))
     }
 
     /// Counts one duration.
     pub fn record(&mut self, duration: Duration) {
-        let nanoseconds = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        self.buckets[bucket(nanoseconds)] += 1;
-        self.count += 1;
-        self.max = self.max.max(nanoseconds);
+        self.0.saturating_record(duration.min(DURATION_MAX).as_nanos() as u64);
     }
 
-    /// Counts everything the other counted.
+    /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Self) {
-        self.buckets.iter_mut().zip(&other.buckets).for_each(|(own, more)| *own += more);
-        self.count += other.count;
-        self.max = self.max.max(other.max);
+        self.0.add(&other.0).expect("all histograms have the same bounds");
     }
 
-    /// How many were counted.
+    /// The number of recorded durations.
     pub fn count(&self) -> u64 {
-        self.count
+        self.0.len()
     }
 
-    /// The duration that this part of all (0 to 1) did not exceed; zero when
-    /// there are none. Rounded up to the end of its bucket.
-    pub fn quantile(&self, part: f64) -> Duration {
-        assert!((0.0..=1.0).contains(&part), "a part of a whole");
-        let wanted = ((self.count as f64 * part).ceil() as u64).max(1);
-        let mut seen = 0;
-        for (index, count) in self.buckets.iter().enumerate() {
-            seen += count;
-            if seen >= wanted {
-                return Duration::from_nanos(last_of(index).min(self.max));
-            }
-        }
-        Duration::ZERO
+    /// The duration at a quantile between 0 and 1, or zero if the histogram is empty.
+    pub fn quantile(&self, quantile: f64) -> Duration {
+        assert!((0.0..=1.0).contains(&quantile), "a quantile is between 0 and 1");
+        Duration::from_nanos(self.0.value_at_quantile(quantile))
     }
-}
-
-/// Which bucket counts this value. Below 128 every value has its own.
-fn bucket(value: u64) -> usize {
-    let octave = (u64::BITS - value.leading_zeros()).saturating_sub(PRECISION_BITS + 1);
-    octave as usize * PER_OCTAVE + (value >> octave) as usize
-}
-
-/// The largest value in this bucket.
-fn last_of(index: usize) -> u64 {
-    // Beyond the first octave the upper half of each is what is used.
-    let octave = (index / PER_OCTAVE).saturating_sub(1) as u32;
-    let mantissa = (index - octave as usize * PER_OCTAVE) as u64;
-    (u128::from(mantissa + 1) << octave).saturating_sub(1).min(u128::from(u64::MAX)) as u64
 }
 
 #[cfg(test)]
@@ -80,22 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_lies_in_its_bucket_and_buckets_are_narrow() {
-        let mut last = 0;
-        for shift in 0..64 {
-            for value in [1u64 << shift, (1 << shift) + (1 << shift) / 3, u64::MAX >> (63 - shift)] {
-                let index = bucket(value);
-                assert!(index >= last && index < BUCKETS, "buckets go up with the value");
-                last = index;
-                assert!(last_of(index) >= value);
-                assert!(last_of(index) - value <= value / PER_OCTAVE as u64, "{value} ends at {}", last_of(index));
-                assert!(index == 0 || last_of(index - 1) < value);
-            }
-        }
-    }
-
-    #[test]
-    fn quantiles_of_a_known_count() {
+    fn quantiles_of_a_known_distribution() {
         let mut histogram = Histogram::new();
         for microseconds in 1..=1000 {
             histogram.record(Duration::from_micros(microseconds));
@@ -112,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn two_counts_merge_and_none_is_zero() {
+    fn histograms_merge_and_clamp_long_durations() {
         let (mut one, mut other) = (Histogram::new(), Histogram::new());
         assert_eq!(one.quantile(0.99), Duration::ZERO);
         one.record(Duration::from_nanos(5));
@@ -120,6 +72,6 @@ mod tests {
         one.merge(&other);
         assert_eq!(one.count(), 2);
         assert_eq!(one.quantile(0.5), Duration::from_nanos(5));
-        assert_eq!(one.quantile(1.0), Duration::from_nanos(u64::MAX));
+        assert!(one.quantile(1.0) >= DURATION_MAX);
     }
 }
