@@ -222,14 +222,13 @@ impl Plan {
     }
 
     fn load(&self, row: &Row) -> Load {
-        let warm_up = Duration::from_secs(1).min(self.measured / 4);
-        let extent = Extent::Time { warm_up, measured: self.measured };
+        let extent = Extent::after_warm_up(self.measured);
         Load { kind: row.kind, connections: row.connections, in_flight: row.in_flight, extent }
     }
 }
 
 /// One load against one member, with what it cost everybody.
-fn measure(cluster: &Cluster, keyspace: &Rc<Keyspace>, load: &Load, to: To) -> Result<Measurement> {
+pub fn measure(cluster: &Cluster, keyspace: &Rc<Keyspace>, load: &Load, to: To) -> Result<Measurement> {
     let leader = cluster.leader()?;
     let target = match to {
         To::Leader => leader,

@@ -260,13 +260,17 @@ pub fn lines(samples: &[Sample]) -> Vec<Line> {
     FIGURES.iter().map(line).filter(|line| line.ours.is_some() || line.etcd.is_some()).collect()
 }
 
-/// The value in the middle; of an even number, the mean of the two there.
 fn median(values: &[f64]) -> Option<f64> {
+    quantile(values, 0.5)
+}
+
+/// The quantile `part` (0 to 1), interpolated linearly between the two nearest values.
+pub fn quantile(values: &[f64], part: f64) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
-    let upper = *sorted.get(sorted.len() / 2)?;
-    let lower = sorted[(sorted.len() - 1) / 2];
-    Some((lower + upper) / 2.0)
+    let rank = sorted.len().checked_sub(1)? as f64 * part;
+    let (lower, upper) = (sorted[rank.floor() as usize], sorted[rank.ceil() as usize]);
+    Some(lower + (upper - lower) * rank.fract())
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ mod keyspace;
 mod load;
 mod machine;
 mod origin;
+mod paired;
 mod plan;
 mod report;
 mod request;
@@ -53,6 +54,7 @@ fn main() -> ExitCode {
     let result = match matches.subcommand() {
         Some(("load", matches)) => run_load(matches),
         Some(("compare", matches)) => run_compare(matches),
+        Some(("paired", matches)) => run_paired(matches),
         _ => unreachable!("clap asks for a subcommand"),
     };
     started::end_all();
@@ -85,6 +87,8 @@ fn command() -> Command {
     let json = option("json", "FILE", "Write everything that was measured there");
     let file = |name, help| option(name, "FILE", help).value_parser(value_parser!(PathBuf));
     let path = |arg: Arg| arg.required(true).value_parser(value_parser!(PathBuf));
+    let dir = option("dir", "DIR", "Where data goes [default: target, or the current directory]")
+        .value_parser(value_parser!(PathBuf));
     let kinds = Kind::NAMES.map(|(name, _)| name);
     Command::new("bench")
         .about("Measures a cluster, or two in turns")
@@ -127,7 +131,7 @@ fn command() -> Command {
                 .arg(path(option("real", "PATH", "The real etcd")))
                 .arg(count("members", "3", "Members of each cluster"))
                 .arg(count("rounds", "5", "How often each takes its turn"))
-                .args([seconds, keys, value_bytes])
+                .args([seconds.clone(), keys.clone(), value_bytes.clone()])
                 .arg(count(
                     "fill",
                     "100000",
@@ -140,11 +144,16 @@ fn command() -> Command {
                         .action(ArgAction::Append)
                         .allow_hyphen_values(true),
                 )
-                .arg(
-                    option("dir", "DIR", "Where data goes [default: target, or the current directory]")
-                        .value_parser(value_parser!(PathBuf)),
-                )
+                .arg(dir.clone())
                 .arg(json.value_parser(value_parser!(PathBuf))),
+        )
+        .subcommand(
+            Command::new("paired")
+                .about("Runs clusters of two builds side by side and loads them in turns")
+                .arg(path(option("before", "PATH", "The etcd program before a change")))
+                .arg(path(option("after", "PATH", "The etcd program after the change")))
+                .arg(count("turns", "20", "How often each load is run on each build"))
+                .args([seconds, keys, value_bytes, dir]),
         )
 }
 
@@ -193,10 +202,9 @@ fn run_load(matches: &ArgMatches) -> Result<bool> {
         ensure!(outcome.failures.is_empty(), "filling failed: {:?}", outcome.failures);
     }
     let measured = Duration::from_secs(number(matches, "seconds") as u64);
-    let warm_up = Duration::from_secs(1).min(measured / 4);
     let extent = match matches.get_one::<u64>("requests") {
         Some(requests) => Extent::Requests(*requests),
-        None => Extent::Time { warm_up, measured },
+        None => Extent::after_warm_up(measured),
     };
     let outcome = load::run(&endpoints, &keyspace, &Load { kind, connections, in_flight, extent })?;
 
@@ -240,6 +248,18 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
         json: matches.get_one::<PathBuf>("json").cloned(),
     })
+}
+
+fn run_paired(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    paired::run(&paired::Settings {
+        programs: [get(matches, "before"), get(matches, "after")],
+        turns: number(matches, "turns"),
+        measured: Duration::from_secs(number(matches, "seconds") as u64),
+        keyspace: Rc::new(Keyspace::new(number(matches, "keys"), number(matches, "value-bytes"))),
+        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
+    })?;
+    Ok(true)
 }
 
 #[cfg(test)]

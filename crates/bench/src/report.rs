@@ -44,7 +44,7 @@ fn with_spread(median: f64, rounds: &[f64], unit: Unit) -> String {
     format!("{value} ({}..{})", number(least, unit), number(most, unit))
 }
 
-fn unit_words(unit: Unit) -> &'static str {
+pub fn unit_words(unit: Unit) -> &'static str {
     match unit {
         Unit::PerSecond => "/s",
         Unit::Milliseconds => "ms",
@@ -63,7 +63,7 @@ fn goal_words(goal: Goal) -> String {
 }
 
 /// As many digits as mean something in this unit.
-fn number(value: f64, unit: Unit) -> String {
+pub fn number(value: f64, unit: Unit) -> String {
     match unit {
         Unit::PerSecond => thousands(value.round() as u64),
         Unit::Milliseconds | Unit::Times => format!("{value:.2}"),

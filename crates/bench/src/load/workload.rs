@@ -37,6 +37,11 @@ pub enum Extent {
 }
 
 impl Extent {
+    /// Measures for this time, after a warm-up of a quarter of it and at most one second.
+    pub fn after_warm_up(measured: Duration) -> Self {
+        Self::Time { warm_up: Duration::from_secs(1).min(measured / 4), measured }
+    }
+
     /// From when on replies count, when requests end, and how many are sent at most.
     pub(super) fn from(self, now: Instant) -> (Instant, Option<Instant>, u64) {
         match self {
