@@ -1,7 +1,6 @@
 //! A cluster of real processes on loopback, in fresh directories.
 //!
-//! Ours and etcd are started with the same flags, letter by letter; which is
-//! which is known only by the path of the program.
+//! Quorate and etcd are started with identical flags. Only the path of the program differs.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -15,24 +14,24 @@ use proto::etcdserverpb::{RangeResponse, StatusRequest, StatusResponse};
 use proto::methods::path;
 
 use crate::load::{self, endpoint::Endpoint};
-use crate::request::ask_revision;
+use crate::request::revision_request;
 use crate::security::Security;
 use crate::{machine, started};
 
 /// How long a cluster may take to elect a leader and answer.
-const START_MAX: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 /// How much of a failed member's log is shown.
 const LOG_TAIL_BYTES: usize = 2000;
 
-/// How often a member that was started again is asked whether it is there.
-const ASK_AGAIN: Duration = Duration::from_millis(1);
+/// The polling interval for a restarted member.
+const RESTART_POLL: Duration = Duration::from_millis(1);
 
 /// One running member.
 struct Member {
     pid: u32,
-    /// Where clients reach it.
+    /// The client endpoint.
     endpoint: Endpoint,
     log: PathBuf,
     program: PathBuf,
@@ -42,7 +41,7 @@ struct Member {
 impl Member {
     /// Starts a process for a member, and returns its id.
     fn spawn(program: &Path, arguments: &[String], log: &Path) -> Result<u32> {
-        let output = File::options().create(true).append(true).open(log).context("making a log file")?;
+        let output = File::options().create(true).append(true).open(log).context("creating a log file")?;
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::null());
         command.stdout(output.try_clone().context("sharing a log file")?).stderr(output);
@@ -53,14 +52,14 @@ impl Member {
     }
 }
 
-/// What a cluster is made of.
+/// The size and security of a cluster.
 pub struct Shape {
     pub members: usize,
-    /// Whether every connection has TLS and needs a certificate on both sides.
+    /// Whether all connections use mutual TLS.
     pub is_secured: bool,
 }
 
-/// Running members; ended and removed when dropped.
+/// Running members. Dropping the cluster kills them and removes their data.
 pub struct Cluster {
     members: Vec<Member>,
     directory: PathBuf,
@@ -72,7 +71,7 @@ impl Cluster {
     /// Starts the members of a new cluster in `directory`, which must not
     /// exist, and waits until every one of them answers a linearizable range.
     pub fn start(program: &Path, shape: &Shape, directory: &Path, extra: &[String]) -> Result<Self> {
-        ensure!(!directory.exists(), "{} is there already", directory.display());
+        ensure!(!directory.exists(), "{} already exists", directory.display());
         started::make_directory(directory)?;
         let mut cluster = Self { members: Vec::new(), directory: directory.to_owned(), commands: Vec::new() };
         let security = if shape.is_secured { Some(Security::new(directory)?) } else { None };
@@ -92,7 +91,7 @@ impl Cluster {
     }
 
     fn wait_until_ready(&self) -> Result<()> {
-        let deadline = Instant::now() + START_MAX;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             self.check_alive()?;
             let ready = || {
@@ -101,39 +100,38 @@ impl Cluster {
             };
             let Err(error) = ready() else { return Ok(()) };
             if Instant::now() >= deadline {
-                return Err(error.context(format!("no ready cluster after {START_MAX:?}\n{}", self.log_tail(0))));
+                return Err(error.context(format!("no ready cluster after {START_TIMEOUT:?}\n{}", self.log_tail(0))));
             }
             thread::sleep(POLL);
         }
     }
 
-    /// Kills a member, starts it again on its data, and asks `ask` of its
-    /// endpoint until it answers. How long that took from the start on, and the
-    /// answer.
-    pub fn restart<T>(&mut self, index: usize, ask: impl Fn(&Endpoint) -> Result<T>) -> Result<(Duration, T)> {
+    /// Kills a member, restarts it on its data, and calls `probe` until it succeeds. Returns the time since the restart
+    /// and the response.
+    pub fn restart<T>(&mut self, index: usize, probe: impl Fn(&Endpoint) -> Result<T>) -> Result<(Duration, T)> {
         started::end(self.members[index].pid);
         let began = Instant::now();
         let member = &mut self.members[index];
         member.pid = Member::spawn(&member.program, &member.arguments, &member.log)?;
         loop {
-            match ask(&self.members[index].endpoint) {
+            match probe(&self.members[index].endpoint) {
                 Ok(answer) => return Ok((began.elapsed(), answer)),
-                Err(error) if began.elapsed() > START_MAX => {
-                    return Err(error.context(format!("no answer after {START_MAX:?}\n{}", self.log_tail(index))));
+                Err(error) if began.elapsed() > START_TIMEOUT => {
+                    return Err(error.context(format!("no response after {START_TIMEOUT:?}\n{}", self.log_tail(index))));
                 }
                 Err(_) => self.check_alive()?,
             }
-            // A process whose port is not open yet tells nobody when it will be.
-            thread::sleep(ASK_AGAIN);
+            // There is no notification when the port opens, so poll.
+            thread::sleep(RESTART_POLL);
         }
     }
 
     /// # Errors
-    /// When a member has ended, with the end of its log.
+    /// When a member has exited. The error includes the end of its log.
     pub fn check_alive(&self) -> Result<()> {
         for (index, member) in self.members.iter().enumerate() {
             if let Some(status) = started::ended(member.pid) {
-                bail!("member m{index} ended ({status})\n{}", self.log_tail(index));
+                bail!("member m{index} exited ({status})\n{}", self.log_tail(index));
             }
         }
         Ok(())
@@ -144,7 +142,7 @@ impl Cluster {
         String::from_utf8_lossy(&text[text.len().saturating_sub(LOG_TAIL_BYTES)..]).into_owned()
     }
 
-    /// Which member leads, as all of them say.
+    /// The index of the leader. Fails unless all members agree.
     pub fn leader(&self) -> Result<usize> {
         let status = |member: &Member| -> Result<StatusResponse> {
             load::call(&member.endpoint, path::STATUS, &StatusRequest {})
@@ -153,15 +151,15 @@ impl Cluster {
         let leader = statuses[0].leader;
         ensure!(leader != 0 && statuses.iter().all(|status| status.leader == leader), "no leader yet");
         let leads = |status: &StatusResponse| status.header.as_ref().is_some_and(|header| header.member_id == leader);
-        statuses.iter().position(leads).context("the leader is none of the members")
+        statuses.iter().position(leads).context("the leader is not one of the members")
     }
 
-    /// The process of this member.
+    /// The pid of a member.
     pub fn pid(&self, index: usize) -> u32 {
         self.members[index].pid
     }
 
-    /// Where clients reach this member.
+    /// The client endpoint of a member.
     pub fn endpoint(&self, index: usize) -> &Endpoint {
         &self.members[index].endpoint
     }
@@ -176,7 +174,7 @@ impl Cluster {
         self.members.iter().filter_map(|member| machine::written_bytes(member.pid)).sum()
     }
 
-    /// Processor time all members have had, in seconds.
+    /// The CPU time of all members, in seconds.
     pub fn process_seconds(&self) -> f64 {
         self.members.iter().filter_map(|member| machine::process_seconds(member.pid)).sum()
     }
@@ -189,24 +187,24 @@ impl Drop for Cluster {
     }
 }
 
-/// The present revision, read linearizably through this member.
+/// The current revision, read linearizably through this member.
 pub fn revision(endpoint: &Endpoint) -> Result<i64> {
-    let reply: RangeResponse = load::call(endpoint, path::RANGE, &ask_revision())?;
+    let reply: RangeResponse = load::call(endpoint, path::RANGE, &revision_request())?;
     Ok(reply.header.context("a reply without a header")?.revision)
 }
 
-/// The version the member says it has.
+/// The version that the member reports.
 pub fn version(endpoint: &Endpoint) -> Result<String> {
     let status: StatusResponse = load::call(endpoint, path::STATUS, &StatusRequest {})?;
     Ok(status.version)
 }
 
-/// Ports that nobody listens on, all different.
+/// Distinct unused ports.
 fn free_ports(count: usize) -> Result<Vec<u16>> {
-    // All are held until all are known, or the kernel might repeat one.
+    // Keep all listeners open until the end, or the kernel might return a port twice.
     let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>();
-    let listeners = listeners.context("binding a port of loopback")?;
-    listeners.iter().map(|listener| Ok(listener.local_addr().context("asking for a port")?.port())).collect()
+    let listeners = listeners.context("binding a loopback port")?;
+    listeners.iter().map(|listener| Ok(listener.local_addr().context("reading the bound port")?.port())).collect()
 }
 
 fn arguments(
@@ -219,7 +217,8 @@ fn arguments(
 ) -> Vec<String> {
     let scheme = if security.is_some() { "https" } else { "http" };
     let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
-    let everyone: Vec<_> = peers.iter().enumerate().map(|(index, port)| format!("m{index}={}", url(*port))).collect();
+    let initial_cluster: Vec<_> =
+        peers.iter().enumerate().map(|(index, port)| format!("m{index}={}", url(*port))).collect();
     let flags = [
         ("--name", format!("m{index}")),
         ("--data-dir", directory.join(format!("m{index}.data")).display().to_string()),
@@ -227,7 +226,7 @@ fn arguments(
         ("--advertise-client-urls", url(client)),
         ("--listen-peer-urls", url(peers[index])),
         ("--initial-advertise-peer-urls", url(peers[index])),
-        ("--initial-cluster", everyone.join(",")),
+        ("--initial-cluster", initial_cluster.join(",")),
         ("--initial-cluster-token", "bench".to_owned()),
         ("--initial-cluster-state", "new".to_owned()),
     ];
@@ -248,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn members_know_each_other() {
+    fn the_initial_cluster_lists_all_members() {
         let extra = ["--log-level=warn".to_owned()];
         let line = arguments(1, 10, &[21, 22], Path::new("d"), None, &extra).join(" ");
         assert_eq!(
@@ -270,12 +269,12 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_ends_at_once_is_reported() {
+    fn a_program_that_exits_at_once_is_reported() {
         let directory = std::env::temp_dir().join(format!("bench-cluster-{}", std::process::id()));
         for is_secured in [false, true] {
             let shape = Shape { members: 1, is_secured };
             let error = Cluster::start(Path::new("false"), &shape, &directory, &[]).err().unwrap();
-            assert!(error.to_string().contains("member m0 ended"), "{error:#}");
+            assert!(error.to_string().contains("member m0 exited"), "{error:#}");
             assert!(!directory.exists());
         }
     }

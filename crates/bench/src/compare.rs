@@ -1,13 +1,12 @@
-//! Ours against etcd: in turns, in one run, medians of the rounds.
+//! `bench compare`: measures Quorate and etcd alternately, and reports the medians of several rounds.
 //!
 //! ```text
 //!   round 1:  ours ×3   etcd ×3   ours ×1   etcd ×1   ours ×3 TLS   etcd ×3 TLS   ours restarted   etcd restarted
 //!   round 2:  ours ×3   …
 //! ```
 //!
-//! One cluster is up at a time: even an idle one has heartbeats, and on few
-//! cores they show. Whatever goes wrong with a load is a problem that is
-//! reported at the end; the other loads go on.
+//! Only one cluster runs at a time, because even the heartbeats of an idle cluster are measurable on few cores. A
+//! failed load is reported at the end, and the other loads continue.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -28,16 +27,16 @@ use crate::plan::Plan;
 use crate::request::Kind;
 use crate::{backup, failover, report, restart};
 
-/// A started cluster is left alone this long before it counts as idle.
+/// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
 
-/// More of the machine than this, used by others, makes figures doubtful.
+/// The results are unreliable if other processes use more cores than this.
 const OTHER_CORES_MAX: f64 = 0.1;
 
-/// A measurement that has a cluster of its own, and its result in words.
-type Alone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
+/// A measurement that starts its own cluster: its name, its function and a formatter for its result.
+type Standalone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
 
-const ALONE: [Alone; 3] = [
+const STANDALONE: [Standalone; 3] = [
     (RESTART, restart::measure, |m| {
         format!("first read {:.1} ms  resident {:?} bytes", m.first_read_us / 1e3, m.resident_after)
     }),
@@ -47,7 +46,7 @@ const ALONE: [Alone; 3] = [
     }),
 ];
 
-/// What the run found out besides figures.
+/// The samples, problems and metadata of a run.
 #[derive(Default, Serialize)]
 struct Findings {
     samples: Vec<Sample>,
@@ -63,28 +62,28 @@ impl Plan {
     }
 
     /// # Errors
-    /// When the plan cannot be carried out whatever the servers do.
+    /// When the plan is invalid.
     pub fn check(&self) -> Result<()> {
         for name in &self.only {
             let known: Vec<&str> =
-                ROWS.iter().map(|row| row.name).chain([MEMORY]).chain(ALONE.map(|(name, ..)| name)).collect();
-            ensure!(known.contains(&name.as_str()), "there is no load {name:?}; there are {}", known.join(", "));
+                ROWS.iter().map(|row| row.name).chain([MEMORY]).chain(STANDALONE.map(|(name, ..)| name)).collect();
+            ensure!(known.contains(&name.as_str()), "unknown load {name:?}; the loads are {}", known.join(", "));
         }
         for program in [&self.ours, &self.etcd] {
-            ensure!(program.is_file(), "{} is no file", program.display());
+            ensure!(program.is_file(), "{} is not a file", program.display());
         }
-        ensure!(self.members >= 1 && self.rounds >= 1, "nothing to compare without members and rounds");
+        ensure!(self.members >= 1 && self.rounds >= 1, "at least one member and one round are required");
         ensure!(self.fill >= self.keys as u64, "the fill must write every one of the {} keys", self.keys);
         Ok(())
     }
 }
 
-/// Carries the plan out and prints the table. True when nothing went wrong.
+/// Runs the plan and prints the table. Returns true if there were no problems.
 pub fn run(plan: &Plan) -> Result<bool> {
     plan.check()?;
-    std::fs::create_dir_all(&plan.directory).with_context(|| format!("making {}", plan.directory.display()))?;
+    std::fs::create_dir_all(&plan.directory).with_context(|| format!("creating {}", plan.directory.display()))?;
     let machine = Machine::here(&plan.directory);
-    // Before anything runs: a tree that is built anew meanwhile would be told for the one that was measured.
+    // Record this first, because the programs may be rebuilt during the run.
     let origin = Origin::of(Side::BOTH.map(|side| (side, plan.program(side))))?;
     let keyspace = Rc::new(Keyspace::new(plan.keys, plan.value_bytes));
     let mut findings = Findings::default();
@@ -100,11 +99,11 @@ pub fn run(plan: &Plan) -> Result<bool> {
                 }
             }
         }
-        for (name, measure, words) in &ALONE {
+        for (name, measure, describe) in &STANDALONE {
             for side in Side::BOTH.into_iter().filter(|_| plan.wants(name)) {
-                match measure(plan.program(side), &plan.place(round, side, name), plan) {
+                match measure(plan.program(side), &plan.cluster_directory(round, side, name), plan) {
                     Ok(measurement) => {
-                        println!("round {round}  {side:<5?} {name:<20} {}", words(&measurement));
+                        println!("round {round}  {side:<5?} {name:<20} {}", describe(&measurement));
                         findings.sample(round, side, name, measurement);
                     }
                     Err(error) => findings.problem(round, side, name, &format!("{error:#}")),
@@ -117,7 +116,7 @@ pub fn run(plan: &Plan) -> Result<bool> {
     print!("{}", origin.lines());
     println!();
     print!("{}", report::table(&lines));
-    warn_of_others(&findings.samples);
+    warn_if_busy(&findings.samples);
     if let Some(path) = &plan.json {
         let result = json!({
             "machine": machine, "rounds": plan.rounds, "members": plan.members, "keys": plan.keys,
@@ -134,22 +133,22 @@ pub fn run(plan: &Plan) -> Result<bool> {
 }
 
 impl Findings {
-    fn problem(&mut self, round: usize, side: Side, load: &str, words: &str) {
-        let problem = format!("round {round}, {side:?}, {load}: {words}");
+    fn problem(&mut self, round: usize, side: Side, load: &str, reason: &str) {
+        let problem = format!("round {round}, {side:?}, {load}: {reason}");
         eprintln!("{problem}");
         self.problems.push(problem);
     }
 
     fn sample(&mut self, round: usize, side: Side, load: &'static str, measurement: Measurement) {
-        if let Some((words, count)) = measurement.failures.iter().max_by_key(|(_, count)| **count) {
+        if let Some((reason, count)) = measurement.failures.iter().max_by_key(|(_, count)| **count) {
             let failed: u64 = measurement.failures.values().sum();
-            self.problem(round, side, load, &format!("{failed} requests failed, {count} of them with: {words}"));
+            self.problem(round, side, load, &format!("{failed} requests failed, {count} of them with: {reason}"));
         }
         self.samples.push(Sample { round, side, load, measurement });
     }
 }
 
-/// Starts one cluster, runs its loads, ends it.
+/// Starts one cluster, runs its loads and stops it.
 fn one_cluster(
     plan: &Plan,
     keyspace: &Rc<Keyspace>,
@@ -160,7 +159,7 @@ fn one_cluster(
 ) -> Result<()> {
     let members = if setup == Setup::Single { 1 } else { plan.members };
     let shape = Shape { members, is_secured: setup == Setup::Tls };
-    let directory = plan.place(round, side, &format!("{setup:?}"));
+    let directory = plan.cluster_directory(round, side, &format!("{setup:?}"));
     let cluster = Cluster::start(plan.program(side), &shape, &directory, &plan.extra)?;
     if round == 1 {
         findings.commands.push(cluster.commands[0].clone());
@@ -170,7 +169,7 @@ fn one_cluster(
     }
     thread::sleep(SETTLE);
 
-    // The fill also gives every key its value, so ranges have something to find.
+    // The fill also writes every key, which the ranges need.
     let memory = setup == Setup::Plain && plan.wants(MEMORY);
     let requests = if memory { plan.fill } else { plan.keys as u64 };
     let filled = measure(&cluster, keyspace, &Load::fill(Kind::Put, requests), To::Leader).context("filling")?;
@@ -216,9 +215,9 @@ impl Plan {
         }
     }
 
-    /// The directory of a cluster; `what` tells it from others of the round.
-    fn place(&self, round: usize, side: Side, what: &str) -> PathBuf {
-        self.directory.join(format!("bench-{}-{round}-{side:?}-{what}", std::process::id()))
+    /// The directory of a cluster. `label` distinguishes it from the others of the round.
+    fn cluster_directory(&self, round: usize, side: Side, label: &str) -> PathBuf {
+        self.directory.join(format!("bench-{}-{round}-{side:?}-{label}", std::process::id()))
     }
 
     fn load(&self, row: &Row) -> Load {
@@ -227,7 +226,7 @@ impl Plan {
     }
 }
 
-/// One load against one member, with what it cost everybody.
+/// Runs one load against one member, and measures the resources used.
 pub fn measure(cluster: &Cluster, keyspace: &Rc<Keyspace>, load: &Load, to: To) -> Result<Measurement> {
     let leader = cluster.leader()?;
     let target = match to {
@@ -260,19 +259,19 @@ pub fn measure(cluster: &Cluster, keyspace: &Rc<Keyspace>, load: &Load, to: To) 
     Ok(Measurement { resident_before, resident_after: cluster.resident_bytes(), ..measurement })
 }
 
-/// Nobody else writes, so every put that was answered made one revision.
+/// There is no other writer, so each acknowledged put must create exactly one revision.
 fn check_revisions(outcome: &Outcome, grown: i64) -> Result<()> {
     let answered = outcome.answered as i64;
     if grown < answered {
-        bail!("{answered} puts were answered and the revision grew by {grown}: writes were lost");
+        bail!("{answered} puts were acknowledged and the revision grew by {grown}: writes were lost");
     }
     if grown > answered && outcome.failures.is_empty() {
-        bail!("{answered} puts were sent and the revision grew by {grown}: writes were made twice");
+        bail!("{answered} puts were sent and the revision grew by {grown}: writes were applied twice");
     }
     Ok(())
 }
 
-/// Processor time in seconds, and what the servers wrote in bytes.
+/// CPU time in seconds, and the bytes that the servers wrote.
 struct Costs {
     servers: f64,
     load: f64,
@@ -310,22 +309,22 @@ fn measurement(outcome: Outcome, spent: &Costs, took: f64) -> Measurement {
     }
 }
 
-/// A busy machine is no problem of the servers, but the reader must know.
-fn warn_of_others(samples: &[Sample]) {
+/// Warns if other processes were busy. This does not fail the run.
+fn warn_if_busy(samples: &[Sample]) {
     let others = Side::BOTH.map(|side| {
-        // Nothing of a restart is long enough to say what others did meanwhile.
+        // A restart is too short to measure the CPU use of other processes.
         let own = samples.iter().filter(|sample| sample.side == side && sample.load != RESTART);
         let cores: Vec<f64> = own.map(|sample| sample.measurement.other_cores).collect();
         cores.iter().sum::<f64>() / cores.len().max(1) as f64
     });
     if others.iter().any(|cores| *cores > OTHER_CORES_MAX) {
         let [ours, etcd] = others;
-        println!("\nThe machine was busy: something else used {ours:.2} cores beside ours and {etcd:.2} beside etcd.");
-        println!("Measure again when it is quiet; of the figures above, CPU, memory and disk suffer least.");
+        println!("\nThe machine was busy: other processes used {ours:.2} cores with ours and {etcd:.2} with etcd.");
+        println!("Measure again when it is idle. The CPU, memory and disk figures are affected least.");
     }
 }
 
-/// Where data goes when nobody said: below `target` when it is here.
+/// The default data directory: `target` if it exists, otherwise the current directory.
 pub fn default_directory() -> PathBuf {
     let target = Path::new("target");
     if target.is_dir() { target.to_owned() } else { PathBuf::from(".") }
@@ -360,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_doubted_before_anything_starts() {
+    fn an_invalid_plan_is_rejected() {
         assert!(plan().check().is_ok());
         let error = Plan { only: vec!["putt".into()], ..plan() }.check().unwrap_err().to_string();
         assert!(error.contains("put-leader") && error.contains("memory"), "{error}");
@@ -370,22 +369,22 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_wanted() {
+    fn only_selected_loads_run() {
         let plan = Plan { only: vec!["range".into()], ..plan() };
         assert!(plan.wants("range") && !plan.wants("put-leader"));
         assert!(self::plan().wants(MEMORY));
     }
 
     #[test]
-    fn every_answered_put_is_one_revision() {
+    fn every_acknowledged_put_is_one_revision() {
         assert!(check_revisions(&outcome(5, false), 5).is_ok());
         assert!(check_revisions(&outcome(5, false), 4).unwrap_err().to_string().contains("lost"));
         assert!(check_revisions(&outcome(5, false), 6).unwrap_err().to_string().contains("twice"));
-        assert!(check_revisions(&outcome(5, true), 6).is_ok(), "one that failed may have happened");
+        assert!(check_revisions(&outcome(5, true), 6).is_ok(), "a failed put may have been applied");
     }
 
     #[test]
-    fn costs_are_per_request_and_others_are_the_rest() {
+    fn cpu_time_is_split_among_servers_load_and_other_processes() {
         let spent = Costs { servers: 1.0, load: 0.5, all: 2.5, written: 0.0 };
         let measurement = measurement(outcome(1_000_000, false), &spent, 2.0);
         assert_eq!(measurement.server_us_per_request, 1.0);

@@ -1,7 +1,7 @@
-//! What clients notice when the leader is killed.
+//! Measures the effect of a leader failure on clients.
 //!
-//! Some clients put small values through the other members, one at a time each. Then the leader is killed and does not come
-//! back. What counts is the longest time that one of these puts took, and how many of them failed.
+//! Clients put small values through the followers, one request at a time each. The leader is killed and not restarted.
+//! The results are the longest latency of a put and the number of failed puts.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -21,14 +21,14 @@ use crate::started;
 /// Clients, each with one request at a time.
 const CLIENTS: usize = 20;
 /// How long the load runs before the leader is killed.
-const BEFORE: Duration = Duration::from_secs(1);
-/// How long it runs in all: longer than a member of etcd lets a request wait, so that what fails is counted.
-const WHOLE: Duration = Duration::from_secs(12);
+const KILL_AFTER: Duration = Duration::from_secs(1);
+/// The duration of the load. It exceeds etcd's request timeout, so that failures are counted.
+const DURATION: Duration = Duration::from_secs(12);
 
 /// Kills the leader of a new cluster of this program under load.
 ///
 /// # Errors
-/// When the cluster does not start, or a member that was not killed ends.
+/// When the cluster does not start, or another member exits.
 pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurement> {
     let shape = Shape { members: plan.members.max(3), is_secured: false };
     let cluster = Cluster::start(program, &shape, directory, &plan.extra)?;
@@ -36,18 +36,18 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
     let others: Vec<_> =
         (0..shape.members).filter(|index| *index != leader).map(|index| cluster.endpoint(index).clone()).collect();
     let keyspace = Rc::new(Keyspace::new(plan.keys, plan.value_bytes));
-    let extent = Extent::Time { warm_up: Duration::ZERO, measured: WHOLE };
+    let extent = Extent::Time { warm_up: Duration::ZERO, measured: DURATION };
     let load = Load { kind: Kind::Put, connections: CLIENTS, in_flight: 1, extent };
-    let leaders_process = cluster.pid(leader);
+    let leader_pid = cluster.pid(leader);
     let outcome = thread::scope(|scope| {
         scope.spawn(|| {
-            // The load is under way by then; a later moment would do as well.
-            thread::sleep(BEFORE);
-            started::end(leaders_process);
+            // The load is running by then. The exact moment does not matter.
+            thread::sleep(KILL_AFTER);
+            started::end(leader_pid);
         });
         load::run(&others, &keyspace, &load)
     })?;
-    ensure!(outcome.answered > 0, "no put was answered: {:?}", outcome.failures);
+    ensure!(outcome.answered > 0, "no put succeeded: {:?}", outcome.failures);
     Ok(Measurement {
         longest_us: outcome.longest.as_secs_f64() * 1e6,
         failed: outcome.failures.values().sum::<u64>() as f64,

@@ -1,7 +1,6 @@
-//! The figures a comparison gives, each as a row: which load it comes from, how
-//! to read it off, and the first goal.
+//! The loads of a comparison and the figures that it reports, each with its source and its target.
 //!
-//! Rows and arithmetic only: nothing here starts, measures or prints.
+//! This module has only tables and arithmetic. It does not start, measure or print anything.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +8,7 @@ use serde::Serialize;
 
 use crate::request::Kind;
 
-/// Whose server was measured.
+/// The program that was measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Side {
@@ -32,11 +31,11 @@ pub enum To {
 /// The cluster a load runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Setup {
-    /// As many members as the run has, without TLS.
+    /// The configured number of members, without TLS.
     Plain,
     /// One member, without TLS.
     Single,
-    /// As many members as the run has, with TLS among them and for clients.
+    /// The configured number of members, with TLS for peers and clients.
     Tls,
 }
 
@@ -55,17 +54,16 @@ pub struct Row {
     pub in_flight: usize,
 }
 
-/// The name of the measurement of memory, which is no load of its own: it comes
-/// before all others, because it needs the same history on both sides.
+/// The name of the memory measurement. It precedes all loads, because it needs the same history on both sides.
 pub const MEMORY: &str = "memory";
 
-/// The name of the measurement of a start with data, on a cluster of its own.
+/// The name of the restart measurement, which has its own cluster.
 pub const RESTART: &str = "restart";
 
-/// The name of the measurement of snapshots, on a cluster of its own.
+/// The name of the snapshot measurement, which has its own cluster.
 pub const BACKUP: &str = "backup";
 
-/// The name of the measurement of a leader's death, on a cluster of its own.
+/// The name of the leader failure measurement, which has its own cluster.
 pub const FAILOVER: &str = "failover";
 
 const fn row(name: &'static str, kind: Kind, to: To, connections: usize, in_flight: usize) -> Row {
@@ -91,7 +89,7 @@ pub const ROWS: [Row; 15] = [
     Row { setup: Setup::Tls, ..row("range-tls", Kind::Range, To::Follower, 10, 100) },
 ];
 
-/// What one load on one cluster gave.
+/// The result of one load on one cluster.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Measurement {
     pub rate: f64,
@@ -100,32 +98,32 @@ pub struct Measurement {
     pub p99_us: f64,
     pub p999_us: f64,
     pub max_us: f64,
-    /// Replies that went well, warm-up included.
+    /// Successful replies, including the warm-up.
     pub answered: u64,
     pub failures: BTreeMap<String, u64>,
-    /// Processor time of all members, and of the load, per answered request.
+    /// The CPU time of all members, and of the load generator, per successful request.
     pub server_us_per_request: f64,
     pub load_us_per_request: f64,
     /// Bytes each member wrote to disk per byte of keys and values that were put.
     pub written_per_byte: f64,
-    /// From the start of a process to its first answer.
+    /// The time from the start of a process to its first response.
     pub first_read_us: f64,
-    /// From the request for a snapshot until its file is on disk, and for restoring it.
+    /// The time from a snapshot request until its file is on disk, and the time to restore it.
     pub snapshot_us: f64,
     pub restore_us: f64,
     /// The p99 of puts while snapshots are taken, divided by the p99 without.
     pub p99_beside_snapshots: f64,
-    /// The longest time that a request took, whatever came of it, and how many failed, while the leader was killed.
+    /// During a leader failure: the longest latency of any request, and the number of failed requests.
     pub longest_us: f64,
     pub failed: f64,
-    /// Cores that everything else on the machine kept busy meanwhile.
+    /// The cores that other processes used during the load.
     pub other_cores: f64,
     /// Resident bytes of each member, before (for memory: idle) and after.
     pub resident_before: Vec<u64>,
     pub resident_after: Vec<u64>,
 }
 
-/// Which measurement came when.
+/// A measurement with its round, program and load.
 #[derive(Clone, Debug, Serialize)]
 pub struct Sample {
     pub round: usize,
@@ -135,7 +133,7 @@ pub struct Sample {
     pub measurement: Measurement,
 }
 
-/// In what a figure is counted.
+/// The unit of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unit {
@@ -147,7 +145,7 @@ pub enum Unit {
     Requests,
 }
 
-/// The ratio of ours to etcd that is aimed for first.
+/// The target for the ratio of Quorate's figure to etcd's.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
@@ -165,10 +163,10 @@ impl Goal {
     }
 }
 
-/// One line of the result.
+/// The definition of one line of the result.
 pub struct Figure {
     pub name: &'static str,
-    /// The load it is read off.
+    /// The load that the figure comes from.
     pub load: &'static str,
     pub unit: Unit,
     pub goal: Option<Goal>,
@@ -208,7 +206,7 @@ pub const FIGURES: [Figure; 35] = {
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
         figure("leader killed: failed puts", FAILOVER, Requests, None, |m| m.failed),
         figure("snapshot of 1 GiB", BACKUP, Milliseconds, None, |m| m.snapshot_us / 1e3),
-        figure("p99 of a put meanwhile, to without", BACKUP, Times, None, |m| m.p99_beside_snapshots),
+        figure("put p99 with / without snapshots", BACKUP, Times, None, |m| m.p99_beside_snapshots),
         figure("restoring it", BACKUP, Milliseconds, None, |m| m.restore_us / 1e3),
         figure("resident, restoring it", BACKUP, Megabytes, None, |m| megabytes(&m.resident_after)),
         figure("resident, idle, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_before)),
@@ -223,17 +221,17 @@ pub const FIGURES: [Figure; 35] = {
     ]
 };
 
-/// The mean of some numbers of bytes, in MB.
+/// The mean of byte counts, in MB.
 fn megabytes(bytes: &[u64]) -> f64 {
     bytes.iter().sum::<u64>() as f64 / bytes.len().max(1) as f64 / 1e6
 }
 
-/// One line of the result, worked out.
+/// The computed values of one line of the result.
 #[derive(Clone, Debug, Serialize)]
 pub struct Line {
     pub name: &'static str,
     pub unit: Unit,
-    /// Medians, and the rounds they are medians of.
+    /// The medians, followed by the values of all rounds.
     pub ours: Option<f64>,
     pub etcd: Option<f64>,
     pub ours_rounds: Vec<f64>,
@@ -301,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_the_ratio_of_medians_and_knows_its_goal() {
+    fn a_line_compares_the_ratio_of_medians_with_its_goal() {
         let sample = |side, rate, p99_us| Sample {
             round: 1,
             side,

@@ -1,20 +1,20 @@
-//! gRPC's own frame around a message: one byte that says "not compressed", four
-//! of length. A request and its reply have one message each, a stream has many.
+//! gRPC's message framing: a compression flag of one byte and a length of four bytes. A unary request and its reply
+//! have one message each, and a stream has many.
 
 use prost::Message;
 
 const PREFIX_BYTES: usize = 5;
 
-/// Makes `out` the frame of this message, whatever it held before.
+/// Replaces the contents of `out` by the framed message.
 pub fn frame(message: &impl Message, out: &mut Vec<u8>) {
     out.clear();
-    let length = u32::try_from(message.encoded_len()).expect("a request of a load is small");
+    let length = u32::try_from(message.encoded_len()).expect("a request is shorter than 4 GiB");
     out.push(0);
     out.extend_from_slice(&length.to_be_bytes());
-    message.encode(out).expect("a vector grows");
+    message.encode(out).expect("encoding into a Vec cannot fail");
 }
 
-/// The first frame in these bytes with its prefix, when it is there to its end.
+/// The first frame, including its prefix, if it is complete.
 pub fn first_frame(bytes: &[u8]) -> Option<&[u8]> {
     let [_, length @ ..] = bytes.first_chunk::<PREFIX_BYTES>()?;
     bytes.get(..PREFIX_BYTES + u32::from_be_bytes(*length) as usize)
@@ -23,17 +23,17 @@ pub fn first_frame(bytes: &[u8]) -> Option<&[u8]> {
 /// The one message in the body of a reply.
 ///
 /// # Errors
-/// In words, when the body is not exactly one plain message of this type.
+/// When the body is not exactly one uncompressed message of this type.
 pub fn message<M: Message + Default>(body: &[u8]) -> Result<M, String> {
     let Some(([compressed, length @ ..], message)) = body.split_first_chunk::<PREFIX_BYTES>() else {
-        return Err(format!("a reply of {} bytes is no gRPC frame", body.len()));
+        return Err(format!("a reply of {} bytes is not a gRPC frame", body.len()));
     };
     if *compressed != 0 {
-        return Err("a compressed reply, which nobody asked for".to_owned());
+        return Err("unexpected compressed reply".to_owned());
     }
     let length = u32::from_be_bytes(*length) as usize;
     if length != message.len() {
-        return Err(format!("a reply says {length} bytes and has {}", message.len()));
+        return Err(format!("a reply declares {length} bytes and has {}", message.len()));
     }
     M::decode(message).map_err(|error| format!("a reply that cannot be decoded: {error}"))
 }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_framed_message_comes_back() {
+    fn a_framed_message_round_trips() {
         let request = PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
         let mut body = b"left over".to_vec();
         frame(&request, &mut body);
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_frame_ends_where_it_says() {
+    fn the_first_frame_has_its_declared_length() {
         let bytes = [0, 0, 0, 0, 2, b'a', b'b', 0, 0, 0, 0, 1];
         assert_eq!(first_frame(&bytes), Some(&bytes[..7]));
         for short in [&bytes[..0], &bytes[..4], &bytes[..6], &bytes[7..]] {
@@ -64,13 +64,13 @@ mod tests {
     }
 
     #[test]
-    fn half_a_frame_is_refused_in_words() {
-        for (body, words) in [
-            (&[][..], "a reply of 0 bytes is no gRPC frame"),
-            (&[1, 0, 0, 0, 0], "a compressed reply, which nobody asked for"),
-            (&[0, 0, 0, 0, 1], "a reply says 1 bytes and has 0"),
+    fn malformed_frames_are_rejected() {
+        for (body, reason) in [
+            (&[][..], "a reply of 0 bytes is not a gRPC frame"),
+            (&[1, 0, 0, 0, 0], "unexpected compressed reply"),
+            (&[0, 0, 0, 0, 1], "a reply declares 1 bytes and has 0"),
         ] {
-            assert_eq!(message::<PutResponse>(body), Err(words.to_owned()));
+            assert_eq!(message::<PutResponse>(body), Err(reason.to_owned()));
         }
         assert!(message::<PutResponse>(&[0, 0, 0, 0, 1, 0xff]).unwrap_err().contains("cannot be decoded"));
     }

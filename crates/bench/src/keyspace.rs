@@ -1,7 +1,7 @@
 //! The keys and values of a load: the same for every server and every run.
 //!
-//! Keys are 17 to 45 bytes long, scattered over the order of keys. A value says which key it belongs to and is filled with bytes
-//! that do not compress, so a wrong reply cannot look right by chance.
+//! Keys are 17 to 45 bytes long and spread over the key order. A value holds the number of its key, followed by
+//! incompressible bytes, so a wrong reply cannot pass the check by chance.
 
 use std::ops::RangeInclusive;
 
@@ -11,12 +11,12 @@ use bytes::Bytes;
 pub const KEY_BYTES: RangeInclusive<usize> = 17..=45;
 
 /// A value begins with the number of its key.
-const STAMP_BYTES: usize = 8;
+const NUMBER_BYTES: usize = 8;
 
 /// A fixed set of keys, each with its value.
 pub struct Keyspace {
     keys: Vec<Bytes>,
-    /// What every value looks like behind its stamp.
+    /// The bytes that follow the key number in every value.
     filler: Vec<u8>,
 }
 
@@ -24,18 +24,18 @@ impl Keyspace {
     /// `count` keys with values of `value_bytes`.
     pub fn new(count: usize, value_bytes: usize) -> Self {
         assert!(count > 0, "a load needs a key");
-        assert!(value_bytes >= STAMP_BYTES, "a value has room for its stamp");
-        let mut chance = Chance::new(1);
+        assert!(value_bytes >= NUMBER_BYTES, "a value must hold its key number");
+        let mut rng = Rng::new(1);
         let lengths = KEY_BYTES.end() - KEY_BYTES.start() + 1;
         let key = |number: usize| {
-            let length = KEY_BYTES.start() + chance.below(lengths);
+            let length = KEY_BYTES.start() + rng.below(lengths);
             // The multiplication by an odd number is one to one, so keys differ.
             let mixed = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let tail = "/registry/pods/default/objects";
             Bytes::from(format!("{mixed:016x}{tail}")[..length].to_owned())
         };
         let keys = (0..count).map(key).collect();
-        let filler = (STAMP_BYTES..value_bytes).map(|_| chance.next() as u8).collect();
+        let filler = (NUMBER_BYTES..value_bytes).map(|_| rng.next() as u8).collect();
         Self { keys, filler }
     }
 
@@ -47,7 +47,7 @@ impl Keyspace {
     /// Bytes of a key and its value, on average.
     pub fn pair_bytes(&self) -> f64 {
         let keys: usize = self.keys.iter().map(Bytes::len).sum();
-        keys as f64 / self.keys.len() as f64 + (STAMP_BYTES + self.filler.len()) as f64
+        keys as f64 / self.keys.len() as f64 + (NUMBER_BYTES + self.filler.len()) as f64
     }
 
     /// The key with this number.
@@ -55,7 +55,7 @@ impl Keyspace {
         self.keys[number].clone()
     }
 
-    /// Its value. Any number has one, whether it has a key or not.
+    /// The value for this number, which may exceed the number of keys.
     pub fn value(&self, number: usize) -> Bytes {
         [&(number as u64).to_be_bytes()[..], &self.filler].concat().into()
     }
@@ -65,18 +65,18 @@ impl Keyspace {
         self.number_of(value) == Some(number)
     }
 
-    /// The number this is the value of.
+    /// The number in a value, or `None` if the value is invalid.
     pub fn number_of(&self, value: &[u8]) -> Option<usize> {
-        let (stamp, filler) = value.split_first_chunk()?;
-        (filler == self.filler).then(|| u64::from_be_bytes(*stamp) as usize)
+        let (number, filler) = value.split_first_chunk()?;
+        (filler == self.filler).then(|| u64::from_be_bytes(*number) as usize)
     }
 }
 
-/// Numbers without visible order (xorshift64*), the same every time.
-pub struct Chance(u64);
+/// A deterministic pseudo-random generator (xorshift64*).
+pub struct Rng(u64);
 
-impl Chance {
-    /// A sequence of its own for each seed.
+impl Rng {
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
@@ -125,12 +125,12 @@ mod tests {
     }
 
     #[test]
-    fn chance_reaches_everything_evenly() {
-        let (mut chance, mut seen) = (Chance::new(7), [0; 10]);
+    fn random_numbers_are_uniform() {
+        let (mut rng, mut seen) = (Rng::new(7), [0; 10]);
         for _ in 0..10_000 {
-            seen[chance.below(10)] += 1;
+            seen[rng.below(10)] += 1;
         }
         assert!(seen.iter().all(|count| (800..1200).contains(count)), "{seen:?}");
-        assert_ne!(Chance::new(1).next(), Chance::new(2).next());
+        assert_ne!(Rng::new(1).next(), Rng::new(2).next());
     }
 }

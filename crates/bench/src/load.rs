@@ -1,11 +1,9 @@
-//! Drives connections against a server and counts.
+//! The load generator: sends requests on several connections and records the results.
 //!
-//! Everything runs on one thread: with two cores shared by all, a second thread
-//! of the load would only take turns with the servers. Each connection keeps a
-//! fixed number of requests in flight and owns its counts; what they share is
-//! one [`Run`], of cells. Requests of a kind that has a stream go on one stream
-//! per connection and are answered in their order. The clock is read twice per batch of replies, not per
-//! reply: a latency is from the write of its batch to the read of another.
+//! It runs on one thread, because on two shared cores a second thread would only compete with the servers. Each
+//! connection keeps a fixed number of requests in flight and has its own counters. The connections share one [`Run`].
+//! Streaming requests use one stream per connection, and their replies arrive in order. The clock is read per batch: a
+//! latency is the time from writing the request's batch to reading the reply's batch.
 
 mod blocking;
 mod encrypted;
@@ -23,30 +21,30 @@ use anyhow::{Context, Result, anyhow, ensure};
 use tokio::time::{Instant, timeout};
 
 use crate::histogram::Histogram;
-use crate::keyspace::{Chance, Keyspace};
+use crate::keyspace::{Keyspace, Rng};
 use crate::request::Kind;
 use blocking::on_this_thread;
 use endpoint::Endpoint;
-use wire::{PATIENCE, STREAM_TAG, Wire};
+use wire::{STREAM_TAG, TIMEOUT, Wire};
 
 pub use blocking::call;
 pub use workload::{Extent, Load, Outcome};
 
-/// How often somebody looks whether replies still come.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the load checks that replies still arrive.
+const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Different words of failure that are kept apart; the rest are only counted.
+/// The limit on distinct error messages. Further ones are counted together.
 const FAILURES_MAX: usize = 20;
 
-/// What the connections of one load share.
+/// The state that the connections of one load share.
 struct Run {
     kind: Kind,
     keyspace: Rc<Keyspace>,
     /// Replies before this are not counted.
     begin: Instant,
-    /// Replies after this neither, and no request is sent.
+    /// After this time, no request is sent and no reply is counted.
     end: Option<Instant>,
-    /// With an end by number: how many requests are still to be sent.
+    /// The requests still to be sent, if their number is fixed.
     left: Cell<u64>,
     /// The highest revision in any reply.
     highest: Cell<i64>,
@@ -56,14 +54,14 @@ struct Run {
 
 /// A request in flight.
 #[derive(Clone, Copy)]
-struct Ticket {
+struct Pending {
     number: usize,
     floor: i64,
     sent: Instant,
 }
 
-/// What one connection counted.
-struct Tally {
+/// The counters of one connection.
+struct Stats {
     latencies: Histogram,
     answered: u64,
     failures: BTreeMap<String, u64>,
@@ -71,43 +69,43 @@ struct Tally {
 }
 
 /// One connection: socket, protocol, counts.
-struct Line {
+struct Worker {
     wire: Wire,
-    /// The stream on which all requests go, if their kind has one.
+    /// The stream for all requests, if their kind is streaming.
     stream: Option<u32>,
-    /// Tags of the requests on it, in their order.
-    asked: VecDeque<u32>,
-    tickets: Vec<Ticket>,
+    /// The tags of the requests in flight on that stream, oldest first.
+    stream_tags: VecDeque<u32>,
+    requests: Vec<Pending>,
     /// Tags that are not in flight.
     free: Vec<u32>,
-    /// The body of the request that is sent next, when it had no room yet.
+    /// The key number of a request that the server's limits have delayed.
     next: Option<usize>,
     body: Vec<u8>,
-    chance: Chance,
-    tally: Tally,
+    rng: Rng,
+    stats: Stats,
 }
 
-/// Runs a load over these endpoints, connections in turn.
+/// Runs a load. Connections are assigned to the endpoints round-robin.
 ///
 /// # Errors
-/// When a server cannot be reached, ends a connection, breaks HTTP/2 or stops
-/// answering. Failed requests are no error here: they are in the outcome.
+/// When a server is unreachable, closes a connection, violates HTTP/2 or stops responding. Failed requests are reported
+/// in the outcome instead.
 pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Result<Outcome> {
-    ensure!(!endpoints.is_empty() && load.connections > 0 && load.in_flight > 0, "a load of nothing");
+    ensure!(!endpoints.is_empty() && load.connections > 0 && load.in_flight > 0, "the load is empty");
     if load.kind == Kind::Watch {
         return watch::run(endpoints, keyspace, load);
     }
     on_this_thread(async {
-        let mut lines = Vec::new();
+        let mut workers = Vec::new();
         for (index, endpoint) in endpoints.iter().cycle().take(load.connections).enumerate() {
-            lines.push(Line::open(endpoint, load.kind, load.in_flight, index as u64).await?);
+            workers.push(Worker::open(endpoint, load.kind, load.in_flight, index as u64).await?);
         }
         let now = Instant::now();
         let (begin, end, left) = load.extent.from(now);
         let (left, highest, last) = (Cell::new(left), Cell::new(0), Cell::new(now));
         let run = Rc::new(Run { kind: load.kind, keyspace: Rc::clone(keyspace), begin, end, left, highest, last });
         let tasks: Vec<_> =
-            lines.into_iter().map(|line| tokio::task::spawn_local(line.drive(Rc::clone(&run)))).collect();
+            workers.into_iter().map(|worker| tokio::task::spawn_local(worker.drive(Rc::clone(&run)))).collect();
 
         let mut outcome = Outcome {
             seconds: 0.0,
@@ -118,17 +116,17 @@ pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Resu
         };
         for mut task in tasks {
             let joined = loop {
-                match timeout(LOOK, &mut task).await {
+                match timeout(PROGRESS_CHECK_INTERVAL, &mut task).await {
                     Ok(joined) => break joined,
-                    Err(_) => ensure!(run.last.get().elapsed() < PATIENCE, "no reply for {PATIENCE:?}"),
+                    Err(_) => ensure!(run.last.get().elapsed() < TIMEOUT, "no reply for {TIMEOUT:?}"),
                 }
             };
-            let tally = joined.context("a connection's task was lost")??;
-            outcome.latencies.merge(&tally.latencies);
-            outcome.answered += tally.answered;
-            outcome.longest = outcome.longest.max(tally.longest);
-            for (words, count) in tally.failures {
-                *outcome.failures.entry(words).or_default() += count;
+            let stats = joined.context("a connection's task failed")??;
+            outcome.latencies.merge(&stats.latencies);
+            outcome.answered += stats.answered;
+            outcome.longest = outcome.longest.max(stats.longest);
+            for (reason, count) in stats.failures {
+                *outcome.failures.entry(reason).or_default() += count;
             }
         }
         outcome.seconds = (run.end.unwrap_or(run.last.get()) - run.begin).as_secs_f64();
@@ -136,7 +134,7 @@ pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Resu
     })
 }
 
-impl Line {
+impl Worker {
     async fn open(endpoint: &Endpoint, kind: Kind, in_flight: usize, seed: u64) -> Result<Self> {
         let mut wire = Wire::open(endpoint, kind.path()).await?;
         let stream = kind.has_stream().then(|| wire.connection.open(STREAM_TAG));
@@ -144,13 +142,13 @@ impl Line {
         Ok(Self {
             wire,
             stream,
-            asked: VecDeque::with_capacity(in_flight),
-            tickets: vec![Ticket { number: 0, floor: 0, sent: now }; in_flight],
+            stream_tags: VecDeque::with_capacity(in_flight),
+            requests: vec![Pending { number: 0, floor: 0, sent: now }; in_flight],
             free: (0..in_flight as u32).rev().collect(),
             next: None,
             body: Vec::new(),
-            chance: Chance::new(seed),
-            tally: Tally {
+            rng: Rng::new(seed),
+            stats: Stats {
                 latencies: Histogram::new(),
                 answered: 0,
                 failures: BTreeMap::new(),
@@ -159,12 +157,12 @@ impl Line {
         })
     }
 
-    async fn drive(mut self, run: Rc<Run>) -> Result<Tally> {
+    async fn drive(mut self, run: Rc<Run>) -> Result<Stats> {
         loop {
             self.send(&run)?;
             self.wire.flush()?;
             if self.is_idle() && self.next.is_none() {
-                return Ok(self.tally);
+                return Ok(self.stats);
             }
             self.wire.read().await?;
             self.take_replies(&run)?;
@@ -172,31 +170,31 @@ impl Line {
     }
 
     fn is_idle(&self) -> bool {
-        self.free.len() == self.tickets.len()
+        self.free.len() == self.requests.len()
     }
 
     /// Fills the outbox up to the number of requests in flight.
     fn send(&mut self, run: &Run) -> Result<()> {
         let now = Instant::now();
         while let Some(&tag) = self.free.last() {
-            let Some(number) = self.next.take().or_else(|| run.next_key(now, &mut self.chance)) else { break };
+            let Some(number) = self.next.take().or_else(|| run.next_key(now, &mut self.rng)) else { break };
             run.kind.encode(&run.keyspace, number, &mut self.body);
             let connection = &mut self.wire.connection;
-            let has_room = match self.stream {
-                Some(stream) => connection.has_room_on(stream, self.body.len())?,
-                None => connection.has_room(self.body.len())?,
+            let can_request = match self.stream {
+                Some(stream) => connection.can_send(stream, self.body.len())?,
+                None => connection.can_request(self.body.len())?,
             };
-            if !has_room {
+            if !can_request {
                 ensure!(!self.is_idle(), "the server allows no request at all");
                 self.next = Some(number);
                 break;
             }
             self.free.pop();
-            self.tickets[tag as usize] = Ticket { number, floor: run.highest.get(), sent: now };
+            self.requests[tag as usize] = Pending { number, floor: run.highest.get(), sent: now };
             match self.stream {
                 Some(stream) => {
                     connection.send(stream, &self.body);
-                    self.asked.push_back(tag);
+                    self.stream_tags.push_back(tag);
                 }
                 None => connection.request(tag, &self.body),
             }
@@ -206,58 +204,58 @@ impl Line {
 
     fn take_replies(&mut self, run: &Run) -> Result<()> {
         let now = Instant::now();
-        let counts = now >= run.begin && run.end.is_none_or(|end| now < end);
-        let (tickets, free, tally) = (&self.tickets, &mut self.free, &mut self.tally);
-        let (asked, mut ended) = (&mut self.asked, None);
+        let is_measured = now >= run.begin && run.end.is_none_or(|end| now < end);
+        let (requests, free, stats) = (&self.requests, &mut self.free, &mut self.stats);
+        let (stream_tags, mut ended) = (&mut self.stream_tags, None);
         self.wire.receive(|tag, reply| {
             let tag = match (tag, &reply) {
-                (STREAM_TAG, Err(words)) => {
-                    ended = Some(words.clone());
+                (STREAM_TAG, Err(reason)) => {
+                    ended = Some(reason.clone());
                     return;
                 }
-                (STREAM_TAG, Ok(_)) => match asked.pop_front() {
+                (STREAM_TAG, Ok(_)) => match stream_tags.pop_front() {
                     Some(tag) => tag,
-                    None => return tally.fail("an answer to nothing".to_owned()),
+                    None => return stats.fail("a reply without a request".to_owned()),
                 },
                 (tag, _) => tag,
             };
-            let ticket = tickets[tag as usize];
+            let request = requests[tag as usize];
             free.push(tag);
             run.last.set(now);
-            tally.longest = tally.longest.max(now - ticket.sent);
-            let checked = reply.and_then(|body| run.kind.check(&run.keyspace, ticket.number, ticket.floor, body));
+            stats.longest = stats.longest.max(now - request.sent);
+            let checked = reply.and_then(|body| run.kind.check(&run.keyspace, request.number, request.floor, body));
             match checked {
                 Ok(revision) => {
                     run.highest.set(run.highest.get().max(revision));
-                    tally.answered += 1;
-                    if counts {
-                        tally.latencies.record(now - ticket.sent);
+                    stats.answered += 1;
+                    if is_measured {
+                        stats.latencies.record(now - request.sent);
                     }
                 }
-                Err(words) => tally.fail(words),
+                Err(reason) => stats.fail(reason),
             }
         })?;
-        ended.map_or(Ok(()), |words| Err(anyhow!("a stream ended under the load: {words}")))
+        ended.map_or(Ok(()), |reason| Err(anyhow!("a stream ended under the load: {reason}")))
     }
 }
 
 impl Run {
-    /// The key of the next request, or nothing when the load is over.
-    fn next_key(&self, now: Instant, chance: &mut Chance) -> Option<usize> {
+    /// The key of the next request, or `None` when the load has ended.
+    fn next_key(&self, now: Instant, rng: &mut Rng) -> Option<usize> {
         let Some(end) = self.end else {
             let left = self.left.get().checked_sub(1)?;
             self.left.set(left);
             return Some((left % self.keyspace.len() as u64) as usize);
         };
-        (now < end).then(|| chance.below(self.keyspace.len()))
+        (now < end).then(|| rng.below(self.keyspace.len()))
     }
 }
 
-impl Tally {
-    fn fail(&mut self, words: String) {
-        let known = self.failures.len() < FAILURES_MAX || self.failures.contains_key(&words);
-        let words = if known { words } else { "other failures".to_owned() };
-        *self.failures.entry(words).or_default() += 1;
+impl Stats {
+    fn fail(&mut self, reason: String) {
+        let known = self.failures.len() < FAILURES_MAX || self.failures.contains_key(&reason);
+        let reason = if known { reason } else { "other failures".to_owned() };
+        *self.failures.entry(reason).or_default() += 1;
     }
 }
 

@@ -1,23 +1,23 @@
-//! What the kernel says of the machine and of a process, out of `/proc`.
+//! Reads statistics of the machine and of processes from `/proc`.
 //!
-//! Reading only. Off Linux every figure is simply absent.
+//! They are absent on systems other than Linux.
 
 use std::fs;
 use std::path::Path;
 
 use serde::Serialize;
 
-/// In what the kernel counts processor time; the same on every Linux.
+/// The unit of CPU time in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Where a comparison ran.
+/// The machine on which a comparison ran.
 #[derive(Clone, Debug, Serialize)]
 pub struct Machine {
     pub cores: usize,
     pub processor: Option<String>,
     pub kernel: Option<String>,
     pub memory_bytes: Option<u64>,
-    /// The type of the file system the data lies on.
+    /// The file system type of the data directory.
     pub file_system: Option<String>,
 }
 
@@ -40,22 +40,22 @@ pub fn resident_bytes(pid: u32) -> Option<u64> {
     kilobytes(&fs::read_to_string(format!("/proc/{pid}/status")).ok()?, "VmRSS")
 }
 
-/// Bytes a process has had written to disk, or will have.
+/// The bytes that a process has written to disk, including those still in the page cache.
 pub fn written_bytes(pid: u32) -> Option<u64> {
     field(&fs::read_to_string(format!("/proc/{pid}/io")).ok()?, "write_bytes")?.parse().ok()
 }
 
-/// Processor time a process has had, in seconds; to the nearest 10 ms.
+/// The CPU time of a process in seconds, with a resolution of 10 ms.
 pub fn process_seconds(pid: u32) -> Option<f64> {
     process_ticks(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
-/// Processor time everything on the machine has had, in seconds.
+/// The CPU time of the whole machine, in seconds.
 pub fn busy_seconds() -> Option<f64> {
     busy_ticks(&fs::read_to_string("/proc/stat").ok()?)
 }
 
-/// `Name:   value` on a line of its own.
+/// The value in a line of the form `Name:   value`.
 fn field(text: &str, name: &str) -> Option<String> {
     text.lines().find_map(|line| {
         let (found, value) = line.split_once(':')?;
@@ -84,13 +84,13 @@ fn busy_ticks(stat: &str) -> Option<f64> {
     Some(busy.sum::<f64>() / TICKS_PER_SECOND)
 }
 
-/// The type of the deepest mount that the directory lies under.
+/// The type of the deepest mount that contains the directory.
 fn file_system(mounts: &str, directory: &Path) -> Option<String> {
     let directory = directory.canonicalize().ok()?;
     let mount = |line: &str| {
         let mut fields = line.split_ascii_whitespace().skip(1);
-        let (place, kind) = (fields.next()?.to_owned(), fields.next()?.to_owned());
-        directory.starts_with(&place).then_some((place.len(), kind))
+        let (mount_point, kind) = (fields.next()?.to_owned(), fields.next()?.to_owned());
+        directory.starts_with(&mount_point).then_some((mount_point.len(), kind))
     };
     mounts.lines().filter_map(mount).max_by_key(|(length, _)| *length).map(|(_, kind)| kind)
 }
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_the_kernel_writes() {
+    fn parses_proc_files() {
         let status = "Name:\tetcd\nVmHWM:\t  200 kB\nVmRSS:\t  120 kB\n";
         assert_eq!(kilobytes(status, "VmRSS"), Some(120 * 1024));
         assert_eq!(kilobytes(status, "VmSwap"), None);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_is_somewhere() {
+    fn reads_the_statistics_of_this_process() {
         let pid = std::process::id();
         assert!(resident_bytes(pid).unwrap() > 0);
         assert!(process_seconds(pid).is_some());

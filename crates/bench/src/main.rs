@@ -1,4 +1,4 @@
-//! `bench`: how fast a cluster is, and how fast beside etcd.
+//! `bench` measures the speed of a cluster, and compares it with etcd or another build.
 //!
 //! ```text
 //!   main ──▶ compare ──▶ cluster ──▶ started        processes
@@ -9,10 +9,9 @@
 //!           └──▶ request, keyspace, grpc, http2     bytes
 //! ```
 //!
-//! `bench load` sends one kind of load to a server that is already there;
-//! `bench compare` starts clusters of two programs in turns and compares. Every
-//! reply is decoded and doubted. It must never be the bottleneck it measures,
-//! so it speaks HTTP/2 by itself, on one thread, as cheaply as it can.
+//! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
+//! and compares them. `bench paired` compares two builds side by side. Every reply is decoded and checked. The load
+//! generator must never be the bottleneck, so it has its own minimal HTTP/2 client, on one thread.
 
 mod backup;
 mod cluster;
@@ -55,7 +54,7 @@ fn main() -> ExitCode {
         Some(("load", matches)) => run_load(matches),
         Some(("compare", matches)) => run_compare(matches),
         Some(("paired", matches)) => run_paired(matches),
-        _ => unreachable!("clap asks for a subcommand"),
+        _ => unreachable!("clap requires a subcommand"),
     };
     started::end_all();
     match result {
@@ -77,21 +76,21 @@ fn count(name: &'static str, default: &'static str, help: &'static str) -> Arg {
 }
 
 fn command() -> Command {
-    let keys = count("keys", "10000", "How many keys are used");
-    let value_bytes = option("value-bytes", "N", "How long values are")
+    let keys = count("keys", "10000", "Number of keys");
+    let value_bytes = option("value-bytes", "N", "Size of a value in bytes")
         .default_value("256")
         .value_parser(value_parser!(u32).range(8..=8192));
     let seconds = option("seconds", "N", "How long each load is measured, after its warm-up")
         .default_value("5")
         .value_parser(value_parser!(u32).range(1..));
-    let json = option("json", "FILE", "Write everything that was measured there");
+    let json = option("json", "FILE", "Write all measurements to this file");
     let file = |name, help| option(name, "FILE", help).value_parser(value_parser!(PathBuf));
     let path = |arg: Arg| arg.required(true).value_parser(value_parser!(PathBuf));
     let dir = option("dir", "DIR", "Where data goes [default: target, or the current directory]")
         .value_parser(value_parser!(PathBuf));
     let kinds = Kind::NAMES.map(|(name, _)| name);
     Command::new("bench")
-        .about("Measures a cluster, or two in turns")
+        .about("Measures a cluster, or compares two programs")
         .version(env!("CARGO_PKG_VERSION"))
         .subcommand_required(true)
         .arg_required_else_help(true)
@@ -99,21 +98,21 @@ fn command() -> Command {
             Command::new("load")
                 .about("Sends one kind of request to a running server and prints rate and latencies")
                 .arg(
-                    option("endpoints", "HOST:PORT,...", "Where to connect, connections in turn; with TLS if https://")
+                    option("endpoints", "HOST:PORT,...", "Servers to connect to, round-robin; https:// enables TLS")
                         .default_value("127.0.0.1:2379")
                         .value_delimiter(','),
                 )
                 .args([
-                    file("cacert", "Authorities whose certificates servers may have [default: those of the system]"),
-                    file("cert", "The certificate to show to servers").requires("key"),
-                    file("key", "Its private key").requires("cert"),
+                    file("cacert", "CA certificates for verifying servers [default: those of the system]"),
+                    file("cert", "Client certificate").requires("key"),
+                    file("key", "Private key of the client certificate").requires("cert"),
                 ])
-                .arg(option("kind", "KIND", "What to send").default_value("put").value_parser(kinds))
-                .arg(count("connections", "10", "How many connections"))
-                .arg(count("in-flight", "100", "How many requests are in flight on each"))
+                .arg(option("kind", "KIND", "Kind of request").default_value("put").value_parser(kinds))
+                .arg(count("connections", "10", "Number of connections"))
+                .arg(count("in-flight", "100", "Requests in flight per connection"))
                 .args([seconds.clone(), keys.clone(), value_bytes.clone()])
                 .arg(
-                    option("requests", "N", "End after so many requests, not after a time")
+                    option("requests", "N", "Stop after this many requests instead of after a time")
                         .value_parser(value_parser!(u64).range(1..)),
                 )
                 .arg(
@@ -126,21 +125,17 @@ fn command() -> Command {
         )
         .subcommand(
             Command::new("compare")
-                .about("Starts clusters of ours and of etcd in turns and compares them")
-                .arg(path(option("ours", "PATH", "Our etcd")))
-                .arg(path(option("real", "PATH", "The real etcd")))
+                .about("Starts clusters of Quorate and of etcd alternately and compares them")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .arg(path(option("real", "PATH", "The original etcd program")))
                 .arg(count("members", "3", "Members of each cluster"))
-                .arg(count("rounds", "5", "How often each takes its turn"))
+                .arg(count("rounds", "5", "How often each program is measured"))
                 .args([seconds.clone(), keys.clone(), value_bytes.clone()])
-                .arg(count(
-                    "fill",
-                    "100000",
-                    "Puts before memory is measured, and keys before a member is started again",
-                ))
+                .arg(count("fill", "100000", "Puts before memory is measured, and keys before a member is restarted"))
                 .arg(count("backup-mib", "1024", "MiB of values in the member whose snapshots are measured"))
                 .arg(option("only", "NAME", "Only this load (may be repeated)").action(ArgAction::Append))
                 .arg(
-                    option("with", "FLAG", "A further flag for every member of both (may be repeated)")
+                    option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
                         .action(ArgAction::Append)
                         .allow_hyphen_values(true),
                 )
@@ -170,21 +165,21 @@ fn many(matches: &ArgMatches, name: &str) -> Vec<String> {
     matches.get_many(name).into_iter().flatten().cloned().collect()
 }
 
-/// Where a load goes, each with TLS when it says `https`.
+/// The endpoints of a load. Those with the scheme `https` use TLS.
 fn endpoints(matches: &ArgMatches) -> Result<Vec<Endpoint>> {
     let path = |name| matches.get_one::<PathBuf>(name).cloned();
     let pair = path("cert").zip(path("key")).map(|(certificate, key)| Pair { certificate, key });
     let has_files = pair.is_some() || path("cacert").is_some();
     let urls = many(matches, "endpoints");
     let is_secured = urls.iter().any(|url| url.starts_with("https://"));
-    ensure!(is_secured || !has_files, "certificates are for endpoints that begin with https://, and there is none");
+    ensure!(is_secured || !has_files, "certificates are given, but no endpoint begins with https://");
     let client = if is_secured { Some(load::endpoint::client(path("cacert"), pair)?) } else { None };
     let endpoint = |url: &String| {
         let (scheme, address) = url.split_once("://").unwrap_or(("http", url));
         let tls = match scheme {
             "http" => None,
             "https" => client.clone(),
-            _ => bail!("{url}: only http:// and https:// endpoints can be loaded"),
+            _ => bail!("{url}: only http:// and https:// endpoints are supported"),
         };
         Ok(Endpoint { address: address.to_owned(), tls })
     };
@@ -193,7 +188,7 @@ fn endpoints(matches: &ArgMatches) -> Result<Vec<Endpoint>> {
 
 fn run_load(matches: &ArgMatches) -> Result<bool> {
     let endpoints = endpoints(matches)?;
-    let kind = Kind::named(&get::<String>(matches, "kind")).expect("clap knows the kinds");
+    let kind = Kind::named(&get::<String>(matches, "kind")).expect("clap has validated the kind");
     let keyspace = Rc::new(Keyspace::new(number(matches, "keys"), number(matches, "value-bytes")));
     let (connections, in_flight) = (number(matches, "connections"), number(matches, "in-flight"));
     if let Some(kind) = kind.needs().filter(|_| !matches.get_flag("no-fill")) {
@@ -224,8 +219,8 @@ fn run_load(matches: &ArgMatches) -> Result<bool> {
         for (name, microseconds) in latencies {
             println!("{name:<6} {:>10.3} ms", microseconds / 1e3);
         }
-        for (words, count) in &outcome.failures {
-            println!("FAILED {count} times: {words}");
+        for (reason, count) in &outcome.failures {
+            println!("FAILED {count} times: {reason}");
         }
     }
     Ok(failed == 0)
@@ -267,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn the_command_line_parses() {
         command().debug_assert();
         let line = ["bench", "compare", "--ours", "a", "--real", "b", "--only", "range", "--with", "--log-level=warn"];
         let matches = command().try_get_matches_from(line).unwrap();
@@ -286,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_have_tls_when_they_say_so() {
+    fn https_endpoints_use_tls() {
         let directory = tempfile::tempdir().unwrap();
         let security = security::Security::new(directory.path()).unwrap();
         let [authority, certificate, key] =

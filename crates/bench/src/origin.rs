@@ -1,5 +1,4 @@
-//! What was compared: the bytes of each program, and the tree a run was started in. A figure without it cannot be
-//! made again.
+//! Records what was compared, so that results can be reproduced: the hash of each program and the git commit.
 
 use std::fmt::Write;
 use std::fs::File;
@@ -16,10 +15,10 @@ use crate::figure::Side;
 /// How much of a program is read at once.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Where the figures of a run come from.
+/// The commit and the programs of a run.
 #[derive(Debug, Serialize)]
 pub struct Origin {
-    /// The commit that is checked out where the run was started; none without git.
+    /// The commit checked out in the working directory. `None` without git.
     pub commit: Option<String>,
     /// Whether tracked files differ from it.
     pub changed: bool,
@@ -31,7 +30,7 @@ pub struct Origin {
 pub struct Program {
     pub side: Side,
     pub path: PathBuf,
-    /// Of the file, in hexadecimal.
+    /// The hash of the file, in hexadecimal.
     pub sha256: String,
 }
 
@@ -50,13 +49,13 @@ impl Origin {
         })
     }
 
-    /// For people, a line each.
+    /// Formats one line for the commit and one for each program.
     pub fn lines(&self) -> String {
         let changed = if self.changed { ", and changes that are not committed" } else { "" };
         let mut text = format!("tree  {}{changed}\n", self.commit.as_deref().unwrap_or("no commit known"));
         for Program { side, path, sha256 } in &self.programs {
             let side = format!("{side:?}").to_lowercase();
-            writeln!(text, "{side}  sha256 {sha256}  {}", path.display()).expect("a string takes everything");
+            writeln!(text, "{side}  sha256 {sha256}  {}", path.display()).expect("writing to a String cannot fail");
         }
         text
     }
@@ -74,10 +73,10 @@ fn sha256(path: &Path) -> std::io::Result<String> {
     Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// What git answers, if it is there and the question has an answer here.
+/// The output of a git command, or `None` if git is missing or fails.
 fn git(arguments: &[&str]) -> Option<String> {
-    let answered = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
-    Some(String::from_utf8(answered.stdout).ok()?.trim().to_owned())
+    let output = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_known_by_its_bytes() {
+    fn a_program_is_identified_by_its_hash() {
         let directory = std::env::temp_dir().join(format!("bench-origin-{}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
         let (short, long) = (directory.join("short"), directory.join("long"));
@@ -103,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_for_people() {
+    fn the_commit_and_the_programs_are_formatted() {
         let program = Program { side: Side::Ours, path: "bin/etcd".into(), sha256: "ab".into() };
         let origin = Origin { commit: Some("1f".into()), changed: true, programs: vec![program] };
         assert_eq!(origin.lines(), "tree  1f, and changes that are not committed\nours  sha256 ab  bin/etcd\n");

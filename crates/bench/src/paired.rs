@@ -15,7 +15,7 @@ use crate::compare::measure;
 use crate::figure::{FIGURES, Figure, ROWS, To, Unit, quantile};
 use crate::keyspace::Keyspace;
 use crate::load::{Extent, Load};
-use crate::report::{number, unit_words};
+use crate::report::{number, unit_symbol};
 use crate::request::Kind;
 
 /// The loads that are run. Each is compared by its first entry in [`FIGURES`].
@@ -106,7 +106,7 @@ fn summary(figure: &Figure, pairs: &[[f64; 2]]) -> String {
 }
 
 fn format_pair(pair: [f64; 2], unit: Unit) -> String {
-    let [before, after] = pair.map(|value| format!("{:>8} {}", number(value, unit), unit_words(unit)));
+    let [before, after] = pair.map(|value| format!("{:>8} {}", number(value, unit), unit_symbol(unit)));
     format!("before {before}  after {after}")
 }
 

@@ -9,7 +9,7 @@ pub struct Plan {
     pub etcd: PathBuf,
     pub members: usize,
     pub rounds: usize,
-    /// What is measured of each load.
+    /// How long each load is measured.
     pub measured: Duration,
     pub keys: usize,
     pub value_bytes: usize,
@@ -17,11 +17,11 @@ pub struct Plan {
     pub fill: u64,
     /// MiB of values in the member whose snapshots are measured.
     pub backup_mib: usize,
-    /// Names of loads; none means all.
+    /// The names of the loads to run. Empty means all.
     pub only: Vec<String>,
-    /// Flags for every member of both.
+    /// Extra flags for every member of both programs.
     pub extra: Vec<String>,
-    /// Where clusters get their directories.
+    /// The parent of the clusters' directories.
     pub directory: PathBuf,
     pub json: Option<PathBuf>,
 }

@@ -1,10 +1,10 @@
-//! How results look: a table for people. JSON is made by the values themselves.
+//! Formats results as a text table. The JSON output is derived with serde.
 
 use crate::figure::{Goal, Line, Unit};
 
-/// The lines as a table, every column as wide as it must be.
+/// Formats the lines as a table with aligned columns.
 pub fn table(lines: &[Line]) -> String {
-    let head = ["", "ours", "etcd", "ratio", "first goal", "met"].map(str::to_owned);
+    let header = ["", "ours", "etcd", "ratio", "first goal", "met"].map(str::to_owned);
     let row = |line: &Line| {
         let cell = |median: Option<f64>, rounds: &[f64]| {
             median.map_or("-".to_owned(), |value| with_spread(value, rounds, line.unit))
@@ -14,11 +14,11 @@ pub fn table(lines: &[Line]) -> String {
             cell(line.ours, &line.ours_rounds),
             cell(line.etcd, &line.etcd_rounds),
             line.ratio.map_or("-".to_owned(), |ratio| format!("{ratio:.2}")),
-            line.goal.map_or("-".to_owned(), goal_words),
+            line.goal.map_or("-".to_owned(), format_goal),
             line.met.map_or("-", |met| if met { "yes" } else { "NO" }).to_owned(),
         ]
     };
-    let rows: Vec<[String; 6]> = std::iter::once(head).chain(lines.iter().map(row)).collect();
+    let rows: Vec<[String; 6]> = std::iter::once(header).chain(lines.iter().map(row)).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: [usize; 6] = std::array::from_fn(width);
     let mut text = String::new();
@@ -33,18 +33,18 @@ pub fn table(lines: &[Line]) -> String {
     text
 }
 
-/// The median and, with more than one round, the least and the most.
+/// The median and, with more than one round, the minimum and maximum.
 fn with_spread(median: f64, rounds: &[f64], unit: Unit) -> String {
-    let value = format!("{} {}", number(median, unit), unit_words(unit));
+    let value = format!("{} {}", number(median, unit), unit_symbol(unit));
     if rounds.len() < 2 {
         return value;
     }
-    let least = rounds.iter().copied().fold(f64::INFINITY, f64::min);
-    let most = rounds.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-    format!("{value} ({}..{})", number(least, unit), number(most, unit))
+    let min = rounds.iter().copied().fold(f64::INFINITY, f64::min);
+    let max = rounds.iter().copied().fold(f64::NEG_INFINITY, f64::max);
+    format!("{value} ({}..{})", number(min, unit), number(max, unit))
 }
 
-pub fn unit_words(unit: Unit) -> &'static str {
+pub fn unit_symbol(unit: Unit) -> &'static str {
     match unit {
         Unit::PerSecond => "/s",
         Unit::Milliseconds => "ms",
@@ -55,14 +55,14 @@ pub fn unit_words(unit: Unit) -> &'static str {
     }
 }
 
-fn goal_words(goal: Goal) -> String {
+fn format_goal(goal: Goal) -> String {
     match goal {
         Goal::AtLeast(ratio) => format!(">= {ratio}"),
         Goal::AtMost(ratio) => format!("<= {ratio}"),
     }
 }
 
-/// As many digits as mean something in this unit.
+/// Formats a value with the precision that suits its unit.
 pub fn number(value: f64, unit: Unit) -> String {
     match unit {
         Unit::PerSecond => thousands(value.round() as u64),
@@ -72,7 +72,7 @@ pub fn number(value: f64, unit: Unit) -> String {
     }
 }
 
-/// A whole number with a comma before every three digits.
+/// Formats an integer with thousands separators.
 pub fn thousands(value: u64) -> String {
     let digits = value.to_string();
     let mut text = String::new();
@@ -90,14 +90,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn thousands_are_set_apart() {
-        for (value, words) in [(0, "0"), (999, "999"), (1000, "1,000"), (1_234_567, "1,234,567")] {
-            assert_eq!(thousands(value), words);
+    fn thousands_are_separated() {
+        for (value, expected) in [(0, "0"), (999, "999"), (1000, "1,000"), (1_234_567, "1,234,567")] {
+            assert_eq!(thousands(value), expected);
         }
     }
 
     #[test]
-    fn a_table_lines_up() {
+    fn columns_are_aligned() {
         let line = Line {
             name: "put",
             unit: Unit::PerSecond,

@@ -1,8 +1,8 @@
-//! What a load asks, and what must be true of every answer.
+//! The requests of a load, and the checks of their replies.
 //!
-//! A revision seen anywhere before a request was sent is a floor: a put must be
-//! above it, a linearizable range at it or above. That holds across connections
-//! and members, so a load is also a small test of real-time order.
+//! The floor of a request is the highest revision seen before it was sent. A put's revision must be above the floor,
+//! and a linearizable range's at least equal to it. This holds across connections and members, so a load also tests
+//! real-time order.
 
 use bytes::Bytes;
 use prost::Message;
@@ -15,11 +15,11 @@ use proto::etcdserverpb::{
 use crate::grpc;
 use crate::keyspace::Keyspace;
 
-/// The lease of the key with number 0; the others follow. Zero would let the server choose.
+/// The lease id for key number 0. Further ids are consecutive. Zero would let the server choose.
 const FIRST_LEASE: i64 = 0x6265_6e63_6800_0000;
 
-/// Leases have one of so many TTLs in turn, in seconds from the shortest on: the
-/// answer for another lease seldom looks right, and none ends within a load.
+/// Leases cycle through this many TTLs, starting at `TTL_MIN` seconds. A reply for another lease therefore rarely
+/// passes the check, and no lease expires during a load.
 const TTLS: usize = 997;
 const TTL_MIN: i64 = 1000;
 
@@ -30,13 +30,13 @@ pub enum Kind {
     Put,
     /// One key is read, linearizably.
     Range,
-    /// One key is read from what the member has.
+    /// One key is read from the member's local state.
     SerializableRange,
-    /// The lease with a key's number is made. Once only, so it is no load.
+    /// The lease for a key number is granted. This works only once, so it is used only for setup.
     Grant,
-    /// The lease with a key's number is renewed.
+    /// The lease for a key number is renewed.
     KeepAlive,
-    /// A watcher of one key is made. What it is told is doubted by the load.
+    /// A watcher of one key is created. The watch load checks its events.
     Watch,
 }
 
@@ -71,7 +71,7 @@ impl Kind {
         matches!(self, Self::KeepAlive | Self::Watch)
     }
 
-    /// What must have been done once for every key before.
+    /// The request that must be sent once for every key before this load.
     pub fn needs(self) -> Option<Self> {
         match self {
             Self::Range | Self::SerializableRange => Some(Self::Put),
@@ -80,7 +80,7 @@ impl Kind {
         }
     }
 
-    /// Makes `out` the body of a request for the key with this number.
+    /// Replaces the contents of `out` by the request body for the key with this number.
     pub fn encode(self, keyspace: &Keyspace, number: usize, out: &mut Vec<u8>) {
         let key = keyspace.key(number);
         match self {
@@ -100,16 +100,16 @@ impl Kind {
         }
     }
 
-    /// Doubts the body of a reply; the revision in it when nothing is wrong.
+    /// Checks the body of a reply and returns its revision.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// A description of the violation.
     pub fn check(self, keyspace: &Keyspace, number: usize, floor: i64, body: &[u8]) -> Result<i64, String> {
         match self {
             Self::Put => {
                 let revision = revision_of(grpc::message::<PutResponse>(body)?.header)?;
                 if revision <= floor {
-                    return Err(format!("a put made revision {revision}, {floor} was there before it began"));
+                    return Err(format!("a put has revision {revision}, but {floor} was seen before it began"));
                 }
                 Ok(revision)
             }
@@ -117,7 +117,7 @@ impl Kind {
                 let reply = grpc::message::<RangeResponse>(body)?;
                 let revision = revision_of(reply.header)?;
                 if self == Self::Range && revision < floor {
-                    return Err(format!("a stale range: revision {revision}, {floor} was there before it began"));
+                    return Err(format!("a stale range: revision {revision}, but {floor} was seen before it began"));
                 }
                 let [found] = reply.kvs.as_slice() else {
                     return Err(format!("a range of one key found {}", reply.kvs.len()));
@@ -126,7 +126,7 @@ impl Kind {
                     return Err(format!("a range found another key or value under {:?}", keyspace.key(number)));
                 }
                 if reply.count != 1 || reply.more || found.mod_revision > revision || found.version < 1 {
-                    return Err(format!("a range whose numbers disagree, at revision {revision}"));
+                    return Err(format!("a range has inconsistent fields at revision {revision}"));
                 }
                 Ok(revision)
             }
@@ -144,7 +144,7 @@ impl Kind {
             Self::Watch => {
                 let reply = grpc::message::<WatchResponse>(body)?;
                 if !reply.created || reply.canceled || !reply.events.is_empty() {
-                    return Err(format!("a watcher was not made: {}", reply.cancel_reason));
+                    return Err(format!("a watcher was not created: {}", reply.cancel_reason));
                 }
                 revision_of(reply.header)
             }
@@ -152,19 +152,19 @@ impl Kind {
     }
 }
 
-/// The lease that goes with the key of this number.
+/// The lease id for a key number.
 fn lease(number: usize) -> i64 {
     FIRST_LEASE + number as i64
 }
 
-/// For how long it is granted, and renewed.
+/// The TTL of that lease, in seconds.
 fn ttl(number: usize) -> i64 {
     TTL_MIN + (number % TTLS) as i64
 }
 
 fn check_lease(number: usize, id: i64, granted: i64) -> Result<(), String> {
     if id != lease(number) {
-        return Err(format!("the answer for lease {:x} is of {id:x}", lease(number)));
+        return Err(format!("the reply for lease {:x} has the id {id:x}", lease(number)));
     }
     if granted != ttl(number) {
         return Err(format!("lease {id:x} has {granted} seconds instead of {}", ttl(number)));
@@ -176,8 +176,8 @@ fn revision_of(header: Option<ResponseHeader>) -> Result<i64, String> {
     header.map(|header| header.revision).ok_or_else(|| "a reply without a header".to_owned())
 }
 
-/// A range of a key that is never there: it answers with the present revision.
-pub fn ask_revision() -> impl Message {
+/// A range of a key that never exists. Its reply has the current revision.
+pub fn revision_request() -> impl Message {
     RangeRequest { key: Bytes::from_static(b"\0"), ..Default::default() }
 }
 
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_put_must_be_above_what_was_seen() {
+    fn a_put_must_exceed_the_floor() {
         let keyspace = Keyspace::new(3, 256);
         let reply = body(&PutResponse { header: header(9), ..Default::default() });
         assert_eq!(Kind::Put.check(&keyspace, 0, 8, &reply), Ok(9));
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_must_be_the_one_asked_for_with_its_time() {
+    fn a_lease_reply_must_have_the_requested_id_and_ttl() {
         let keyspace = Keyspace::new(3, 256);
         let kept = |id, ttl| body(&LeaseKeepAliveResponse { header: header(5), id, ttl });
         assert_eq!(Kind::KeepAlive.check(&keyspace, 2, 9, &kept(lease(2), ttl(2))), Ok(5), "a lease has no revision");
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_must_have_been_made() {
+    fn a_watcher_must_be_created() {
         let keyspace = Keyspace::new(3, 256);
         let reply = WatchResponse { header: header(5), created: true, ..Default::default() };
         assert_eq!(Kind::Watch.check(&keyspace, 0, 9, &body(&reply)), Ok(5), "it may be behind");
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_say_what_their_kind_is() {
+    fn each_kind_encodes_its_request() {
         let keyspace = Keyspace::new(3, 256);
         let mut out = Vec::new();
         Kind::Put.encode(&keyspace, 2, &mut out);

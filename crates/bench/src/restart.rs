@@ -1,9 +1,8 @@
-//! How soon a member that was killed answers again.
+//! Measures how soon a killed member serves reads again.
 //!
-//! One member with many keys, each put once. It is killed, as a power cut
-//! would, and started on its data; what counts is the time from the start of
-//! the process to the first linearizable range that is answered. Files are
-//! still in the kernel's cache, on both sides.
+//! A single member is filled with keys, each put once. It is killed with SIGKILL and restarted on its data. The result
+//! is the time from the start of the process to the first successful linearizable range. The files are still in the
+//! page cache, for both programs.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -19,10 +18,10 @@ use crate::load::{self, Load};
 use crate::plan::Plan;
 use crate::request::Kind;
 
-/// Fills one member of this program, kills it and starts it again.
+/// Fills one member of this program, kills it and restarts it.
 ///
 /// # Errors
-/// When it cannot be filled, does not come back, or has lost anything.
+/// When filling or restarting fails, or data is lost.
 pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurement> {
     let keyspace = Rc::new(Keyspace::new(plan.fill as usize, plan.value_bytes));
     let mut cluster = Cluster::start(program, &Shape { members: 1, is_secured: false }, directory, &plan.extra)?;
@@ -33,9 +32,9 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
 
     // The key that was put first; the load counts down.
     let number = keyspace.len() - 1;
-    let ask = RangeRequest { key: keyspace.key(number), ..Default::default() };
-    let (took, first) = cluster.restart(0, |endpoint| load::call(endpoint, Kind::Range.path(), &ask))?;
-    check_first(&keyspace, number, revision, &first).map_err(|words| anyhow!(words))?;
+    let request = RangeRequest { key: keyspace.key(number), ..Default::default() };
+    let (took, first) = cluster.restart(0, |endpoint| load::call(endpoint, Kind::Range.path(), &request))?;
+    check_first(&keyspace, number, revision, &first).map_err(|reason| anyhow!(reason))?;
     let everything = RangeRequest {
         key: b"\0".as_slice().into(),
         range_end: b"\0".as_slice().into(),
@@ -43,13 +42,13 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
         ..Default::default()
     };
     let all: RangeResponse = load::call(cluster.endpoint(0), Kind::Range.path(), &everything)?;
-    ensure!(all.count == keyspace.len() as i64, "of {} keys {} are there after the restart", keyspace.len(), all.count);
+    ensure!(all.count == keyspace.len() as i64, "of {} keys {} exist after the restart", keyspace.len(), all.count);
     let resident_after = cluster.resident_bytes();
     let first_read_us = took.as_secs_f64() * 1e6;
     Ok(Measurement { first_read_us, resident_before, resident_after, answered: filled.answered, ..Default::default() })
 }
 
-/// Doubts the first answer: nothing that was acknowledged may be gone.
+/// Checks that the first reply reflects all acknowledged writes.
 fn check_first(keyspace: &Keyspace, number: usize, revision: i64, first: &RangeResponse) -> Result<(), String> {
     let mut body = Vec::new();
     grpc::frame(first, &mut body);
@@ -68,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_answer_has_everything_that_was_acknowledged() {
+    fn the_first_reply_must_reflect_all_acknowledged_writes() {
         let keyspace = Keyspace::new(3, 256);
         let answer = |number, revision| {
             let (key, value) = (keyspace.key(number), keyspace.value(number));

@@ -1,4 +1,4 @@
-//! Certificates for a cluster whose every connection has TLS on both sides.
+//! Certificates for a cluster that uses mutual TLS on all connections.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -8,39 +8,39 @@ use tls::{Authority, Client, Pair};
 
 use crate::load::endpoint;
 
-/// An authority and what it signed: one certificate for all members and all clients.
+/// A certificate authority, and one certificate from it for all members and clients.
 pub struct Security {
     pub authority: PathBuf,
     pub pair: Pair,
 }
 
 impl Security {
-    /// Makes the files in this directory.
+    /// Creates the files in this directory.
     pub fn new(directory: &Path) -> Result<Self> {
-        let made = Authority::new(directory, "bench").and_then(|authority| {
+        let created = Authority::new(directory, "bench").and_then(|authority| {
             let pair = authority.sign("member", &["127.0.0.1".to_owned()])?;
             Ok(Self { authority: authority.certificate(), pair })
         });
-        made.map_err(|words| anyhow!(words))
+        created.map_err(|reason| anyhow!(reason))
     }
 
-    /// What members are started with, besides URLs with `https`.
+    /// The TLS flags of a member.
     pub fn flags(&self) -> Vec<String> {
         let Self { authority, pair } = self;
         ["", "peer-"]
             .iter()
-            .flat_map(|of| {
+            .flat_map(|prefix| {
                 [
-                    format!("--{of}cert-file={}", pair.certificate.display()),
-                    format!("--{of}key-file={}", pair.key.display()),
-                    format!("--{of}trusted-ca-file={}", authority.display()),
-                    format!("--{of}client-cert-auth"),
+                    format!("--{prefix}cert-file={}", pair.certificate.display()),
+                    format!("--{prefix}key-file={}", pair.key.display()),
+                    format!("--{prefix}trusted-ca-file={}", authority.display()),
+                    format!("--{prefix}client-cert-auth"),
                 ]
             })
             .collect()
     }
 
-    /// What speaks to the members.
+    /// A TLS client for the members.
     pub fn client(&self) -> Result<Rc<Client>> {
         endpoint::client(Some(self.authority.clone()), Some(self.pair.clone()))
     }
@@ -54,11 +54,11 @@ mod tests {
     fn certificates_are_required_on_both_sides() {
         let directory = tempfile::tempdir().unwrap();
         let security = Security::new(directory.path()).unwrap();
-        let place = directory.path().display();
-        let wanted = ["", "peer-"].map(|of| {
+        let path = directory.path().display();
+        let wanted = ["", "peer-"].map(|prefix| {
             format!(
-                "--{of}cert-file={place}/member.pem --{of}key-file={place}/member-key.pem \
-                 --{of}trusted-ca-file={place}/ca.pem --{of}client-cert-auth"
+                "--{prefix}cert-file={path}/member.pem --{prefix}key-file={path}/member-key.pem \
+                 --{prefix}trusted-ca-file={path}/ca.pem --{prefix}client-cert-auth"
             )
         });
         assert_eq!(security.flags().join(" "), wanted.join(" "));

@@ -1,8 +1,7 @@
-//! Everything this process has started and must end: servers and directories.
+//! Tracks the child processes and directories that must be cleaned up.
 //!
-//! It is the one thing shared by all threads here, because an interrupt and a
-//! panic (which ends a released program at once, without dropping anything)
-//! must find it. It ends processes only by the handle it started them with.
+//! The list is global, because the signal handler and the panic hook need it. In a release build a panic aborts without
+//! running destructors. Processes are killed only through their `Child` handles.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +21,7 @@ struct Started {
 impl Started {
     fn end(&mut self) {
         for child in self.children.values_mut() {
-            // Either may fail only because the child has ended by itself.
+            // These calls fail only if the child has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -39,7 +38,7 @@ fn started() -> MutexGuard<'static, Started> {
 
 /// Starts a process and returns its id.
 pub fn spawn(command: &mut Command) -> Result<u32> {
-    // Locked before, so that an interrupt cannot fall between start and note.
+    // Lock first, so that the signal handler cannot run between spawning and registering.
     let mut started = started();
     let child = command.spawn().with_context(|| format!("starting {}", command.get_program().display()))?;
     let pid = child.id();
@@ -47,12 +46,12 @@ pub fn spawn(command: &mut Command) -> Result<u32> {
     Ok(pid)
 }
 
-/// How a process ended, or nothing while it runs.
+/// The exit status of a process, or `None` while it runs.
 pub fn ended(pid: u32) -> Option<ExitStatus> {
     started().children.get_mut(&pid).and_then(|child| child.try_wait().ok().flatten())
 }
 
-/// Ends one process and waits until it is gone.
+/// Kills one process and waits for it.
 pub fn end(pid: u32) {
     let child = started().children.remove(&pid);
     if let Some(mut child) = child {
@@ -61,26 +60,26 @@ pub fn end(pid: u32) {
     }
 }
 
-/// Makes a directory that is to be removed.
+/// Creates a directory and registers it for removal.
 pub fn make_directory(path: &Path) -> Result<()> {
     let mut started = started();
-    fs::create_dir_all(path).with_context(|| format!("making {}", path.display()))?;
+    fs::create_dir_all(path).with_context(|| format!("creating {}", path.display()))?;
     started.directories.push(path.to_owned());
     Ok(())
 }
 
-/// Removes a directory that was made here.
+/// Removes a registered directory.
 pub fn remove_directory(path: &Path) {
     let _ = fs::remove_dir_all(path);
     started().directories.retain(|made| made != path);
 }
 
-/// Ends all processes and removes all directories.
+/// Kills all processes and removes all directories.
 pub fn end_all() {
     started().end();
 }
 
-/// Sees to it that an interrupt, a termination and a panic end everything.
+/// Installs handlers that clean up on SIGINT, SIGTERM and panic.
 pub fn guard() -> Result<()> {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -88,11 +87,11 @@ pub fn guard() -> Result<()> {
         match STARTED.try_lock() {
             Ok(mut started) => started.end(),
             Err(TryLockError::Poisoned(started)) => started.into_inner().end(),
-            // Only where the panic came from within this file.
+            // The lock is held, for example because the panic comes from this file.
             Err(TryLockError::WouldBlock) => {}
         }
     }));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("a runtime")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("creating a runtime")?;
     let wait = async move {
         use tokio::signal::unix::{SignalKind, signal};
         let mut terminated = signal(SignalKind::terminate())?;
@@ -107,7 +106,7 @@ pub fn guard() -> Result<()> {
             std::process::exit(130);
         }
     };
-    std::thread::Builder::new().name("signals".to_owned()).spawn(watch).context("a thread for signals")?;
+    std::thread::Builder::new().name("signals".to_owned()).spawn(watch).context("starting the signal thread")?;
     Ok(())
 }
 
@@ -116,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_started_is_ended() {
+    fn processes_and_directories_are_cleaned_up() {
         let pid = spawn(Command::new("sleep").arg("60")).unwrap();
         assert!(ended(pid).is_none());
         end(pid);

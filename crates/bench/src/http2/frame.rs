@@ -1,11 +1,11 @@
-//! Frames: nine bytes of head, then a payload (RFC 9113, section 4.1).
+//! Frames: a header of nine bytes, then a payload (RFC 9113, section 4.1).
 //!
-//! Numbers and layout only. What a frame means is the connection's business.
+//! This module defines only constants and layout. `connection` interprets the frames.
 
-/// Bytes of a frame's head.
-pub const HEAD_BYTES: usize = 9;
+/// The length of a frame header.
+pub const HEADER_BYTES: usize = 9;
 
-/// The largest payload a side may send before it is told otherwise.
+/// The default size limit of a payload.
 pub const PAYLOAD_MAX: usize = 16_384;
 
 /// Frame types.
@@ -20,7 +20,7 @@ pub mod kind {
     pub const CONTINUATION: u8 = 9;
 }
 
-/// Flags; which type they belong to is in the RFC's tables.
+/// Frame flags. The RFC lists the frame types that each applies to.
 pub mod flag {
     pub const ACK: u8 = 0x1;
     pub const END_STREAM: u8 = 0x1;
@@ -37,9 +37,9 @@ pub mod setting {
     pub const INITIAL_WINDOW_SIZE: u16 = 4;
 }
 
-/// The head of a frame.
+/// A frame header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct FrameHeader {
     /// Bytes of payload that follow.
     pub length: usize,
     pub kind: u8,
@@ -48,9 +48,9 @@ pub struct Head {
     pub stream: u32,
 }
 
-impl Head {
-    /// Reads a head; the reserved bit of the stream is ignored, as the RFC asks.
-    pub fn parse(bytes: &[u8; HEAD_BYTES]) -> Self {
+impl FrameHeader {
+    /// Parses a header. The reserved bit of the stream id is ignored, as the RFC requires.
+    pub fn parse(bytes: &[u8; HEADER_BYTES]) -> Self {
         let [a, b, c, kind, flags, s @ ..] = *bytes;
         Self {
             length: u32::from_be_bytes([0, a, b, c]) as usize,
@@ -60,9 +60,9 @@ impl Head {
         }
     }
 
-    /// Appends the head to `out`.
+    /// Appends the header to `out`.
     pub fn write(self, out: &mut Vec<u8>) {
-        assert!(self.length <= PAYLOAD_MAX, "a payload that was never allowed");
+        assert!(self.length <= PAYLOAD_MAX, "the payload exceeds the frame size limit");
         let [_, a, b, c] = (self.length as u32).to_be_bytes();
         out.extend_from_slice(&[a, b, c, self.kind, self.flags]);
         out.extend_from_slice(&self.stream.to_be_bytes());
@@ -79,13 +79,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_reads_as_it_was_written() {
-        let head = Head { length: 0x1234, kind: kind::HEADERS, flags: flag::END_HEADERS, stream: 0x0102_0305 };
+    fn a_frame_header_round_trips() {
+        let header = FrameHeader { length: 0x1234, kind: kind::HEADERS, flags: flag::END_HEADERS, stream: 0x0102_0305 };
         let mut bytes = Vec::new();
-        head.write(&mut bytes);
+        header.write(&mut bytes);
         assert_eq!(bytes, [0, 0x12, 0x34, 1, 4, 1, 2, 3, 5]);
-        assert_eq!(Head::parse(bytes.as_slice().try_into().unwrap()), head);
+        assert_eq!(FrameHeader::parse(bytes.as_slice().try_into().unwrap()), header);
         bytes[5] |= 0x80;
-        assert_eq!(Head::parse(bytes.as_slice().try_into().unwrap()), head, "the reserved bit means nothing");
+        assert_eq!(FrameHeader::parse(bytes.as_slice().try_into().unwrap()), header, "the reserved bit is ignored");
     }
 }

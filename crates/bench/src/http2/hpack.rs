@@ -1,18 +1,16 @@
-//! Header compression (RFC 7541): all of reading, and as much of writing as a
-//! client with one path needs.
+//! Header compression (RFC 7541): a complete decoder, and a minimal encoder for a client with one path.
 //!
-//! Reading must follow every change a server makes to the dynamic table, or the
-//! next header means something else. A block that cannot be read is fatal to
-//! the connection and never skipped.
+//! The decoder must track every change to the dynamic table, or later headers decode wrongly. An invalid block is
+//! therefore fatal to the connection.
 
 use std::collections::VecDeque;
 
 use proto::huffman;
 
-/// What a dynamic table may hold when nobody said otherwise, in octets.
+/// The default capacity of a dynamic table, in octets.
 pub const TABLE_SIZE: usize = 4096;
 
-/// What each entry counts beyond its name and value.
+/// The size of an entry in addition to its name and value.
 const ENTRY_OVERHEAD: usize = 32;
 
 /// The static table; its first entry has index 1.
@@ -39,13 +37,13 @@ struct Field {
     value: Vec<u8>,
 }
 
-/// The reading side of one connection.
+/// The header decoder of one connection.
 pub struct Decoder {
     /// Newest first.
     dynamic: VecDeque<Field>,
     /// Octets the dynamic table holds, overhead included.
     size: usize,
-    /// Octets it may hold, as the server last chose.
+    /// The table's capacity, as last set by the server.
     size_max: usize,
 }
 
@@ -57,7 +55,7 @@ impl Decoder {
 
     /// Calls `each` with the name and value of every field of a whole block.
     ///
-    /// `None` when the block is malformed; the decoder is then of no more use.
+    /// Returns `None` if the block is malformed. The decoder must not be used afterwards.
     pub fn read(&mut self, mut block: &[u8], mut each: impl FnMut(&[u8], &[u8])) -> Option<()> {
         while let Some(&first) = block.first() {
             if first & 0x80 != 0 {
@@ -71,12 +69,12 @@ impl Decoder {
             } else if first & 0xe0 == 0x20 {
                 let size = integer(&mut block, 5)?;
                 if size > TABLE_SIZE {
-                    return None; // We never allowed more.
+                    return None; // The client never raises the limit.
                 }
                 self.size_max = size;
                 self.evict();
             } else {
-                // Not indexed, or never to be indexed: the same to us.
+                // Literals "without indexing" and "never indexed" decode alike.
                 let field = self.literal(&mut block, 4)?;
                 each(&field.name, &field.value);
             }
@@ -122,7 +120,7 @@ impl Decoder {
     }
 }
 
-/// An integer whose first bits share a byte with something else (section 5.1).
+/// Decodes an integer with a prefix of `prefix` bits (section 5.1).
 fn integer(block: &mut &[u8], prefix: u32) -> Option<usize> {
     let (first, mut rest) = block.split_first()?;
     let full = (1usize << prefix) - 1;
@@ -143,19 +141,18 @@ fn integer(block: &mut &[u8], prefix: u32) -> Option<usize> {
     Some(value)
 }
 
-/// The scheme of requests, as its place in the static table.
+/// The scheme of requests, as its index in the static table.
 #[derive(Clone, Copy, Debug)]
 pub enum Scheme {
     Http = 6,
     Https = 7,
 }
 
-/// The header block of a gRPC request, twice: as the first on a connection and
-/// as every later one.
+/// The header blocks for the first gRPC request on a connection and for all later ones.
 pub struct RequestBlocks {
-    /// Teaches the server the fields.
+    /// Adds the fields to the server's dynamic table.
     pub first: Vec<u8>,
-    /// Only refers to them.
+    /// Refers to the fields by index.
     pub later: Vec<u8>,
 }
 
@@ -171,7 +168,7 @@ impl RequestBlocks {
         ];
         let fixed = [0x80 | 3, 0x80 | scheme as u8]; // :method POST, :scheme
         if table_size < TABLE_SIZE {
-            // A small table is not worth managing: teach it nothing.
+            // If the table is small, do not use it.
             let mut block = vec![0x20];
             block.extend_from_slice(&fixed);
             own.iter().for_each(|field| write_literal(&mut block, 0x00, 4, *field));
@@ -250,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_smaller_table_forgets_the_oldest() {
+    fn shrinking_the_table_evicts_the_oldest_entry() {
         let mut decoder = Decoder::new();
         let mut block = Vec::new();
         write_literal(&mut block, 0x40, 6, (0, "old", "1"));
@@ -260,18 +257,18 @@ mod tests {
         write_integer(&mut block, 0x20, 5, 40);
         block.push(0x80 | 62);
         assert_eq!(read(&mut decoder, &block).unwrap(), ["new=2"]);
-        assert_eq!(read(&mut decoder, &[0x80 | 63]), None, "the old one is gone");
+        assert_eq!(read(&mut decoder, &[0x80 | 63]), None, "the old entry is evicted");
     }
 
     #[test]
-    fn refuses_what_is_no_block() {
+    fn malformed_blocks_are_rejected() {
         for block in [&[0x80][..], &[0xff, 0xff], &[0x40], &[0x40, 5, b'a'], &[0x3f, 0xe2, 0x7f]] {
             assert_eq!(read(&mut Decoder::new(), block), None, "{block:x?}");
         }
     }
 
     #[test]
-    fn both_blocks_of_a_request_mean_the_same() {
+    fn both_blocks_of_a_request_decode_to_the_same_fields() {
         let long = format!("/{}", "x".repeat(300));
         for (path, table_size, scheme, name) in [
             ("/a.B/C", TABLE_SIZE, Scheme::Http, ":scheme=http"),

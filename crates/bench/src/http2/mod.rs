@@ -1,10 +1,8 @@
-//! The client's half of HTTP/2 (RFC 9113), as values: bytes in, replies out.
+//! A minimal HTTP/2 client (RFC 9113) without I/O.
 //!
-//! The load generator runs on the cores of the servers it measures, so every
-//! microsecond it spends is one the servers cannot. A general client spends
-//! several per request; this one can only do what a load needs: one path per
-//! connection, small request bodies, no trailers of its own. It must
-//! never touch a socket or a clock.
+//! The load generator shares its cores with the servers, so its CPU time reduces theirs. A general client needs several
+//! microseconds per request. This one supports only one path per connection, small request bodies and no request
+//! trailers. It must never use a socket or a clock.
 
 pub mod connection;
 mod frame;

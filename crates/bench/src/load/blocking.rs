@@ -6,13 +6,13 @@ use tokio::task::LocalSet;
 use tokio::time::timeout;
 
 use super::endpoint::Endpoint;
-use super::wire::{PATIENCE, Wire};
+use super::wire::{TIMEOUT, Wire};
 use crate::grpc;
 
-/// One request on a connection of its own, and its reply.
+/// Sends one request on a new connection and returns its reply.
 ///
 /// # Errors
-/// When the server cannot be reached, does not answer, or answers with an error.
+/// When the server is unreachable, times out or returns an error.
 pub fn call<M: Message + Default>(endpoint: &Endpoint, path: &str, request: &impl Message) -> Result<M> {
     on_this_thread(async {
         let mut wire = Wire::open(endpoint, path).await?;
@@ -22,14 +22,14 @@ pub fn call<M: Message + Default>(endpoint: &Endpoint, path: &str, request: &imp
         let mut reply = None;
         while reply.is_none() {
             wire.flush()?;
-            timeout(PATIENCE, wire.read()).await.context("no answer")??;
+            timeout(TIMEOUT, wire.read()).await.context("the request timed out")??;
             wire.receive(|_, body| reply = Some(body.and_then(grpc::message)))?;
         }
-        reply.expect("the loop ends with one").map_err(|words| anyhow!("{path}: {words}"))
+        reply.expect("the loop ends with a reply").map_err(|reason| anyhow!("{path}: {reason}"))
     })
 }
 
 pub(super) fn on_this_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("a runtime")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("creating a runtime")?;
     LocalSet::new().block_on(&runtime, work)
 }

@@ -1,7 +1,7 @@
-//! A socket with TLS, for a caller that moves bytes in batches.
+//! A TLS socket for a caller that reads and writes in batches.
 //!
-//! TLS has buffers of its own on both ways. What the socket does not take at
-//! once lies there, and [`Encrypted::read`] sees to it that it goes out.
+//! TLS buffers data in both directions. Output that the socket does not accept at once stays in that buffer, and
+//! [`Encrypted::read`] flushes it.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -12,13 +12,13 @@ use bytes::BytesMut;
 use tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The most that one record of TLS holds.
+/// The largest payload of a TLS record.
 const RECORD_BYTES: usize = 16 << 10;
 
 /// A connection after its handshake.
 pub struct Encrypted {
     stream: Stream,
-    /// Where a record is read to; `inbox` would have to be cleared for it.
+    /// The read buffer. Reading directly into `inbox` would require zeroing its spare capacity.
     record: Box<[u8]>,
 }
 
@@ -27,27 +27,26 @@ impl Encrypted {
         Self { stream, record: vec![0; RECORD_BYTES].into() }
     }
 
-    /// Writes as much as there is room for, as a socket's `try_write` does.
+    /// Writes without waiting, like a socket's `try_write`.
     pub fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // No task is woken for it: `read` comes next, and waits for both ways.
+        // No waker is needed, because `read` is called next and waits for both directions.
         match Pin::new(&mut self.stream).poll_write(&mut Context::from_waker(Waker::noop()), bytes) {
             Poll::Ready(written) => written,
             Poll::Pending => Err(ErrorKind::WouldBlock.into()),
         }
     }
 
-    /// Waits for bytes and reads all there are, up to `most` and a record. Goes
-    /// on writing `outbox` meanwhile. None are the end. May be dropped and asked
-    /// again.
-    pub async fn read(&mut self, outbox: &mut Vec<u8>, inbox: &mut BytesMut, most: usize) -> io::Result<usize> {
+    /// Waits for input and reads available bytes, at most `limit` plus one record. Keeps writing `outbox` meanwhile.
+    /// Returns 0 at the end of the stream. Cancel safe.
+    pub async fn read(&mut self, outbox: &mut Vec<u8>, inbox: &mut BytesMut, limit: usize) -> io::Result<usize> {
         poll_fn(|cx| {
             self.poll_send(cx, outbox)?;
-            self.poll_receive(cx, inbox, most)
+            self.poll_receive(cx, inbox, limit)
         })
         .await
     }
 
-    /// Writes what there is room for, and has the caller woken for the rest.
+    /// Writes as much as possible, and registers the waker for the rest.
     fn poll_send(&mut self, cx: &mut Context<'_>, outbox: &mut Vec<u8>) -> io::Result<()> {
         while !outbox.is_empty() {
             match Pin::new(&mut self.stream).poll_write(cx, outbox)? {
@@ -61,9 +60,9 @@ impl Encrypted {
         }
     }
 
-    fn poll_receive(&mut self, cx: &mut Context<'_>, inbox: &mut BytesMut, most: usize) -> Poll<io::Result<usize>> {
+    fn poll_receive(&mut self, cx: &mut Context<'_>, inbox: &mut BytesMut, limit: usize) -> Poll<io::Result<usize>> {
         let mut read = 0;
-        while read < most {
+        while read < limit {
             let mut record = ReadBuf::new(&mut self.record);
             match Pin::new(&mut self.stream).poll_read(cx, &mut record)? {
                 Poll::Ready(()) if record.filled().is_empty() => return Poll::Ready(Ok(read)),
@@ -89,14 +88,14 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::load::wire::PATIENCE;
+    use crate::load::wire::TIMEOUT;
     use crate::security::Security;
 
-    /// More than the socket and both ends have room for.
+    /// More than the buffers of the socket and of both ends hold.
     const BYTES: usize = 8 << 20;
 
     #[tokio::test]
-    async fn what_the_socket_does_not_take_goes_out_while_reading() {
+    async fn buffered_output_is_flushed_while_reading() {
         let directory = tempfile::tempdir().unwrap();
         let security = Security::new(directory.path()).unwrap();
         let settings = ServerSettings {
@@ -108,8 +107,8 @@ mod tests {
         let (server, client) = (Server::new(settings).unwrap(), security.client().unwrap());
         let (near, far) = UnixStream::pair().unwrap();
         let (accepted, connected) = tokio::join!(
-            server.accept(Socket::Unix(far), PATIENCE),
-            client.connect(Socket::Unix(near), "127.0.0.1", PATIENCE)
+            server.accept(Socket::Unix(far), TIMEOUT),
+            client.connect(Socket::Unix(near), "127.0.0.1", TIMEOUT)
         );
         let (mut accepted, mut stream) = (accepted.unwrap(), Encrypted::new(connected.unwrap()));
 
@@ -125,8 +124,8 @@ mod tests {
         assert_eq!(error.kind(), ErrorKind::WouldBlock);
         assert!(written < BYTES);
         outbox.drain(..written);
-        let given_up = timeout(Duration::ZERO, stream.read(&mut outbox, &mut inbox, 100)).await;
-        assert!(given_up.is_err(), "nothing was sent yet");
+        let timed_out = timeout(Duration::ZERO, stream.read(&mut outbox, &mut inbox, 100)).await;
+        assert!(timed_out.is_err(), "nothing was sent yet");
 
         let answering = tokio::spawn(async move {
             let mut read = vec![0; BYTES];
@@ -140,7 +139,7 @@ mod tests {
             reads.push(stream.read(&mut outbox, &mut inbox, 100).await.unwrap());
         }
         assert!(outbox.is_empty());
-        assert!(answering.await.unwrap() == sent, "all came, in order");
+        assert!(answering.await.unwrap() == sent, "all bytes arrived in order");
         assert_eq!(inbox, [7; 1000][..]);
     }
 }

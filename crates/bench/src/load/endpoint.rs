@@ -1,4 +1,4 @@
-//! Where a server listens, and how it is spoken to: in the clear or with TLS.
+//! The address of a server and its TLS settings.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use tls::{Client, ClientSettings, Pair, Trust};
 pub struct Endpoint {
     /// `host:port`.
     pub address: String,
-    /// None: in the clear.
+    /// `None` for plaintext.
     pub tls: Option<Rc<Client>>,
 }
 
@@ -30,15 +30,15 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// What speaks TLS to servers. It trusts certificates that these authorities
-/// signed, or those of the system, and shows `pair` to servers that ask.
+/// Creates a TLS client. It trusts `authorities`, or by default the system's, and uses `pair` as its client
+/// certificate.
 ///
 /// # Errors
 /// When a file cannot be used.
 pub fn client(authorities: Option<PathBuf>, pair: Option<Pair>) -> Result<Rc<Client>> {
     let servers = Some(Trust { authorities, ..Trust::default() });
     let settings = ClientSettings { pair, servers, speaks: vec!["h2"], ..ClientSettings::default() };
-    Client::new(settings).map(Rc::new).map_err(|words| anyhow!(words))
+    Client::new(settings).map(Rc::new).map_err(|reason| anyhow!(reason))
 }
 
 #[cfg(test)]

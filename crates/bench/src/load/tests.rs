@@ -1,4 +1,4 @@
-//! The load against a server that is not ours.
+//! Tests of the load generator against a mock server.
 
 mod server;
 
@@ -6,15 +6,15 @@ use proto::etcdserverpb::{PutRequest, PutResponse};
 
 use super::*;
 use crate::security::Security;
-use server::{Manner, with_secured_server, with_server};
+use server::{Fault, with_secured_server, with_server};
 
 fn load(kind: Kind, requests: u64) -> Load {
     Load { kind, connections: 3, in_flight: 20, extent: Extent::Requests(requests) }
 }
 
 #[test]
-fn puts_then_ranges_are_all_answered_rightly() {
-    with_server(Manner::Right, |endpoints| {
+fn puts_and_ranges_succeed() {
+    with_server(Fault::None, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
         for kind in [Kind::Put, Kind::Range, Kind::SerializableRange] {
             let outcome = run(endpoints, &keyspace, &load(kind, 500)).unwrap();
@@ -27,8 +27,8 @@ fn puts_then_ranges_are_all_answered_rightly() {
 }
 
 #[test]
-fn a_timed_load_ends_by_itself_and_leaves_the_warm_up_out() {
-    with_server(Manner::Right, |endpoints| {
+fn a_timed_load_ends_and_excludes_the_warm_up() {
+    with_server(Fault::None, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
         let time = Duration::from_millis(100);
         let extent = Extent::Time { warm_up: time, measured: time };
@@ -40,32 +40,32 @@ fn a_timed_load_ends_by_itself_and_leaves_the_warm_up_out() {
 }
 
 #[test]
-fn wrong_answers_are_failures_with_words() {
+fn wrong_replies_are_counted_by_reason() {
     let keyspace = Rc::new(Keyspace::new(50, 256));
-    let failed = |manner, kind| {
-        let outcome = with_server(manner, |endpoints| run(endpoints, &keyspace, &load(kind, 200)).unwrap());
+    let failed = |fault, kind| {
+        let outcome = with_server(fault, |endpoints| run(endpoints, &keyspace, &load(kind, 200)).unwrap());
         assert_eq!(outcome.answered + outcome.failures.values().sum::<u64>(), 200);
         outcome.failures
     };
-    let stuck = failed(Manner::StuckRevision, Kind::Put);
-    assert!(stuck.contains_key("a put made revision 1, 1 was there before it began"), "{stuck:?}");
-    assert_eq!(failed(Manner::Refuses, Kind::Put), [("grpc-status 8 too many".to_owned(), 200)].into());
-    assert_eq!(failed(Manner::Right, Kind::Range), [("a range of one key found 0".to_owned(), 200)].into());
+    let stuck = failed(Fault::StuckRevision, Kind::Put);
+    assert!(stuck.contains_key("a put has revision 1, but 1 was seen before it began"), "{stuck:?}");
+    assert_eq!(failed(Fault::Refuses, Kind::Put), [("grpc-status 8 too many".to_owned(), 200)].into());
+    assert_eq!(failed(Fault::None, Kind::Range), [("a range of one key found 0".to_owned(), 200)].into());
 }
 
 #[test]
 fn a_lost_connection_ends_the_load() {
-    with_server(Manner::Closes, |endpoints| {
+    with_server(Fault::Closes, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
         assert!(run(endpoints, &keyspace, &load(Kind::Put, 2000)).is_err());
-        let nobody = [Endpoint { address: "127.0.0.1:1".to_owned(), tls: None }];
-        assert!(run(&nobody, &keyspace, &load(Kind::Put, 1)).is_err());
+        let closed_port = [Endpoint { address: "127.0.0.1:1".to_owned(), tls: None }];
+        assert!(run(&closed_port, &keyspace, &load(Kind::Put, 1)).is_err());
     });
 }
 
 #[test]
 fn a_single_call() {
-    with_server(Manner::Right, |endpoints| {
+    with_server(Fault::None, |endpoints| {
         let put = PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
         let reply: PutResponse = call(&endpoints[0], Kind::Put.path(), &put).unwrap();
         assert_eq!(reply.header.unwrap().revision, 2);
@@ -74,11 +74,11 @@ fn a_single_call() {
 
 #[test]
 fn leases_are_renewed_on_streams() {
-    with_server(Manner::Right, |endpoints| {
+    with_server(Fault::None, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
         let granted = run(endpoints, &keyspace, &Load::fill(Kind::Grant, 50)).unwrap();
         assert_eq!((granted.answered, granted.failures), (50, BTreeMap::new()));
-        // More bytes than the first window of a stream.
+        // More bytes than the initial window of a stream.
         let outcome = run(endpoints, &keyspace, &load(Kind::KeepAlive, 20_000)).unwrap();
         assert_eq!((outcome.answered, outcome.failures), (20_000, BTreeMap::new()));
         assert_eq!(outcome.latencies.count(), 20_000);
@@ -86,35 +86,35 @@ fn leases_are_renewed_on_streams() {
 }
 
 #[test]
-fn a_renewal_that_is_not_what_was_granted_is_a_failure() {
+fn a_renewal_with_the_wrong_ttl_is_a_failure() {
     let keyspace = Rc::new(Keyspace::new(50, 256));
-    with_server(Manner::ShortLease, |endpoints| {
+    with_server(Fault::ShortLease, |endpoints| {
         run(endpoints, &keyspace, &Load::fill(Kind::Grant, 50)).unwrap();
         let outcome = run(endpoints, &keyspace, &load(Kind::KeepAlive, 200)).unwrap();
         assert_eq!((outcome.answered, outcome.failures.values().sum::<u64>()), (0, 200));
-        let words = outcome.failures.keys().next().unwrap();
-        assert!(words.contains("seconds instead of"), "{words}");
+        let reason = outcome.failures.keys().next().unwrap();
+        assert!(reason.contains("seconds instead of"), "{reason}");
     });
-    with_server(Manner::EndsStream, |endpoints| {
+    with_server(Fault::EndsStream, |endpoints| {
         run(endpoints, &keyspace, &Load::fill(Kind::Grant, 50)).unwrap();
         let error = run(endpoints, &keyspace, &load(Kind::KeepAlive, 200)).err().unwrap().to_string();
         assert!(error.contains("the server ended the stream"), "{error}");
     });
 }
 
-fn watch(manner: Manner, in_flight: usize) -> Result<Outcome> {
+fn watch(fault: Fault, in_flight: usize) -> Result<Outcome> {
     let keyspace = Rc::new(Keyspace::new(50, 256));
     let load = Load { connections: 2, in_flight, ..load(Kind::Watch, 30) };
-    with_server(manner, |endpoints| {
+    with_server(fault, |endpoints| {
         run(endpoints, &keyspace, &Load::fill(Kind::Put, 70)).unwrap();
         run(endpoints, &keyspace, &load)
     })
 }
 
 #[test]
-fn every_watcher_is_told_of_every_put() {
+fn every_watcher_receives_every_put() {
     for in_flight in [1, 8] {
-        let outcome = watch(Manner::Right, in_flight).unwrap();
+        let outcome = watch(Fault::None, in_flight).unwrap();
         assert_eq!((outcome.answered, outcome.failures), (2 * 100 * 30, BTreeMap::new()));
         assert_eq!(outcome.latencies.count(), 2 * 100 * 30);
     }
@@ -122,29 +122,29 @@ fn every_watcher_is_told_of_every_put() {
 
 #[test]
 fn one_wrong_event_ends_the_load() {
-    for (manner, words) in [
-        (Manner::MissesEvents, "where 10 is next"),
-        (Manner::TellsTwice, "told of version 10 where 11 is next"),
-        (Manner::KeepsQuiet, "told of version 11 where 10 is next"),
-        (Manner::EndsStream, "the server ended the stream"),
-        // By whichever is read first, the put's answer or an event of it.
-        (Manner::StuckRevision, "was there before it"),
+    for (fault, reason) in [
+        (Fault::MissesEvents, "expected 10"),
+        (Fault::DuplicatesEvents, "received version 10, expected 11"),
+        (Fault::DropsEvents, "received version 11, expected 10"),
+        (Fault::EndsStream, "the server ended the stream"),
+        // Either the put's reply or its event fails the check, whichever is read first.
+        (Fault::StuckRevision, "was seen before it"),
     ] {
-        let error = watch(manner, 8).err().unwrap().to_string();
-        assert!(error.contains(words), "{error}");
+        let error = watch(fault, 8).err().unwrap().to_string();
+        assert!(error.contains(reason), "{error}");
     }
 }
 
 #[test]
-fn a_timed_watch_ends_by_itself() {
-    with_server(Manner::Right, |endpoints| {
+fn a_timed_watch_load_ends() {
+    with_server(Fault::None, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
         let time = Duration::from_millis(100);
         let extent = Extent::Time { warm_up: time, measured: time };
         let outcome = run(endpoints, &keyspace, &Load { extent, ..load(Kind::Watch, 0) }).unwrap();
         assert!((outcome.seconds - 0.1).abs() < 1e-9);
         assert!(outcome.latencies.count() < outcome.answered);
-        assert_eq!(outcome.answered % 300, 0, "everybody was told of the same");
+        assert_eq!(outcome.answered % 300, 0, "all watchers received the same number of events");
     });
 }
 
@@ -162,15 +162,15 @@ fn every_load_runs_with_tls() {
         run(&endpoints, &keyspace, &Load::fill(Kind::Grant, 50)).unwrap();
         let renewed = run(&endpoints, &keyspace, &load(Kind::KeepAlive, 20_000)).unwrap();
         assert_eq!((renewed.answered, renewed.failures), (20_000, BTreeMap::new()));
-        let told = run(&endpoints, &keyspace, &Load { connections: 2, ..load(Kind::Watch, 30) }).unwrap();
-        assert_eq!(told.answered, 2 * 100 * 30);
+        let watched = run(&endpoints, &keyspace, &Load { connections: 2, ..load(Kind::Watch, 30) }).unwrap();
+        assert_eq!(watched.answered, 2 * 100 * 30);
     });
 }
 
 #[test]
 fn tls_needs_certificates_on_both_sides() {
     let [ours, others] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let [security, stranger] = [&ours, &others].map(|directory| Security::new(directory.path()).unwrap());
+    let [security, untrusted] = [&ours, &others].map(|directory| Security::new(directory.path()).unwrap());
     let put = PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
     with_secured_server(&security, |address| {
         let call = |tls| {
@@ -178,10 +178,10 @@ fn tls_needs_certificates_on_both_sides() {
             call::<PutResponse>(&endpoint, Kind::Put.path(), &put).map_err(|error| format!("{error:#}"))
         };
         assert_eq!(call(Some(security.client().unwrap())).unwrap().header.unwrap().revision, 2);
-        let error = call(Some(stranger.client().unwrap())).unwrap_err();
+        let error = call(Some(untrusted.client().unwrap())).unwrap_err();
         assert!(error.contains("unknown authority"), "{error}");
-        let nameless = endpoint::client(Some(security.authority.clone()), None).unwrap();
-        let error = call(Some(nameless)).unwrap_err();
+        let anonymous = endpoint::client(Some(security.authority.clone()), None).unwrap();
+        let error = call(Some(anonymous)).unwrap_err();
         assert!(error.contains("certificate"), "{error}");
         assert!(call(None).is_err());
     });

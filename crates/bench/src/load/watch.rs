@@ -1,16 +1,15 @@
-//! Many watchers of one key, and puts to it: what counts is every event that
-//! every watcher is told.
+//! The watch load: puts to one key that has many watchers. Each event that a watcher receives counts as one reply.
 //!
 //! ```text
-//!   putter ──put──▶ server ──events──▶ streams, each with its watchers
+//!   writer ──put──▶ server ──events──▶ streams, each with its watchers
 //!      ▲                                  │
-//!      └── told: everyone knows one more ◀┘
+//!      └── all watchers received the put ◀┘
 //! ```
 //!
-//! A put is under way until the last watcher has been told of it. One wrong
-//! event ends the load: what is told after it cannot be counted on.
+//! A put is in flight until the last watcher has received its event. One wrong event ends the load, because later
+//! events cannot be checked.
 
-mod story;
+mod checker;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,23 +24,23 @@ use tokio::time::{Instant, timeout};
 
 use super::blocking::{call, on_this_thread};
 use super::endpoint::Endpoint;
-use super::wire::{PATIENCE, STREAM_TAG, Wire};
+use super::wire::{STREAM_TAG, TIMEOUT, Wire};
 use super::workload::{Load, Outcome};
 use crate::grpc;
 use crate::histogram::Histogram;
 use crate::keyspace::Keyspace;
 use crate::request::Kind;
-use story::{KEY, Story};
+use checker::{Checker, KEY};
 
 /// Watchers that share a stream, as those of one client do.
 pub const WATCHERS_PER_STREAM: usize = 100;
 
-/// What the putter and the streams share.
-struct Scene {
+/// The state that the writer and the streams share.
+struct Shared {
     keyspace: Rc<Keyspace>,
-    story: RefCell<Story>,
-    /// Everybody has been told of another put.
-    told: Notify,
+    checker: RefCell<Checker>,
+    /// Notified when all watchers have received another put.
+    progress: Notify,
     begin: Instant,
     end: Option<Instant>,
     latencies: RefCell<Histogram>,
@@ -49,47 +48,47 @@ struct Scene {
     last: Cell<Instant>,
 }
 
-/// One stream, and how many events each of its watchers has been told.
-struct Listener {
+/// One stream, with the number of events that each of its watchers has received.
+struct WatchStream {
     wire: Wire,
     watchers: BTreeMap<i64, usize>,
 }
 
 /// The connection that writes.
-struct Putter {
+struct Writer {
     wire: Wire,
-    /// Puts that may still be sent, and how many may be under way.
+    /// Puts that may still be sent, and how many may be in flight.
     left: u64,
     in_flight: usize,
     body: Vec<u8>,
 }
 
-/// Runs the load: streams over the endpoints in turn, puts to the first.
+/// Runs the load. Streams are assigned to the endpoints round-robin, and puts go to the first endpoint.
 ///
 /// # Errors
-/// As of any load, and when anybody is told something wrong.
+/// As for other loads, and when a watcher receives a wrong event.
 pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Result<Outcome> {
-    // Everybody who is asked has then applied what came before the first put.
+    // A linearizable range ensures that each member has applied all earlier writes.
     let mut before = None;
     for endpoint in endpoints {
-        let ask = RangeRequest { key: keyspace.key(KEY), ..Default::default() };
-        before = Some(call::<RangeResponse>(endpoint, Kind::Range.path(), &ask)?);
+        let request = RangeRequest { key: keyspace.key(KEY), ..Default::default() };
+        before = Some(call::<RangeResponse>(endpoint, Kind::Range.path(), &request)?);
     }
-    let before = before.context("a load of nothing")?;
+    let before = before.context("the load has no endpoint")?;
     let version = before.kvs.first().map_or(0, |found| found.version);
     let revision = before.header.context("a reply without a header")?.revision;
     on_this_thread(async {
-        let mut listeners = Vec::new();
+        let mut watch_streams = Vec::new();
         for endpoint in endpoints.iter().cycle().take(load.connections) {
-            listeners.push(Listener::open(endpoint, keyspace).await?);
+            watch_streams.push(WatchStream::open(endpoint, keyspace).await?);
         }
         let wire = Wire::open(&endpoints[0], Kind::Put.path()).await?;
         let now = Instant::now();
         let (begin, end, left) = load.extent.from(now);
-        let scene = Rc::new(Scene {
+        let shared = Rc::new(Shared {
             keyspace: Rc::clone(keyspace),
-            story: RefCell::new(Story::new(load.connections * WATCHERS_PER_STREAM, version, revision)),
-            told: Notify::new(),
+            checker: RefCell::new(Checker::new(load.connections * WATCHERS_PER_STREAM, version, revision)),
+            progress: Notify::new(),
             begin,
             end,
             latencies: RefCell::new(Histogram::new()),
@@ -97,27 +96,27 @@ pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Resu
             last: Cell::new(now),
         });
         let mut streams = JoinSet::new();
-        for listener in listeners {
-            streams.spawn_local(listener.listen(Rc::clone(&scene)));
+        for watch_stream in watch_streams {
+            streams.spawn_local(watch_stream.listen(Rc::clone(&shared)));
         }
-        let putter = Putter { wire, left, in_flight: load.in_flight, body: Vec::new() };
+        let writer = Writer { wire, left, in_flight: load.in_flight, body: Vec::new() };
         tokio::select! {
-            written = putter.write(&scene) => written?,
-            ended = streams.join_next() => ended.context("a load without streams")?.context("a stream's task was lost")??,
+            written = writer.write(&shared) => written?,
+            ended = streams.join_next() => ended.context("a load without streams")?.context("a stream's task failed")??,
         }
-        scene.story.borrow().check_end().map_err(|words| anyhow!(words))?;
+        shared.checker.borrow().check_end().map_err(|reason| anyhow!(reason))?;
         Ok(Outcome {
-            seconds: (end.unwrap_or(scene.last.get()) - begin).as_secs_f64(),
-            latencies: scene.latencies.replace(Histogram::new()),
-            answered: scene.events.get(),
+            seconds: (end.unwrap_or(shared.last.get()) - begin).as_secs_f64(),
+            latencies: shared.latencies.replace(Histogram::new()),
+            answered: shared.events.get(),
             failures: BTreeMap::new(),
             longest: Duration::ZERO,
         })
     })
 }
 
-impl Listener {
-    /// Opens a stream and makes its watchers.
+impl WatchStream {
+    /// Opens a stream and creates its watchers.
     async fn open(endpoint: &Endpoint, keyspace: &Keyspace) -> Result<Self> {
         let mut wire = Wire::open(endpoint, Kind::Watch.path()).await?;
         let stream = wire.connection.open(STREAM_TAG);
@@ -125,116 +124,116 @@ impl Listener {
         Kind::Watch.encode(keyspace, KEY, &mut body);
         let mut watchers = BTreeMap::new();
         for _ in 0..WATCHERS_PER_STREAM {
-            ensure!(wire.connection.has_room_on(stream, body.len())?, "the server has no room for so many watchers");
+            ensure!(wire.connection.can_send(stream, body.len())?, "the server's window is too small for the watchers");
             wire.connection.send(stream, &body);
         }
-        let mut wrong = None;
+        let mut error = None;
         while watchers.len() < WATCHERS_PER_STREAM {
             wire.flush()?;
-            timeout(PATIENCE, wire.read()).await.context("not every watcher was made")??;
+            timeout(TIMEOUT, wire.read()).await.context("timed out creating the watchers")??;
             wire.receive(|_, reply| {
-                let made = reply.and_then(|body| {
+                let created = reply.and_then(|body| {
                     Kind::Watch.check(keyspace, KEY, 0, body)?;
                     match watchers.insert(grpc::message::<WatchResponse>(body)?.watch_id, 0) {
                         None => Ok(()),
-                        Some(_) => Err("two watchers of one stream have the same number".to_owned()),
+                        Some(_) => Err("two watchers of one stream have the same id".to_owned()),
                     }
                 });
-                wrong = wrong.take().or(made.err());
+                error = error.take().or(created.err());
             })?;
-            if let Some(words) = wrong {
-                bail!(words);
+            if let Some(reason) = error {
+                bail!(reason);
             }
         }
         Ok(Self { wire, watchers })
     }
 
-    /// Takes events for ever. Comes back only with an error.
-    async fn listen(mut self, scene: Rc<Scene>) -> Result<()> {
+    /// Receives events until an error occurs.
+    async fn listen(mut self, shared: Rc<Shared>) -> Result<()> {
         loop {
             self.wire.read().await?;
             self.wire.flush()?;
             let now = Instant::now();
-            let counts = now >= scene.begin && scene.end.is_none_or(|end| now < end);
-            let (mut wrong, watchers) = (None, &mut self.watchers);
-            let (mut story, mut latencies) = (scene.story.borrow_mut(), scene.latencies.borrow_mut());
-            let (whole, mut events) = (story.whole(), 0);
+            let is_measured = now >= shared.begin && shared.end.is_none_or(|end| now < end);
+            let (mut error, watchers) = (None, &mut self.watchers);
+            let (mut checker, mut latencies) = (shared.checker.borrow_mut(), shared.latencies.borrow_mut());
+            let (completed, mut events) = (checker.completed(), 0);
             self.wire.receive(|_, reply| {
-                let taken = reply.and_then(|body| {
-                    story.take(&scene.keyspace, watchers, &grpc::message(body)?, |sent| {
+                let checked = reply.and_then(|body| {
+                    checker.check_response(&shared.keyspace, watchers, &grpc::message(body)?, |sent| {
                         events += 1;
-                        if counts {
+                        if is_measured {
                             latencies.record(now - sent);
                         }
                     })
                 });
-                wrong = wrong.take().or(taken.err());
+                error = error.take().or(checked.err());
             })?;
-            if let Some(words) = wrong {
-                bail!("a watch: {words}");
+            if let Some(reason) = error {
+                bail!("a watch: {reason}");
             }
-            scene.events.set(scene.events.get() + events);
-            scene.last.set(now);
-            if story.whole() > whole {
-                scene.told.notify_one();
+            shared.events.set(shared.events.get() + events);
+            shared.last.set(now);
+            if checker.completed() > completed {
+                shared.progress.notify_one();
             }
         }
     }
 }
 
-impl Putter {
-    /// Puts until the load is over and everybody has been told of everything.
-    async fn write(mut self, scene: &Scene) -> Result<()> {
+impl Writer {
+    /// Sends puts until the load has ended and all watchers have received all events.
+    async fn write(mut self, shared: &Shared) -> Result<()> {
         loop {
-            self.send(scene)?;
+            self.send(shared)?;
             self.wire.flush()?;
-            let (sent, whole) = (scene.story.borrow().sent(), scene.story.borrow().whole());
-            if whole == sent && self.wire.connection.in_flight() == 0 {
+            let (sent, completed) = (shared.checker.borrow().sent(), shared.checker.borrow().completed());
+            if completed == sent && self.wire.connection.in_flight() == 0 {
                 return Ok(());
             }
             let woken = async {
                 tokio::select! {
                     read = self.wire.read() => read,
-                    () = scene.told.notified() => Ok(()),
+                    () = shared.progress.notified() => Ok(()),
                 }
             };
-            let woken = timeout(PATIENCE, woken).await;
-            woken.with_context(|| format!("of {sent} puts {whole} were told to everybody, then nothing came"))??;
-            self.take_replies(scene)?;
+            let woken = timeout(TIMEOUT, woken).await;
+            woken.with_context(|| format!("timed out: {completed} of {sent} puts reached all watchers"))??;
+            self.take_replies(shared)?;
         }
     }
 
-    /// Fills the outbox up to the number of puts under way.
-    fn send(&mut self, scene: &Scene) -> Result<()> {
+    /// Fills the outbox up to the number of puts in flight.
+    fn send(&mut self, shared: &Shared) -> Result<()> {
         let now = Instant::now();
-        let mut story = scene.story.borrow_mut();
-        let is_over = scene.end.is_some_and(|end| now >= end);
-        while !is_over && self.left > 0 && story.sent() - story.whole() < self.in_flight {
-            let number = story.sent();
-            let (key, value) = (scene.keyspace.key(KEY), scene.keyspace.value(number));
+        let mut checker = shared.checker.borrow_mut();
+        let is_over = shared.end.is_some_and(|end| now >= end);
+        while !is_over && self.left > 0 && checker.sent() - checker.completed() < self.in_flight {
+            let number = checker.sent();
+            let (key, value) = (shared.keyspace.key(KEY), shared.keyspace.value(number));
             grpc::frame(&PutRequest { key, value, ..Default::default() }, &mut self.body);
-            if !self.wire.connection.has_room(self.body.len())? {
+            if !self.wire.connection.can_request(self.body.len())? {
                 break;
             }
-            story.send(now);
+            checker.send(now);
             self.wire.connection.request(number as u32, &self.body);
             self.left -= 1;
         }
         Ok(())
     }
 
-    fn take_replies(&mut self, scene: &Scene) -> Result<()> {
-        let mut story = scene.story.borrow_mut();
-        let mut wrong = None;
+    fn take_replies(&mut self, shared: &Shared) -> Result<()> {
+        let mut checker = shared.checker.borrow_mut();
+        let mut error = None;
         self.wire.receive(|tag, reply| {
             let number = tag as usize;
             let answered = reply.and_then(|body| {
-                let revision = Kind::Put.check(&scene.keyspace, KEY, story.floor(number), body)?;
-                story.answer(number, revision);
+                let revision = Kind::Put.check(&shared.keyspace, KEY, checker.floor(number), body)?;
+                checker.record_reply(number, revision);
                 Ok(())
             });
-            wrong = wrong.take().or(answered.err());
+            error = error.take().or(answered.err());
         })?;
-        wrong.map_or(Ok(()), |words| Err(anyhow!("a put to the watched key: {words}")))
+        error.map_or(Ok(()), |reason| Err(anyhow!("a put to the watched key: {reason}")))
     }
 }

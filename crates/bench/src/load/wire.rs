@@ -1,6 +1,6 @@
-//! A socket and the connection on it: what every load moves its bytes with.
+//! Connects a socket to the HTTP/2 state machine. All loads use it for I/O.
 //!
-//! TLS, if there is any, lies between the two and nobody above knows of it.
+//! TLS is transparent to the callers.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -17,68 +17,68 @@ use super::endpoint::Endpoint;
 use crate::http2::connection::{Connection, Reply};
 use crate::http2::hpack::Scheme;
 
-/// How long a server may take to accept, to greet, or to send any reply at all.
-pub const PATIENCE: Duration = Duration::from_secs(15);
+/// The timeout for connecting, for the server's settings and for the next reply.
+pub const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The tag of a connection's stream, which stays in flight itself.
+/// The tag of a connection's long-lived stream.
 pub const STREAM_TAG: u32 = u32::MAX;
 
-/// Room for what one read of the socket brings.
+/// The buffer space reserved for one read.
 const READ_BYTES: usize = 64 << 10;
 
-/// A connection to a server that has greeted.
+/// An established connection to a server.
 pub struct Wire {
-    lane: Lane,
+    transport: Transport,
     pub connection: Connection,
     inbox: BytesMut,
 }
 
-/// What carries the bytes.
-enum Lane {
+/// The underlying byte stream.
+enum Transport {
     Plain(TcpStream),
     Tls(Encrypted),
 }
 
 impl Wire {
-    /// Connects and waits for the server's greeting.
+    /// Connects and waits for the server's settings.
     pub async fn open(endpoint: &Endpoint, path: &str) -> Result<Self> {
-        let socket = timeout(PATIENCE, TcpStream::connect(&endpoint.address)).await.context("no answer")?;
+        let socket = timeout(TIMEOUT, TcpStream::connect(&endpoint.address)).await.context("connect timed out")?;
         let socket = socket.with_context(|| format!("connecting to {endpoint}"))?;
         socket.set_nodelay(true).context("turning off Nagle's algorithm")?;
-        let (lane, scheme) = match &endpoint.tls {
-            None => (Lane::Plain(socket), Scheme::Http),
+        let (transport, scheme) = match &endpoint.tls {
+            None => (Transport::Plain(socket), Scheme::Http),
             Some(client) => {
-                let stream = client.connect(Socket::Tcp(socket), endpoint.host(), PATIENCE).await;
+                let stream = client.connect(Socket::Tcp(socket), endpoint.host(), TIMEOUT).await;
                 let stream = stream.with_context(|| format!("connecting to {endpoint}"))?;
-                ensure!(stream.protocol() == Some(b"h2"), "{endpoint} does not speak HTTP/2");
-                (Lane::Tls(Encrypted::new(stream)), Scheme::Https)
+                ensure!(stream.protocol() == Some(b"h2"), "{endpoint} does not support HTTP/2");
+                (Transport::Tls(Encrypted::new(stream)), Scheme::Https)
             }
         };
         let inbox = BytesMut::with_capacity(READ_BYTES);
-        let mut wire = Self { lane, connection: Connection::new(scheme, &endpoint.address, path), inbox };
+        let mut wire = Self { transport, connection: Connection::new(scheme, &endpoint.address, path), inbox };
         while !wire.connection.is_ready() {
             wire.flush()?;
-            timeout(PATIENCE, wire.read()).await.with_context(|| format!("{endpoint} did not greet"))??;
-            wire.receive(|_, _| panic!("a reply to nothing"))?;
+            timeout(TIMEOUT, wire.read()).await.with_context(|| format!("{endpoint} sent no settings"))??;
+            wire.receive(|_, _| panic!("a reply without a request"))?;
         }
         Ok(wire)
     }
 
-    /// Takes the replies out of what has been read.
+    /// Decodes the replies in the read buffer.
     pub fn receive(&mut self, on_reply: impl FnMut(u32, Reply<'_>)) -> Result<()> {
         self.connection.receive(&mut self.inbox, on_reply)
     }
 
-    /// Writes as much of the outbox as the socket takes.
+    /// Writes as much of the outbox as the socket accepts.
     pub fn flush(&mut self) -> Result<()> {
         let mut written = 0;
         let outbox = &mut self.connection.outbox;
         while written < outbox.len() {
-            let taken = match &mut self.lane {
-                Lane::Plain(socket) => socket.try_write(&outbox[written..]),
-                Lane::Tls(stream) => stream.try_write(&outbox[written..]),
+            let result = match &mut self.transport {
+                Transport::Plain(socket) => socket.try_write(&outbox[written..]),
+                Transport::Tls(stream) => stream.try_write(&outbox[written..]),
             };
-            match taken {
+            match result {
                 Ok(bytes) => written += bytes,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error).context("writing to the server"),
@@ -88,15 +88,15 @@ impl Wire {
         Ok(())
     }
 
-    /// Waits for bytes and reads them. May come back without any when the
-    /// socket takes more of what is left in the outbox. May be dropped and asked again.
+    /// Waits for input and reads it. May return without input when the socket becomes writable and the outbox is not
+    /// empty. Cancel safe.
     pub async fn read(&mut self) -> Result<()> {
         self.inbox.reserve(READ_BYTES);
-        let read = match &mut self.lane {
-            Lane::Tls(stream) => stream.read(&mut self.connection.outbox, &mut self.inbox, READ_BYTES).await,
-            // Knows that a short read was the last: one system call per batch.
-            Lane::Plain(socket) if self.connection.outbox.is_empty() => socket.read_buf(&mut self.inbox).await,
-            Lane::Plain(socket) => {
+        let read = match &mut self.transport {
+            Transport::Tls(stream) => stream.read(&mut self.connection.outbox, &mut self.inbox, READ_BYTES).await,
+            // Tokio treats a short read as the end of the available data, so a batch needs one system call.
+            Transport::Plain(socket) if self.connection.outbox.is_empty() => socket.read_buf(&mut self.inbox).await,
+            Transport::Plain(socket) => {
                 let either = Interest::READABLE | Interest::WRITABLE;
                 socket.ready(either).await.context("waiting for the server")?;
                 socket.try_read_buf(&mut self.inbox)

@@ -12,16 +12,15 @@ use crate::request::Kind;
 #[derive(Clone, Debug)]
 pub struct Load {
     pub kind: Kind,
-    /// For watches: streams, each with [`watch::WATCHERS_PER_STREAM`] watchers.
+    /// For watches, each connection has one stream with `WATCHERS_PER_STREAM` watchers.
     pub connections: usize,
-    /// Requests in flight on each connection; for watches, puts that not every
-    /// watcher has been told of.
+    /// Requests in flight on each connection. For watches: puts whose event has not reached every watcher.
     pub in_flight: usize,
     pub extent: Extent,
 }
 
 impl Load {
-    /// So many requests as fast as they go, over the keys in turn.
+    /// A fixed number of requests at full speed, cycling through the keys.
     pub fn fill(kind: Kind, requests: u64) -> Self {
         Self { kind, connections: 10, in_flight: 100, extent: Extent::Requests(requests) }
     }
@@ -30,9 +29,9 @@ impl Load {
 /// When a load ends.
 #[derive(Clone, Copy, Debug)]
 pub enum Extent {
-    /// After a time; what is answered while it warms up does not count.
+    /// After a fixed time. Replies during the warm-up are not measured.
     Time { warm_up: Duration, measured: Duration },
-    /// After so many requests, over the keys in turn.
+    /// After a fixed number of requests, which cycle through the keys.
     Requests(u64),
 }
 
@@ -42,7 +41,7 @@ impl Extent {
         Self::Time { warm_up: Duration::from_secs(1).min(measured / 4), measured }
     }
 
-    /// From when on replies count, when requests end, and how many are sent at most.
+    /// The start and end of the measurement, and the maximum number of requests.
     pub(super) fn from(self, now: Instant) -> (Instant, Option<Instant>, u64) {
         match self {
             Self::Time { warm_up, measured } => (now + warm_up, Some(now + warm_up + measured), u64::MAX),
@@ -51,17 +50,17 @@ impl Extent {
     }
 }
 
-/// What came of a load.
+/// The result of a load.
 pub struct Outcome {
     /// Seconds that were measured.
     pub seconds: f64,
-    /// Latencies of the replies within them that went well.
+    /// The latencies of the successful replies in the measured time.
     pub latencies: Histogram,
-    /// Replies that went well in all, warm-up and end included.
+    /// All successful replies, including those outside the measured time.
     pub answered: u64,
-    /// What went wrong, in words, and how often, over the whole load.
+    /// The number of failures by error message, over the whole load.
     pub failures: BTreeMap<String, u64>,
-    /// The longest time that a request took, whatever came of it.
+    /// The longest latency of any request, successful or not.
     pub longest: Duration,
 }
 

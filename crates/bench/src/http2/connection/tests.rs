@@ -1,10 +1,10 @@
-//! Frames by hand, as a server might send them.
+//! Tests with manually encoded server frames.
 
 use super::*;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    Head { length: payload.len(), kind, flags, stream }.write(&mut bytes);
+    FrameHeader { length: payload.len(), kind, flags, stream }.write(&mut bytes);
     bytes.extend_from_slice(payload);
     bytes
 }
@@ -20,13 +20,13 @@ fn ready() -> Connection {
 }
 
 /// The tag of a reply, and the reply.
-type Taken = (u32, Result<Vec<u8>, String>);
+type TaggedReply = (u32, Result<Vec<u8>, String>);
 
-fn deliver(connection: &mut Connection, bytes: &[u8]) -> Result<Vec<Taken>> {
+fn deliver(connection: &mut Connection, bytes: &[u8]) -> Result<Vec<TaggedReply>> {
     let mut replies = Vec::new();
     let mut inbox = BytesMut::from(bytes);
     connection.receive(&mut inbox, |tag, reply| replies.push((tag, reply.map(<[u8]>::to_vec))))?;
-    assert!(inbox.is_empty(), "whole frames are taken");
+    assert!(inbox.is_empty(), "all frames are consumed");
     Ok(replies)
 }
 
@@ -42,17 +42,17 @@ fn reply(stream: u32, body: &[u8], status: u8) -> Vec<u8> {
 }
 
 #[test]
-fn replies_come_back_under_their_tag_in_any_order() {
+fn replies_are_matched_to_their_tags_in_any_order() {
     let mut connection = ready();
     connection.request(7, b"one");
     connection.request(8, b"two");
-    assert!(!connection.has_room(1).unwrap(), "the server allows two streams");
+    assert!(!connection.can_request(1).unwrap(), "the server allows two streams");
     let bytes = [reply(3, b"second", b'0'), reply(1, b"first", b'5')].concat();
     let replies = deliver(&mut connection, &bytes).unwrap();
     assert_eq!(replies, [(8, Ok(b"second".to_vec())), (7, Err("grpc-status 5 ".to_owned()))]);
     assert_eq!(connection.in_flight(), 0);
     assert_eq!(connection.oldest, 5);
-    assert!(connection.has_room(1).unwrap());
+    assert!(connection.can_request(1).unwrap());
 }
 
 #[test]
@@ -86,11 +86,11 @@ fn the_window_is_respected_and_grows() {
     let mut connection = ready();
     connection.allowed.window = 10;
     connection.request(1, b"12345678");
-    assert!(connection.has_room(2).unwrap());
-    assert!(!connection.has_room(3).unwrap());
+    assert!(connection.can_request(2).unwrap());
+    assert!(!connection.can_request(3).unwrap());
     deliver(&mut connection, &frame(kind::WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1])).unwrap();
-    assert!(connection.has_room(3).unwrap());
-    assert!(connection.has_room(PAYLOAD_MAX + 1).is_err());
+    assert!(connection.can_request(3).unwrap());
+    assert!(connection.can_request(PAYLOAD_MAX + 1).is_err());
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn message(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn an_open_stream_gives_each_message_however_the_frames_cut_it() {
+fn an_open_stream_reassembles_messages_across_frames() {
     let mut connection = ready();
     let stream = connection.open(5);
     connection.send(stream, b"hello");
@@ -142,13 +142,13 @@ fn an_open_stream_gives_each_message_however_the_frames_cut_it() {
     let ended = (5, Err("the server ended the stream".to_owned()));
     assert_eq!(deliver(&mut connection, &end).unwrap(), [(5, Ok(message(b"last"))), ended]);
     assert_eq!(connection.in_flight(), 0);
-    assert!(connection.has_room_on(stream, 1).is_err());
+    assert!(connection.can_send(stream, 1).is_err());
     connection.request(6, b"x");
     assert_eq!(deliver(&mut connection, &reply(3, b"plain", b'0')).unwrap(), [(6, Ok(b"plain".to_vec()))]);
 }
 
 #[test]
-fn an_open_stream_writes_frames_without_an_end() {
+fn an_open_stream_does_not_set_end_stream() {
     let mut connection = ready();
     let stream = connection.open(1);
     connection.outbox.clear();
@@ -158,23 +158,23 @@ fn an_open_stream_writes_frames_without_an_end() {
 }
 
 #[test]
-fn an_open_stream_has_a_window_of_its_own_each_way() {
+fn an_open_stream_has_flow_control_in_both_directions() {
     let mut connection = ready();
     deliver(&mut connection, &frame(kind::SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 10])).unwrap();
     let stream = connection.open(1);
     connection.send(stream, b"12345678");
-    assert!(connection.has_room_on(stream, 2).unwrap());
-    assert!(!connection.has_room_on(stream, 3).unwrap());
+    assert!(connection.can_send(stream, 2).unwrap());
+    assert!(!connection.can_send(stream, 3).unwrap());
     deliver(&mut connection, &frame(kind::WINDOW_UPDATE, 0, 1, &[0, 0, 0, 1])).unwrap();
-    assert!(connection.has_room_on(stream, 3).unwrap());
+    assert!(connection.can_send(stream, 3).unwrap());
     deliver(&mut connection, &frame(kind::SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 12])).unwrap();
-    assert!(connection.has_room_on(stream, 5).unwrap() && !connection.has_room_on(stream, 6).unwrap());
-    assert!(connection.has_room_on(stream, PAYLOAD_MAX + 1).is_err());
+    assert!(connection.can_send(stream, 5).unwrap() && !connection.can_send(stream, 6).unwrap());
+    assert!(connection.can_send(stream, PAYLOAD_MAX + 1).is_err());
 
     connection.outbox.clear();
     let frames = STREAM_REFILL_BYTES as usize / 16_000;
     for _ in 0..=frames {
-        assert!(connection.outbox.is_empty(), "the window is opened only after many bytes");
+        assert!(connection.outbox.is_empty(), "no window update is sent below the threshold");
         let bytes = [&[0, 0, 0][..], &15_995u16.to_be_bytes(), &[b'x'; 15_995]].concat();
         assert_eq!(deliver(&mut connection, &frame(kind::DATA, 0, 1, &bytes)).unwrap().len(), 1);
     }

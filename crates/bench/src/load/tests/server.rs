@@ -1,5 +1,5 @@
-//! A server that knows the RFC from elsewhere: crate `h2`. It is just enough of
-//! etcd: puts and ranges of one key, leases that never end, watchers of all keys.
+//! A mock server built on `h2`, an independent implementation of HTTP/2. It supports puts and ranges of one key, leases
+//! that never expire, and watchers of all keys.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -19,34 +19,34 @@ use tokio::sync::broadcast;
 
 use crate::grpc;
 use crate::load::endpoint::Endpoint;
-use crate::load::wire::PATIENCE;
+use crate::load::wire::TIMEOUT;
 use crate::request::Kind;
 use crate::security::Security;
 
-/// How the server answers what it should not.
+/// The fault that the server simulates, if any.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Manner {
-    Right,
+pub enum Fault {
+    None,
     /// The same revision for every put.
     StuckRevision,
-    /// Every request is refused with a status in the first and only headers.
+    /// Every request is refused with a trailers-only response.
     Refuses,
     /// The connection is closed after some replies.
     Closes,
     /// A renewed lease gets a second less than was granted.
     ShortLease,
-    /// A stream is ended in order after some messages.
+    /// A stream is closed cleanly after some messages.
     EndsStream,
     /// One watcher of each stream misses every tenth event.
     MissesEvents,
-    /// One watcher of each stream is told every tenth event twice.
-    TellsTwice,
-    /// Every tenth put is kept from everybody.
-    KeepsQuiet,
+    /// One watcher of each stream receives every tenth event twice.
+    DuplicatesEvents,
+    /// No watcher receives the event of every tenth put.
+    DropsEvents,
 }
 
 struct Server {
-    manner: Manner,
+    fault: Fault,
     state: Mutex<State>,
     puts: broadcast::Sender<KeyValue>,
 }
@@ -57,34 +57,34 @@ struct State {
     leases: BTreeMap<i64, i64>,
 }
 
-/// Runs `test` with a server's endpoint, on another thread than the server's.
-pub fn with_server<T>(manner: Manner, test: impl FnOnce(&[Endpoint]) -> T) -> T {
-    serving(manner, None, |address| test(&[Endpoint { address, tls: None }]))
+/// Runs `test` with the endpoint of a server that runs on another thread.
+pub fn with_server<T>(fault: Fault, test: impl FnOnce(&[Endpoint]) -> T) -> T {
+    serving(fault, None, |address| test(&[Endpoint { address, tls: None }]))
 }
 
-/// The same with TLS. The server takes only clients with a certificate of its authority.
+/// The same with TLS. The server requires a client certificate from its authority.
 pub fn with_secured_server<T>(security: &Security, test: impl FnOnce(String) -> T) -> T {
     let pair = security.pair.clone();
     let clients = Some(Trust { authorities: Some(security.authority.clone()), ..Trust::default() });
     let settings = ServerSettings { pair, clients, protocol: Protocol::default(), speaks: vec!["h2"] };
-    serving(Manner::Right, Some(Arc::new(tls::Server::new(settings).unwrap())), test)
+    serving(Fault::None, Some(Arc::new(tls::Server::new(settings).unwrap())), test)
 }
 
-fn serving<T>(manner: Manner, tls: Option<Arc<tls::Server>>, test: impl FnOnce(String) -> T) -> T {
+fn serving<T>(fault: Fault, tls: Option<Arc<tls::Server>>, test: impl FnOnce(String) -> T) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let state = Mutex::new(State { revision: 1, stored: BTreeMap::new(), leases: BTreeMap::new() });
-    let server = Arc::new(Server { manner, state, puts: broadcast::Sender::new(10_000) });
+    let server = Arc::new(Server { fault, state, puts: broadcast::Sender::new(10_000) });
     runtime.spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let (server, tls, socket) = (Arc::clone(&server), tls.clone(), Socket::Tcp(socket));
             tokio::spawn(async move {
                 let stream = match tls {
                     None => Stream::Plain(socket),
-                    Some(tls) => match tls.accept(socket, PATIENCE).await {
+                    Some(tls) => match tls.accept(socket, TIMEOUT).await {
                         Ok(stream) => stream,
-                        Err(_) => return, // The client sees it too.
+                        Err(_) => return, // The client reports the error.
                     },
                 };
                 server.serve(stream).await;
@@ -109,15 +109,15 @@ impl Server {
         let mut state = self.state.lock().unwrap();
         if path == Kind::Put.path() {
             let PutRequest { key, value, .. } = grpc::message(body).unwrap();
-            if self.manner != Manner::StuckRevision {
+            if self.fault != Fault::StuckRevision {
                 state.revision += 1;
             }
             let revision = state.revision;
             let version = state.stored.get(&key).map_or(0, |kv| kv.version) + 1;
             let kv = KeyValue { key: key.clone(), value, mod_revision: revision, version, ..Default::default() };
             state.stored.insert(key, kv.clone());
-            if self.manner != Manner::KeepsQuiet || version % 10 != 0 {
-                // Nobody watches in most tests.
+            if self.fault != Fault::DropsEvents || version % 10 != 0 {
+                // Most tests have no watcher.
                 let _ = self.puts.send(kv);
             }
             framed(&PutResponse { header: header(revision), ..Default::default() })
@@ -135,13 +135,13 @@ impl Server {
     }
 
     async fn serve(self: Arc<Self>, socket: Stream) {
-        // Few streams make the load wait for room.
+        // A low limit makes the load generator wait for free streams.
         let mut builder = server::Builder::new();
         let mut connection = builder.max_concurrent_streams(8).handshake::<_, Bytes>(socket).await.unwrap();
         let mut served = 0;
         while let Some(Ok((request, mut respond))) = connection.accept().await {
             served += 1;
-            if self.manner == Manner::Closes && served > 20 {
+            if self.fault == Fault::Closes && served > 20 {
                 return;
             }
             let server = Arc::clone(&self);
@@ -150,12 +150,12 @@ impl Server {
                 assert_eq!(request.headers()["content-type"], "application/grpc");
                 assert_eq!(request.headers()["te"], "trailers");
                 let response = Response::builder().header("content-type", "application/grpc");
-                if server.manner == Manner::Refuses {
+                if server.fault == Fault::Refuses {
                     let response = response.header("grpc-status", "8").header("grpc-message", "too many");
                     respond.send_response(response.body(()).unwrap(), true).unwrap();
                     return;
                 }
-                // A header that is always new drives others out of the dynamic table.
+                // A header with a new value each time causes evictions from the dynamic table.
                 let response = response.header("x-served", served.to_string()).body(()).unwrap();
                 let mut send = respond.send_response(response, false).unwrap();
                 let mut messages = Messages { stream: request.into_body(), bytes: Vec::new() };
@@ -165,13 +165,13 @@ impl Server {
                     server.keep_alive(&mut messages, &mut send).await;
                 } else {
                     let body = messages.next().await.expect("one message");
-                    assert!(messages.next().await.is_none(), "and no other");
+                    assert!(messages.next().await.is_none(), "a unary request has only one message");
                     send.send_data(server.answer(&path, &body).into(), false).unwrap();
                 }
                 let mut trailers = HeaderMap::new();
                 trailers.insert("grpc-status", HeaderValue::from_static("0"));
                 trailers.insert("grpc-message", HeaderValue::from_static(""));
-                // A load that is over has closed its streams.
+                // A finished load has closed its streams.
                 let _ = send.send_trailers(trailers);
             });
         }
@@ -185,10 +185,10 @@ impl Server {
                 let state = self.state.lock().unwrap();
                 (state.revision, state.leases.get(&id).copied().unwrap_or_default())
             };
-            let ttl = ttl - i64::from(self.manner == Manner::ShortLease);
+            let ttl = ttl - i64::from(self.fault == Fault::ShortLease);
             send_in_pieces(send, &framed(&LeaseKeepAliveResponse { header: header(revision), id, ttl }));
             answered += 1;
-            if self.manner == Manner::EndsStream && answered == 5 {
+            if self.fault == Fault::EndsStream && answered == 5 {
                 return;
             }
         }
@@ -202,25 +202,25 @@ impl Server {
                     let Some(body) = body else { return };
                     assert!(grpc::message::<WatchRequest>(&body).unwrap().request_union.is_some());
                     let header = header(self.state.lock().unwrap().revision);
-                    let made = WatchResponse { header, watch_id: watchers, created: true, ..Default::default() };
-                    send_in_pieces(send, &framed(&made));
+                    let created = WatchResponse { header, watch_id: watchers, created: true, ..Default::default() };
+                    send_in_pieces(send, &framed(&created));
                     watchers += 1;
                 }
                 put = puts.recv() => {
                     let Ok(kv) = put else { return };
-                    if self.manner == Manner::EndsStream && kv.version == 5 {
+                    if self.fault == Fault::EndsStream && kv.version == 5 {
                         return;
                     }
                     for watch_id in 0..watchers {
-                        let times = match self.manner {
-                            Manner::MissesEvents if watch_id == 7 && kv.version % 10 == 0 => 0,
-                            Manner::TellsTwice if watch_id == 7 && kv.version % 10 == 0 => 2,
+                        let times = match self.fault {
+                            Fault::MissesEvents if watch_id == 7 && kv.version % 10 == 0 => 0,
+                            Fault::DuplicatesEvents if watch_id == 7 && kv.version % 10 == 0 => 2,
                             _ => 1,
                         };
                         let event = Event { kv: Some(kv.clone()), ..Default::default() };
                         let header = header(kv.mod_revision);
-                        let told = WatchResponse { header, watch_id, events: vec![event; times], ..Default::default() };
-                        send_in_pieces(send, &framed(&told));
+                        let reply = WatchResponse { header, watch_id, events: vec![event; times], ..Default::default() };
+                        send_in_pieces(send, &framed(&reply));
                     }
                 }
             }
@@ -228,11 +228,11 @@ impl Server {
     }
 }
 
-/// Messages need not end where frames do.
+/// Splits a message over two DATA frames.
 fn send_in_pieces(send: &mut SendStream<Bytes>, bytes: &[u8]) {
     let (first, second) = bytes.split_at(bytes.len() / 3);
     for piece in [first, second] {
-        // A load that is over has closed its streams.
+        // A finished load has closed its streams.
         let _ = send.send_data(Bytes::copy_from_slice(piece), false);
     }
 }
@@ -244,7 +244,7 @@ struct Messages {
 }
 
 impl Messages {
-    /// The next one in its frame. May be dropped and asked again.
+    /// The next message, with its prefix. Cancel safe.
     async fn next(&mut self) -> Option<Vec<u8>> {
         loop {
             if let Some(length) = grpc::first_frame(&self.bytes).map(<[u8]>::len) {
