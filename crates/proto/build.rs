@@ -1,6 +1,6 @@
 //! Turns `proto/*.proto` into Rust and into one descriptor set, both in `OUT_DIR`.
 //!
-//! The compiler is `protox`, so no `protoc` is needed on the machine. It makes
+//! The compiler is `protox`, so no `protoc` is needed on the machine. It generates
 //! messages only: this script must never generate stubs or services.
 
 use std::error::Error;
@@ -36,8 +36,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     for file in &mut descriptors.file {
         for message in &mut file.message_type {
             for field in &mut message.field {
-                // prost would make `peer_ur_ls` of `peerURLs`. The number is the
-                // field; its Rust name is ours to choose.
+                // prost would turn `peerURLs` into `peer_ur_ls`. Only the field number is encoded, so the name can
+                // change.
                 if let Some(name) = &mut field.name {
                     *name = name.replace("URLs", "Urls");
                 }

@@ -1,6 +1,6 @@
-//! The gRPC edge alone: a fixed reply of 286 bytes to every call, nothing behind it.
+//! Benchmarks the gRPC edge alone: every call gets a fixed response of 286 bytes.
 //!
-//! `cargo bench -p etcd --bench edge -- 127.0.0.1:2400`, then `h2load` against it. It serves until it is stopped.
+//! Run `cargo bench -p etcd --bench edge -- 127.0.0.1:2400`, then `h2load` against it. It serves until it is killed.
 
 use std::future::pending;
 use std::sync::Arc;

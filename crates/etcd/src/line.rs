@@ -1,22 +1,16 @@
-//! A connection that whoever has something to say may push on.
+//! Inline polling: the thread that produces output for a connection polls the connection itself.
 //!
-//! A task owns every connection and wakes for what arrives. What is to be sent
-//! need not wait for the thread of that task: who has put a message into a
-//! stream, or has answered a call, [pushes](Line::push), which runs the
-//! connection in place until the socket takes no more. So the message is on the
-//! wire without a second thread being woken for it. Core's messages to other
-//! members go this way, and the answer to a client that is alone with it.
+//! Each connection is owned by a task, which wakes for input. Output need not wait for that task. A thread that has
+//! queued a message or completed a call polls the connection inline, which writes until the socket is full. This saves
+//! waking a second thread. It is used for Core's messages to other members, and for responses under light load.
 //!
 //! ```text
-//!   woken_by(work) ─▶ lines that work has woken ─▶ push: now (members)
-//!                                               └▶ left, push when push_after
-//!                                                  ends (clients)
+//!   to members:  woken_by(work) ──▶ woken connections ──▶ poll_inline at once
+//!   to clients:  defer_poll(work) ▶ woken connections ──▶ poll_inline when with_deferred_polls returns
 //! ```
 //!
-//! What this part must never do: wait. A connection that somebody else is
-//! running, or that has more to do, is left to its task. And a client's
-//! connection is run only by who holds nothing that others wait for: neither
-//! Core nor Store.
+//! An inline poll must never wait. A connection that another thread is polling, or that has more work, is left to its
+//! task. A client's connection is polled only by a thread that holds neither Core nor Store.
 
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -25,88 +19,91 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::task::{Context, Poll, Wake, Waker};
 
-/// How a connection ended.
+/// The result of a connection.
 pub(crate) type Ended = Result<(), Box<dyn Error + Send + Sync>>;
 
-/// A push runs the connection so often while it wakes itself.
-const RUNS_MAX: usize = 3;
-/// Clients' connections that are pushed when a passing thread has done its
-/// work; further ones are left to their tasks.
-const LEFT_MAX: usize = 4;
+/// An inline poll polls a connection that keeps waking itself at most this many times.
+const POLLS_MAX: usize = 3;
+/// The limit on deferred polls per thread. Further connections are left to their tasks.
+const DEFERRED_MAX: usize = 4;
 
 thread_local! {
-    /// Lines that this thread has woken and looks after itself; none: their
-    /// tasks are woken.
+    /// Inside [`woken_by`], the connections that this thread has woken. If `None`, a wake-up goes to the task.
     static WOKEN: RefCell<Option<Vec<Arc<Line>>>> = const { RefCell::new(None) };
-    /// This thread is within [`push_after`], and these are to be pushed then.
-    static LEFT: RefCell<Option<Vec<Arc<Line>>>> = const { RefCell::new(None) };
-    /// This thread is within [`Line::push`].
-    static PUSHES: Cell<bool> = const { Cell::new(false) };
+    /// Inside `with_deferred_polls`, the connections to poll at its end.
+    static DEFERRED: RefCell<Option<Vec<Arc<Line>>>> = const { RefCell::new(None) };
+    /// Whether this thread is inside an inline poll.
+    static IS_POLLING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work`. The lines it has woken on this thread are the caller's to
-/// [push](Line::push): nobody else is told.
+/// Runs `work` and returns the connections that it woke on this thread. Their tasks are not woken, so the caller must
+/// poll them inline.
 pub(crate) fn woken_by<R>(work: impl FnOnce() -> R) -> (R, Vec<Arc<Line>>) {
     let before = WOKEN.replace(Some(Vec::new()));
     let done = work();
     (done, WOKEN.replace(before).unwrap_or_default())
 }
 
-/// Runs `work`, which may hold what others wait for, and pushes what it has
-/// [left](leave) when that is let go.
+/// Runs `work`, which may hold Core or Store, and afterwards polls the connections that it collected with `defer_poll`.
+// RENAME: with_deferred_polls
 pub(crate) fn push_after<R>(work: impl FnOnce() -> R) -> R {
-    // Who pushes has enough to do with one.
-    if PUSHES.get() || LEFT.with_borrow(Option::is_some) {
+    // Inline polls do not nest, and only the outermost call polls.
+    if IS_POLLING.get() || DEFERRED.with_borrow(Option::is_some) {
         return work();
     }
-    LEFT.set(Some(Vec::new()));
+    DEFERRED.set(Some(Vec::new()));
     let done = work();
-    for line in LEFT.take().unwrap_or_default() {
-        line.push();
+    for handle in DEFERRED.take().unwrap_or_default() {
+        handle.push();
     }
     done
 }
 
-/// Runs `answer`, after which a client's connection has little to do: it is
-/// pushed at the end of [`push_after`], if the caller is within.
-pub(crate) fn leave(answer: impl FnOnce()) {
-    if PUSHES.get() || LEFT.with_borrow(|left| left.as_ref().is_none_or(|left| left.len() >= LEFT_MAX)) {
-        return answer();
+/// Runs `respond`, which must cause only little work for a client's connection. Inside `with_deferred_polls`, the
+/// connection is polled inline later. Otherwise its task is woken.
+// RENAME: defer_poll
+pub(crate) fn leave(respond: impl FnOnce()) {
+    if IS_POLLING.get()
+        || DEFERRED.with_borrow(|deferred| deferred.as_ref().is_none_or(|deferred| deferred.len() >= DEFERRED_MAX))
+    {
+        return respond();
     }
-    let ((), woken) = woken_by(answer);
-    LEFT.with_borrow_mut(|left| left.get_or_insert_default().extend(woken));
+    let ((), woken) = woken_by(respond);
+    DEFERRED.with_borrow_mut(|deferred| deferred.get_or_insert_default().extend(woken));
 }
 
-/// Whether this thread is pushing: then only what is to be written is looked
-/// at, since work that a client asks for is its own thread's.
+/// Whether this thread is inside an inline poll. The connection must then only write, because new requests belong on
+/// its own thread.
+// RENAME: is_polling_inline
 pub(crate) fn is_pushing() -> bool {
-    PUSHES.get()
+    IS_POLLING.get()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One connection.
+/// A connection that its task and other threads can poll.
+// RENAME: InlineConnection
 pub(crate) struct Line {
     connection: Mutex<State>,
-    /// Of the task that owns it.
+    /// The waker of the owning task.
     task: Mutex<Option<Waker>>,
-    /// It has something to do, and somebody is about to push.
+    /// The connection was woken, and a thread is about to poll it inline.
     due: AtomicBool,
     runtime: tokio::runtime::Handle,
 }
 
 enum State {
-    /// Not there yet.
+    /// `run` has not been called yet.
     New,
     Open(Pin<Box<dyn Future<Output = Ended> + Send>>),
     Ended(Option<Ended>),
 }
 
 impl Line {
-    /// A line without its connection: whoever makes that may need the line.
-    /// Timers of the connection are `runtime`'s.
+    /// Creates the handle. The connection's future is passed to `run` later, so that it can refer to the handle. Its
+    /// timers use `runtime`.
     pub fn new(runtime: tokio::runtime::Handle) -> Arc<Line> {
         Arc::new(Line {
             connection: Mutex::new(State::New),
@@ -116,8 +113,8 @@ impl Line {
         })
     }
 
-    /// Runs `connection` to its end, in the calling task and in pushes. Once
-    /// this future is dropped nobody runs it any more.
+    /// Drives `connection` to completion, in the calling task and in inline polls. Dropping this future drops the
+    /// connection.
     pub async fn run(self: &Arc<Self>, connection: impl Future<Output = Ended> + Send + 'static) -> Ended {
         struct Close<'a>(&'a Line);
         impl Drop for Close<'_> {
@@ -129,9 +126,9 @@ impl Line {
         *lock(&self.connection) = State::Open(Box::pin(connection));
         let _close = Close(self);
         std::future::poll_fn(|context| {
-            self.note_task(context.waker());
+            self.register_task(context.waker());
             let mut state = lock(&self.connection);
-            self.go_on(&mut state);
+            self.poll_once(&mut state);
             match &mut *state {
                 State::Ended(ended) => Poll::Ready(ended.take().unwrap_or(Ok(()))),
                 State::New | State::Open(_) => Poll::Pending,
@@ -140,7 +137,8 @@ impl Line {
         .await
     }
 
-    /// Runs the connection in place, if it has something to do.
+    /// Polls the connection on this thread, if it was woken.
+    // RENAME: poll_inline
     pub fn push(self: &Arc<Self>) {
         if !self.due.swap(false, Ordering::AcqRel) {
             return;
@@ -148,34 +146,34 @@ impl Line {
         let mut state = match self.connection.try_lock() {
             Ok(state) => state,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            // Whoever runs it may have looked at the queue already.
+            // The thread that is polling it may have checked the queue already.
             Err(TryLockError::WouldBlock) => return self.wake_task(),
         };
         let _entered = self.runtime.enter();
-        let before = PUSHES.replace(true);
+        let before = IS_POLLING.replace(true);
         let mut has_more = true;
-        for _ in 0..RUNS_MAX {
-            let ((), woken) = woken_by(|| self.go_on(&mut state));
+        for _ in 0..POLLS_MAX {
+            let ((), woken) = woken_by(|| self.poll_once(&mut state));
             has_more = false;
-            for line in woken {
-                // What whoever relied on this push has said is seen from here on.
-                line.due.swap(false, Ordering::AcqRel);
-                match Arc::ptr_eq(&line, self) {
+            for handle in woken {
+                // Acquire the writes of threads that found `due` set and rely on this poll.
+                handle.due.swap(false, Ordering::AcqRel);
+                match Arc::ptr_eq(&handle, self) {
                     true => has_more = true,
-                    false => line.wake_task(),
+                    false => handle.wake_task(),
                 }
             }
             if !has_more {
                 break;
             }
         }
-        PUSHES.set(before);
+        IS_POLLING.set(before);
         if has_more || matches!(*state, State::Ended(_)) {
             self.wake_task();
         }
     }
 
-    fn go_on(self: &Arc<Self>, state: &mut State) {
+    fn poll_once(self: &Arc<Self>, state: &mut State) {
         let State::Open(connection) = state else { return };
         let waker = Waker::from(self.clone());
         if let Poll::Ready(ended) = connection.as_mut().poll(&mut Context::from_waker(&waker)) {
@@ -183,7 +181,7 @@ impl Line {
         }
     }
 
-    fn note_task(&self, waker: &Waker) {
+    fn register_task(&self, waker: &Waker) {
         let mut task = lock(&self.task);
         if !task.as_ref().is_some_and(|task| task.will_wake(waker)) {
             *task = Some(waker.clone());
@@ -204,7 +202,7 @@ impl Wake for Line {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        let look_after = |woken: &RefCell<Option<Vec<Arc<Line>>>>| {
+        let collect = |woken: &RefCell<Option<Vec<Arc<Line>>>>| {
             let mut woken = woken.borrow_mut();
             let Some(woken) = woken.as_mut() else { return false };
             if !self.due.swap(true, Ordering::AcqRel) {
@@ -212,8 +210,8 @@ impl Wake for Line {
             }
             true
         };
-        // A thread that is ending looks after nothing.
-        if !WOKEN.try_with(look_after).unwrap_or(false) {
+        // The thread-local is unavailable while the thread exits.
+        if !WOKEN.try_with(collect).unwrap_or(false) {
             self.wake_task();
         }
     }
@@ -225,122 +223,123 @@ mod tests {
     use std::time::Duration;
     use tokio::sync::mpsc;
 
-    /// A connection that notes on which thread it takes each message.
-    async fn noting(
+    /// A connection that records the thread on which it receives each message.
+    async fn recording(
         mut messages: mpsc::UnboundedReceiver<u32>,
-        noted: mpsc::UnboundedSender<(u32, std::thread::ThreadId)>,
+        record: mpsc::UnboundedSender<(u32, std::thread::ThreadId)>,
     ) -> Ended {
         while let Some(message) = messages.recv().await {
-            noted.send((message, std::thread::current().id()))?;
+            record.send((message, std::thread::current().id()))?;
         }
         Ok(())
     }
 
     #[tokio::test]
-    async fn what_is_pushed_runs_on_the_pushing_thread() {
-        let (say, messages) = mpsc::unbounded_channel();
-        let (noted, mut notes) = mpsc::unbounded_channel();
-        let line = Line::new(tokio::runtime::Handle::current());
+    async fn an_inline_poll_runs_on_the_calling_thread() {
+        let (sender, messages) = mpsc::unbounded_channel();
+        let (record, mut records) = mpsc::unbounded_channel();
+        let handle = Line::new(tokio::runtime::Handle::current());
         let running = tokio::spawn({
-            let line = line.clone();
-            async move { line.run(noting(messages, noted)).await }
+            let handle = handle.clone();
+            async move { handle.run(recording(messages, record)).await }
         });
-        say.send(1).unwrap();
-        let (_, own) = notes.recv().await.unwrap();
-        assert_eq!(own, std::thread::current().id(), "its own task runs it when nobody pushes");
+        sender.send(1).unwrap();
+        let (_, own) = records.recv().await.unwrap();
+        assert_eq!(own, std::thread::current().id(), "without an inline poll, the task runs the connection");
 
-        let pusher = {
-            let (line, say) = (line.clone(), say.clone());
+        let poller = {
+            let (handle, sender) = (handle.clone(), sender.clone());
             std::thread::spawn(move || {
-                let ((), woken) = woken_by(|| say.send(2).unwrap());
-                assert!(woken.iter().all(|woken| Arc::ptr_eq(woken, &line)));
+                let ((), woken) = woken_by(|| sender.send(2).unwrap());
+                assert!(woken.iter().all(|woken| Arc::ptr_eq(woken, &handle)));
                 woken.iter().for_each(Line::push);
                 std::thread::current().id()
             })
         };
-        let pusher = pusher.join().unwrap();
-        assert_eq!(notes.try_recv().unwrap(), (2, pusher));
+        let poller = poller.join().unwrap();
+        assert_eq!(records.try_recv().unwrap(), (2, poller));
 
-        let ((), woken) = woken_by(|| drop(say));
+        let ((), woken) = woken_by(|| drop(sender));
         woken.iter().for_each(Line::push);
-        let ended = tokio::time::timeout(Duration::from_secs(10), running).await.expect("its task hears of the end");
+        let ended = tokio::time::timeout(Duration::from_secs(10), running).await.expect("the task is woken at the end");
         assert!(ended.unwrap().is_ok());
     }
 
     #[tokio::test]
-    async fn a_line_whose_task_has_gone_is_not_run() {
-        let (say, messages) = mpsc::unbounded_channel();
-        let (noted, mut notes) = mpsc::unbounded_channel();
-        let line = Line::new(tokio::runtime::Handle::current());
-        let mut running = Box::pin(line.run(noting(messages, noted)));
+    async fn a_connection_is_dropped_with_its_task() {
+        let (sender, messages) = mpsc::unbounded_channel();
+        let (record, mut records) = mpsc::unbounded_channel();
+        let handle = Line::new(tokio::runtime::Handle::current());
+        let mut running = Box::pin(handle.run(recording(messages, record)));
         let pending = std::future::poll_fn(|context| Poll::Ready(running.as_mut().poll(context).is_pending())).await;
         assert!(pending);
         drop(running);
-        assert!(say.send(1).is_err(), "the connection went with its task");
-        line.push();
-        assert!(notes.recv().await.is_none());
+        assert!(sender.send(1).is_err(), "the connection was dropped with its task");
+        handle.push();
+        assert!(records.recv().await.is_none());
     }
 
-    /// A connection that counts its runs, and what wakes it.
-    fn counting() -> (Arc<Line>, mpsc::UnboundedSender<u32>, mpsc::UnboundedReceiver<(u32, std::thread::ThreadId)>) {
-        let (say, messages) = mpsc::unbounded_channel();
-        let (noted, notes) = mpsc::unbounded_channel();
-        let line = Line::new(tokio::runtime::Handle::current());
-        let running = line.clone();
-        tokio::spawn(async move { running.run(noting(messages, noted)).await });
-        (line, say, notes)
+    /// Spawns a `recording` connection. Returns it with its input and its records.
+    fn spawn_recording()
+    -> (Arc<Line>, mpsc::UnboundedSender<u32>, mpsc::UnboundedReceiver<(u32, std::thread::ThreadId)>) {
+        let (sender, messages) = mpsc::unbounded_channel();
+        let (record, records) = mpsc::unbounded_channel();
+        let handle = Line::new(tokio::runtime::Handle::current());
+        let running = handle.clone();
+        tokio::spawn(async move { running.run(recording(messages, record)).await });
+        (handle, sender, records)
     }
 
     #[tokio::test]
-    async fn what_is_left_is_pushed_when_the_work_is_done_and_only_so_much() {
-        let mut sites: Vec<_> = (0..=LEFT_MAX).map(|_| counting()).collect();
+    async fn deferred_polls_run_after_the_work_and_are_bounded() {
+        let mut connections: Vec<_> = (0..=DEFERRED_MAX).map(|_| spawn_recording()).collect();
         tokio::task::yield_now().await;
-        let says: Vec<_> = sites.iter().map(|(_, say, _)| say.clone()).collect();
-        let pushed = std::thread::spawn(move || {
+        let senders: Vec<_> = connections.iter().map(|(_, sender, _)| sender.clone()).collect();
+        let polled = std::thread::spawn(move || {
             let before = push_after(|| {
-                says.iter().for_each(|say| leave(|| say.send(1).unwrap()));
-                LEFT.with_borrow(|left| left.as_ref().map(Vec::len))
+                senders.iter().for_each(|sender| leave(|| sender.send(1).unwrap()));
+                DEFERRED.with_borrow(|deferred| deferred.as_ref().map(Vec::len))
             });
             (before, std::thread::current().id())
         });
-        let (before, pusher) = pushed.join().unwrap();
-        assert_eq!(before, Some(LEFT_MAX), "nobody is pushed before the work is done");
-        for (number, (_, _, notes)) in sites.iter_mut().enumerate() {
-            let on = if number < LEFT_MAX { pusher } else { std::thread::current().id() };
-            assert_eq!(notes.recv().await, Some((1, on)));
+        let (before, poller) = polled.join().unwrap();
+        assert_eq!(before, Some(DEFERRED_MAX), "no connection is polled before the work is done");
+        for (number, (_, _, records)) in connections.iter_mut().enumerate() {
+            let on = if number < DEFERRED_MAX { poller } else { std::thread::current().id() };
+            assert_eq!(records.recv().await, Some((1, on)));
         }
     }
 
     #[tokio::test]
-    async fn what_nobody_will_push_is_its_tasks() {
-        let (_line, say, mut notes) = counting();
+    async fn a_poll_that_cannot_be_deferred_wakes_the_task() {
+        let (_handle, sender, mut records) = spawn_recording();
         tokio::task::yield_now().await;
-        std::thread::spawn(move || leave(|| say.send(1).unwrap())).join().unwrap();
-        assert_eq!(notes.recv().await, Some((1, std::thread::current().id())));
+        std::thread::spawn(move || leave(|| sender.send(1).unwrap())).join().unwrap();
+        assert_eq!(records.recv().await, Some((1, std::thread::current().id())));
     }
 
     #[tokio::test]
-    async fn a_connection_that_wakes_itself_for_ever_is_left_to_its_task() {
+    async fn a_connection_that_keeps_waking_itself_is_left_to_its_task() {
         let runs = Arc::new(std::sync::atomic::AtomicUsize::new(0));
-        let (counted, (say, mut said)) = (runs.clone(), mpsc::unbounded_channel::<()>());
-        let (pushing, mut seen) = mpsc::unbounded_channel();
-        let restless = std::future::poll_fn(move |context| {
-            let _woken_by = said.poll_recv(context);
+        let (counted, (sender, mut receiver)) = (runs.clone(), mpsc::unbounded_channel::<()>());
+        let (polling, mut seen) = mpsc::unbounded_channel();
+        let self_waking = std::future::poll_fn(move |context| {
+            let _woken_by = receiver.poll_recv(context);
             if counted.fetch_add(1, Ordering::Relaxed) > 0 && is_pushing() {
                 context.waker().wake_by_ref();
             }
-            pushing.send(is_pushing()).unwrap();
+            polling.send(is_pushing()).unwrap();
             Poll::Pending
         });
-        let line = Line::new(tokio::runtime::Handle::current());
-        let running = tokio::spawn(async move { line.run(restless).await });
+        let handle = Line::new(tokio::runtime::Handle::current());
+        let running = tokio::spawn(async move { handle.run(self_waking).await });
         assert_eq!(seen.recv().await, Some(false));
-        std::thread::spawn(move || push_after(|| leave(|| say.send(()).unwrap()))).join().unwrap();
-        for _ in 0..RUNS_MAX {
+        std::thread::spawn(move || push_after(|| leave(|| sender.send(()).unwrap()))).join().unwrap();
+        for _ in 0..POLLS_MAX {
             assert_eq!(seen.recv().await, Some(true));
         }
         assert_eq!(seen.recv().await, Some(false), "then its task runs it");
-        assert_eq!(runs.load(Ordering::Relaxed), RUNS_MAX + 2);
+        assert_eq!(runs.load(Ordering::Relaxed), POLLS_MAX + 2);
         running.abort();
     }
 }

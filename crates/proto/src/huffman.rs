@@ -1,9 +1,9 @@
-//! Huffman codes of HTTP/2 (RFC 7541, section 5.2 and appendix B).
+//! Decodes the Huffman code of HTTP/2 headers (RFC 7541, section 5.2 and appendix B), for the server and the benchmark.
 
 use std::sync::LazyLock;
 
-/// How many bits each byte takes. The code is canonical, so these say all: shorter codes come first, and among those of one
-/// length smaller bytes.
+/// The code length of each byte, in bits. The code is canonical, so the lengths determine it: codes are assigned in
+/// order of length, and within one length in order of byte value.
 const BITS: [u8; 256] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
     28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12,
@@ -18,9 +18,9 @@ const BITS: [u8; 256] = [
 const BITS_MAX: usize = 30;
 
 struct Code {
-    /// All bytes, those with shorter codes first.
+    /// All byte values, in the order of their codes.
     bytes: Vec<u8>,
-    /// For each length: the first code, where its byte stands, how many there are.
+    /// For each length: the first code, the index of its byte in `bytes`, and the number of codes.
     lengths: [(u32, usize, u32); BITS_MAX + 1],
 }
 
@@ -39,21 +39,21 @@ static CODE: LazyLock<Code> = LazyLock::new(|| {
     Code { bytes, lengths }
 });
 
-/// Whether a text is sure to be of printable ASCII: all other bytes have codes with ten ones in a row. Some printable ones
-/// have too, so that the answer may be no for those.
-pub fn is_plain(coded: &[u8]) -> bool {
-    // The last three bytes; so far they have no ones.
-    let mut seen = 0_u32;
+/// Whether an encoded string is certainly printable ASCII. The codes of all other bytes contain ten consecutive ones.
+/// Some printable strings do too, so false negatives are possible.
+pub fn is_printable(coded: &[u8]) -> bool {
+    // A sliding window over the last three bytes.
+    let mut window = 0_u32;
     coded.iter().all(|byte| {
-        seen = (seen << 8 | u32::from(*byte)) & 0xff_ffff;
-        let two = seen & seen >> 1;
+        window = (window << 8 | u32::from(*byte)) & 0xff_ffff;
+        let two = window & window >> 1;
         let four = two & two >> 2;
         let eight = four & four >> 4;
         eight & eight >> 2 == 0
     })
 }
 
-/// The text, unless it ends in the middle of a byte's code.
+/// Decodes a string. Returns `None` if its padding is invalid or it contains the end-of-string code.
 pub fn decode(coded: &[u8]) -> Option<Vec<u8>> {
     let mut text = Vec::with_capacity(coded.len() * 2);
     let (mut code, mut length) = (0_u32, 0);
@@ -61,12 +61,12 @@ pub fn decode(coded: &[u8]) -> Option<Vec<u8>> {
         code = code << 1 | u32::from(bit);
         length += 1;
         let (first, at, count) = *CODE.lengths.get(length)?;
-        if let Some(further) = code.checked_sub(first).filter(|further| *further < count) {
-            text.push(CODE.bytes[at + further as usize]);
+        if let Some(offset) = code.checked_sub(first).filter(|offset| *offset < count) {
+            text.push(CODE.bytes[at + offset as usize]);
             (code, length) = (0, 0);
         }
     }
-    // What is left over of the last byte is ones.
+    // The remaining bits are padding, which must be all ones.
     (length < 8 && code == (1 << length) - 1).then_some(text)
 }
 
@@ -76,7 +76,7 @@ mod tests {
 
     /// The examples of RFC 7541, appendix C.4 and C.6.
     #[test]
-    fn texts_of_the_standard() {
+    fn decodes_the_examples_of_the_rfc() {
         for (coded, text) in [
             (&[0xf1, 0xe3, 0xc2, 0xe5, 0xf2, 0x3a, 0x6b, 0xa0, 0xab, 0x90, 0xf4, 0xff][..], "www.example.com"),
             (&[0xa8, 0xeb, 0x10, 0x64, 0x9c, 0xbf], "no-cache"),
@@ -96,8 +96,8 @@ mod tests {
         for byte in text {
             let length = usize::from(BITS[usize::from(*byte)]);
             let (first, at, count) = CODE.lengths[length];
-            let place = CODE.bytes[at..at + count as usize].iter().position(|other| other == byte).unwrap();
-            let code = first + place as u32;
+            let index = CODE.bytes[at..at + count as usize].iter().position(|other| other == byte).unwrap();
+            let code = first + index as u32;
             bits.extend((0..length).rev().map(|at| (code >> at & 1) as u8));
         }
         bits.resize(bits.len().next_multiple_of(8), 1);
@@ -105,22 +105,22 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_text_has_nothing_but_printable_ascii() {
-        for odd in (0..=u8::MAX).filter(|byte| !byte.is_ascii_graphic() && *byte != b' ') {
+    fn unprintable_bytes_are_always_detected() {
+        for unprintable in (0..=u8::MAX).filter(|byte| !byte.is_ascii_graphic() && *byte != b' ') {
             for before in 0..8 {
-                let text = [&b"/abcdefgh"[..before], &[odd], b"a"].concat();
+                let text = [&b"/abcdefgh"[..before], &[unprintable], b"a"].concat();
                 assert_eq!(decode(&encode(&text)), Some(text.clone()));
-                assert!(!is_plain(&encode(&text)), "{text:x?}");
+                assert!(!is_printable(&encode(&text)), "{text:x?}");
             }
         }
         for text in ["/etcdserverpb.KV/Range", "127.0.0.1:2379", "grpc-go/1.80.0", "application/grpc", "4999939u", ""] {
-            assert!(is_plain(&encode(text.as_bytes())), "{text}");
+            assert!(is_printable(&encode(text.as_bytes())), "{text}");
         }
     }
 
     #[test]
-    fn what_is_no_text() {
-        // A byte of padding, padding of zeros, and the code that stands for the end.
+    fn invalid_encodings_are_rejected() {
+        // A whole byte of padding, padding of zeros, and the end-of-string code.
         for coded in [&[0x64, 0x02, 0xff][..], &[0x18], &[0xff; 4], &[0xff; 40]] {
             assert_eq!(decode(coded), None, "{coded:x?}");
         }

@@ -1,18 +1,14 @@
-//! etcd's wire: every message that enters or leaves a member, or rests on its
-//! disk, as a Rust value.
+//! Rust types for etcd's protobuf messages, both those on the network and those on disk.
 //!
-//! The `.proto` texts in `proto/` are ours; their packages, names and numbers
-//! are etcd's, because they are the promise to every client and peer. `prost`
-//! makes the messages when the crate is built, and one module here stands for
-//! one package there. All `bytes` fields are [`bytes::Bytes`], so decoding out
-//! of a received buffer shares it instead of copying.
+//! The files in `proto/` are written for this project. Their packages, names and numbers are etcd's, because clients
+//! and peers depend on them. `prost` generates the types at build time, with one module per package. All `bytes` fields
+//! are [`bytes::Bytes`], so decoding shares the receive buffer instead of copying it.
 //!
-//! Two names differ from the wire's: `prost` writes fields in snake case
-//! (`TTL` is `ttl`) and types in its own camel case (`HashKVRequest` is
-//! `HashKvRequest`). Numbers decide, so nobody outside can tell.
+//! `prost` writes fields in snake case (`TTL` is `ttl`) and types in its own camel case (`HashKVRequest` is
+//! `HashKvRequest`). This does not affect the encoding.
 //!
-//! This crate must never hold stubs, routes that do something, defaults,
-//! checks or any other logic. It knows no transport and no store.
+//! This crate defines only encodings, including the [`huffman`] code of HTTP/2 headers. It must never contain stubs,
+//! handlers, defaults, validation, I/O or storage.
 
 pub mod huffman;
 pub mod methods;
@@ -20,11 +16,10 @@ pub mod status;
 
 /// Every file of `proto/` with its imports, as an encoded `FileDescriptorSet`.
 ///
-/// Names in it are etcd's own, letter by letter. This is what server
-/// reflection answers with.
+/// The names in it are exactly etcd's. Server reflection returns these descriptors.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// The client API (`rpc.proto`) and what the log carries (`raft_internal.proto`).
+/// The client API (`rpc.proto`) and the payload of log entries (`raft_internal.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod etcdserverpb {
     include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
@@ -54,7 +49,7 @@ pub mod raftpb {
     include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));
 }
 
-/// Options that say which etcd brought a thing (`version.proto`).
+/// Options that record which etcd version introduced an element (`version.proto`).
 ///
 /// The package has extensions and no messages, so there is nothing to generate;
 /// these are the numbers of the extensions, each of type string.
@@ -81,7 +76,7 @@ pub mod v3electionpb {
     include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
 }
 
-/// Leases as stored, and the peer port's question about them (`lease.proto`).
+/// Leases as stored, and lease requests on the peer port (`lease.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod leasepb {
     include!(concat!(env!("OUT_DIR"), "/leasepb.rs"));

@@ -1,10 +1,8 @@
-//! The RPCs a member answers, etcd's fifty-two and reflection's two, as constants.
+//! The RPCs that a member serves, as constants: 52 of etcd and two for reflection.
 //!
-//! [`path`] holds the HTTP/2 `:path` of each one, for match arms; [`METHODS`]
-//! is the same list as values, for whatever wants to walk over it. The JSON
-//! gateway's routes, metrics and handlers live with the server and refer to
-//! these; nothing here may know what an RPC does. A test holds the table
-//! against the descriptors, so a method cannot be in one and not in the other.
+//! [`path`] holds the HTTP/2 `:path` of each RPC, for match arms. [`METHODS`] is the same list for iteration. Gateway
+//! routes, metrics and handlers are defined elsewhere and refer to these constants. A test compares the list with the
+//! descriptors.
 
 /// One RPC, and which of its sides are streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,10 +36,10 @@ impl Method {
     }
 }
 
-/// The path of the method of this service and name, as one constant each.
+/// One constant for the path of each method.
 ///
-/// Methods of the election and health services carry their service's name in
-/// front, because `LEADER` and `WATCH` alone would not say whose.
+/// Methods of the election and health services have the service's name as a prefix, because `LEADER` and `WATCH` would
+/// be ambiguous.
 pub mod path {
     /// `etcdserverpb.KV.Range`
     pub const RANGE: &str = "/etcdserverpb.KV/Range";

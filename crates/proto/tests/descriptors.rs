@@ -1,5 +1,4 @@
-//! The descriptor set is what we told `prost` to build: these tests hold it
-//! against numbers and names written down a second time, from etcd.
+//! Compares the descriptor set with an independent list of etcd's names and numbers.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +10,7 @@ fn pool() -> DescriptorPool {
     DescriptorPool::decode(proto::FILE_DESCRIPTOR_SET).expect("the descriptor set decodes")
 }
 
-/// Asserts the whole of a message: no field missing, none too many.
+/// Asserts that a message has exactly these fields.
 fn assert_fields(message: &str, expected: &[(u32, &str)]) {
     let pool = pool();
     let descriptor = pool.get_message_by_name(message).unwrap_or_else(|| panic!("no {message}"));
@@ -21,7 +20,7 @@ fn assert_fields(message: &str, expected: &[(u32, &str)]) {
     assert_eq!(found, expected, "fields of {message}");
 }
 
-/// Asserts the whole of an enum.
+/// Asserts that an enum has exactly these values.
 fn assert_values(name: &str, expected: &[&str]) {
     let pool = pool();
     let descriptor = pool.get_enum_by_name(name).unwrap_or_else(|| panic!("no {name}"));
@@ -83,7 +82,7 @@ fn paths_are_service_and_name() {
 }
 
 #[test]
-fn streams_are_where_etcd_has_them() {
+fn the_streaming_methods_match_etcd() {
     let streaming: Vec<_> = METHODS
         .iter()
         .filter(|method| method.server_streaming)
@@ -106,7 +105,7 @@ fn streams_are_where_etcd_has_them() {
 }
 
 #[test]
-fn requests_and_responses_that_do_not_carry_their_methods_name() {
+fn irregular_request_and_response_names_match_etcd() {
     let pool = pool();
     let types = |service: &str, name: &str| {
         let service = pool.get_service_by_name(service).expect("service exists");
@@ -137,7 +136,7 @@ fn requests_and_responses_that_do_not_carry_their_methods_name() {
 }
 
 #[test]
-fn numbers_that_do_not_follow_their_neighbours() {
+fn irregular_field_numbers_match_etcd() {
     assert_fields(
         "etcdserverpb.Compare",
         &[
@@ -165,13 +164,13 @@ fn numbers_that_do_not_follow_their_neighbours() {
             (11, "events"),
         ],
     );
-    // TTL first when asking, ID first when answering.
+    // TTL precedes ID in the request, and follows it in the response.
     assert_fields("etcdserverpb.LeaseGrantRequest", &[(1, "TTL"), (2, "ID")]);
     assert_fields("etcdserverpb.LeaseGrantResponse", &[(1, "header"), (2, "ID"), (3, "TTL"), (4, "error")]);
 }
 
 #[test]
-fn names_keep_etcds_letters() {
+fn field_names_have_etcds_spelling() {
     assert_fields(
         "etcdserverpb.LeaseTimeToLiveResponse",
         &[(1, "header"), (2, "ID"), (3, "TTL"), (4, "grantedTTL"), (5, "keys")],
@@ -215,7 +214,7 @@ fn names_keep_etcds_letters() {
 }
 
 #[test]
-fn the_logs_request_has_etcds_numbers() {
+fn internal_raft_request_has_etcds_numbers() {
     assert_fields(
         "etcdserverpb.InternalRaftRequest",
         &[
@@ -262,16 +261,16 @@ fn the_logs_request_has_etcds_numbers() {
 }
 
 #[test]
-fn every_request_of_the_log_is_the_message_its_name_says() {
+fn internal_raft_request_fields_match_their_types() {
     let pool = pool();
     let request = pool.get_message_by_name("etcdserverpb.InternalRaftRequest").expect("the request exists");
     for field in request.fields().filter(|field| field.name() != "ID") {
         let Kind::Message(message) = field.kind() else {
             panic!("{} is not a message", field.name());
         };
-        let words: String = message.name().chars().filter(|c| *c != '_').collect::<String>().to_lowercase();
+        let type_name: String = message.name().chars().filter(|c| *c != '_').collect::<String>().to_lowercase();
         let name = field.name().replace('_', "");
-        assert!(words.contains(&name), "{} is a {}", field.name(), message.name());
+        assert!(type_name.contains(&name), "{} is a {}", field.name(), message.name());
     }
 }
 

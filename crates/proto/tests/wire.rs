@@ -1,4 +1,4 @@
-//! Bytes as etcd writes them, put together by hand, and what we read.
+//! Decodes manually assembled bytes in etcd's encoding.
 
 use bytes::Bytes;
 use prost::Message;
@@ -71,14 +71,14 @@ fn unknown_fields_are_skipped() {
 fn broken_bytes_are_an_error() {
     assert!(PutRequest::decode(&b"\x0a\x05foo"[..]).is_err(), "shorter than its length says");
     assert!(PutRequest::decode(&b"\x0a"[..]).is_err(), "no length");
-    assert!(PutRequest::decode(&b"\x08\x01"[..]).is_err(), "a number where bytes belong");
+    assert!(PutRequest::decode(&b"\x08\x01"[..]).is_err(), "wrong wire type");
 }
 
 #[test]
 fn a_committed_put_decodes() {
     let header = [number(1, 0x7587_8d0c_2a4a_7001), block(2, b"alice"), number(3, 9)].concat();
     let put = [block(1, b"foo"), block(2, b"bar"), number(3, 7)].concat();
-    // etcd writes fields in the order of their numbers, header late.
+    // etcd writes fields in the order of their numbers, so the header comes last.
     let bytes = [block(4, &put), block(100, &header)].concat();
 
     let request = InternalRaftRequest::decode(&bytes[..]).expect("decodes");
@@ -101,7 +101,7 @@ fn a_member_publishing_itself_decodes() {
     let bytes = [block(100, &number(1, 5)), block(1301, &set)].concat();
 
     let request = InternalRaftRequest::decode(&bytes[..]).expect("decodes");
-    let set = request.cluster_member_attr_set.expect("the request is this one");
+    let set = request.cluster_member_attr_set.expect("the request sets member attributes");
     assert_eq!(set.member_id, 0x8e9e_05c5_2164_694d);
     let attributes = set.member_attributes.expect("attributes are set");
     assert_eq!(attributes.name, "m1");
@@ -110,7 +110,7 @@ fn a_member_publishing_itself_decodes() {
 }
 
 #[test]
-fn a_request_of_the_second_api_is_skipped_whole() {
+fn a_v2_request_field_is_skipped() {
     let bytes = [block(2, b"\x08\x01"), block(1000, b"")].concat();
     let request = InternalRaftRequest::decode(&bytes[..]).expect("decodes");
     assert!(request.auth_enable.is_some());
@@ -128,7 +128,7 @@ fn an_operation_without_a_request_is_kept_and_empty() {
         [Compare {
             key: "k".into(),
             range_end: "l".into(),
-            // Zero, and yet set: a oneof keeps the two apart.
+            // A oneof distinguishes zero from unset.
             target_union: Some(compare::TargetUnion::Version(0)),
             ..Default::default()
         }]
@@ -157,7 +157,7 @@ fn transactions_nest() {
 }
 
 #[test]
-fn nesting_without_end_is_an_error() {
+fn excessive_nesting_is_an_error() {
     let mut bytes = Vec::new();
     for _ in 0..200 {
         bytes = block(2, &block(4, &bytes));
@@ -166,7 +166,7 @@ fn nesting_without_end_is_an_error() {
 }
 
 #[test]
-fn a_message_with_every_zero_spelled_out_decodes() {
+fn a_message_with_explicit_zeros_decodes() {
     // An older member's heartbeat: all scalars and an empty snapshot are there.
     let state = block(1, &number(5, 0));
     let metadata = [state, number(2, 0), number(3, 0)].concat();
@@ -204,7 +204,7 @@ fn an_entry_decodes_in_any_order_of_fields() {
 }
 
 #[test]
-fn voters_are_written_one_by_one_and_read_either_way() {
+fn voters_are_encoded_unpacked_and_decoded_in_both_forms() {
     let unpacked = [number(1, 1), number(1, 300), number(2, 5)].concat();
     let state = ConfState { voters: vec![1, 300], learners: vec![5], ..Default::default() };
     assert_eq!(state.encode_to_vec(), unpacked);
@@ -215,7 +215,7 @@ fn voters_are_written_one_by_one_and_read_either_way() {
 }
 
 #[test]
-fn an_event_far_from_its_header_decodes() {
+fn watch_events_decode_from_field_11() {
     let kv = [block(1, b"foo"), number(3, 12)].concat();
     let event = [number(1, 1), block(2, &kv)].concat();
     let bytes = [number(2, 0), block(11, &event)].concat();
@@ -253,9 +253,8 @@ fn health_is_the_standard_one() {
 }
 
 #[test]
-fn what_older_members_log_bare_is_an_error_and_not_some_other_request() {
-    // 3.5 publishes names and the cluster version as a request of the second
-    // API, not wrapped: id, method, path, value.
+fn an_unwrapped_v2_request_does_not_decode_as_another_request() {
+    // etcd 3.5 publishes names and the cluster version as an unwrapped v2 request: id, method, path, value.
     let bytes =
         [number(1, 0x66a9_a032_b0d1_8304), block(2, b"PUT"), block(3, b"/0/version"), block(4, b"3.5.0"), number(5, 0)]
             .concat();

@@ -1,4 +1,4 @@
-//! What a unary call answers: a message that is there, or one that is made while the client takes it.
+//! The response of a unary call: a complete message, or one that is produced while the client reads it.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -7,11 +7,12 @@ use bytes::Bytes;
 
 use super::status::Status;
 
-/// The next bytes of a message, once they are there.
+/// A future for the next bytes of a message.
 pub type Piece<'a> = Pin<Box<dyn Future<Output = Result<Option<Bytes>, Status>> + Send + 'a>>;
 
-/// A message too long to be held. It is asked for a piece when the client has taken, or has room for, all before; so
-/// there are no more than two pieces of it in memory. It is dropped when the client has room for the last one, or is gone.
+/// A message that is too long to buffer. The next piece is requested when all earlier pieces fit into the client's
+/// flow-control window, so at most two pieces are in memory. The message is dropped when the last piece fits, or when
+/// the call is cancelled.
 pub trait LongMessage: Send {
     /// Length of the whole message.
     fn size_bytes(&self) -> usize;
@@ -19,11 +20,11 @@ pub trait LongMessage: Send {
     fn next(&mut self) -> Piece<'_>;
 }
 
-/// The message of a unary call's answer.
+/// The response message of a unary call.
 pub enum Answer {
-    /// All of it.
+    /// A complete message.
     Whole(Bytes),
-    /// Piece by piece.
+    /// A message that is produced piece by piece.
     Long(Box<dyn LongMessage>),
 }
 

@@ -16,37 +16,37 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{sleep, timeout};
 
 use super::exchange::exchange;
-use super::message::{Begun, Framed, Held};
-use super::socket::{Outlet, Socket, gather};
+use super::message::{Framed, PartialBytes, UnsentBytes};
+use super::socket::{Flusher, Socket, buffered};
 use super::{Limits, Service};
 use crate::line::is_pushing;
 
-/// Bytes a client may send ahead on one stream and on one connection.
+/// The flow-control windows of one stream and of one connection.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
-/// Longest request head, as HTTP/2 counts it.
+/// The size limit of a request's header list, as HTTP/2 computes it.
 const HEAD_BYTES_MAX: u32 = 256 * 1024;
-/// HTTP/2's library counts 256 bytes, less what it carries, for each small DATA frame that nobody has read yet, and ends the
-/// connection beyond this: above what the window of one stream holds of the smallest messages, so that who sends faster than
-/// a handler reads has to wait, as with etcd.
+/// For each small unread DATA frame, h2 counts 256 bytes minus the payload, and it closes the connection above this
+/// total. The limit exceeds a stream window full of the smallest messages. A client that sends faster than its handler
+/// reads is therefore blocked by flow control, as with etcd.
 const SMALL_FRAMES_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Streams that were reset and are remembered for a second: what still comes for them is no offence.
+/// How many reset streams are remembered, each for a second. Late frames for them are not a protocol error.
 const RESETS_REMEMBERED_MAX: usize = 1024;
-/// Calls that a client begins and resets before they can be looked at. Each holds its head until then; the connection of who
-/// sends more at once ends.
-const RESET_AT_ONCE_MAX: usize = 16 * 1024;
-/// Streams that HTTP/2's library resets by itself, over the whole life of a connection, which then ends. Nothing bounds them
-/// otherwise while the client reads nothing, and each holds some hundred bytes.
-const REFUSED_MAX: usize = 50_000;
-/// Calls begun before those already running get their turn.
+/// How many streams a client may open and reset before they are accepted. Each holds its headers in memory until then.
+/// Above the limit the connection is closed.
+const PENDING_RESETS_MAX: usize = 16 * 1024;
+/// How many streams h2 itself may reset in the lifetime of a connection before it closes the connection. Each holds a
+/// few hundred bytes, and there is no other bound while the client does not read.
+const LOCAL_RESETS_MAX: usize = 50_000;
+/// How many new calls are accepted before the running calls are polled.
 const ACCEPTED_AT_ONCE_MAX: usize = 256;
-/// A connection with more calls under way is not run by who only pushes an answer.
-const PUSHED_CALLS_MAX: usize = 4;
+/// A connection with more calls in flight is not polled inline.
+const INLINE_CALLS_MAX: usize = 4;
 
-/// Serves one connection until the client leaves, breaks the protocol, or
-/// `stop` resolves and the calls in flight have ended or had their time.
+/// Serves one connection until the client disconnects or violates the protocol, or until `stop` resolves and the calls
+/// in flight have finished or timed out.
 ///
-/// `first` is what was read from `stream` already.
+/// `first` holds the bytes that were already read from `stream`.
 pub async fn serve_connection<I, S>(
     stream: I,
     first: Bytes,
@@ -57,18 +57,20 @@ pub async fn serve_connection<I, S>(
     I: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    let (socket, outlet) = gather(stream, first);
-    let shaken = timeout(limits.handshake_timeout, handshake(socket, &outlet, limits));
-    let Ok(Ok(mut h2)) = shaken.await else { return };
-    let begun = Begun::default();
-    let pings = h2.ping_pong().expect("it is taken once");
+    let (socket, flusher) = buffered(stream, first);
+    let result = timeout(limits.handshake_timeout, handshake(socket, &flusher, limits));
+    let Ok(Ok(mut h2)) = result.await else { return };
+    let partial = PartialBytes::default();
+    let pings = h2.ping_pong().expect("the ping handle is taken once");
     let mut connection = Connection {
         h2,
-        outlet,
+        flusher,
         calls: FuturesUnordered::new(),
-        held: Held::default(),
-        held_bytes_max: limits.held_bytes_max,
-        begin: |held, request, respond| exchange(service.clone(), limits, (held, begun.clone()), request, respond),
+        unsent: UnsentBytes::default(),
+        unsent_bytes_max: limits.held_bytes_max,
+        begin: |unsent, request, respond| {
+            exchange(service.clone(), limits, (unsent, partial.clone()), request, respond)
+        },
     };
     let mut keepalive = pin!(keepalive(pings, limits.keepalive_interval, limits.keepalive_timeout));
     let mut stop = pin!(stop);
@@ -79,7 +81,7 @@ pub async fn serve_connection<I, S>(
         () = &mut keepalive => return,
     }
     connection.h2.graceful_shutdown();
-    // Whatever is left after this is dropped with the connection.
+    // Calls that are still running after the timeout are dropped with the connection.
     let _ended = timeout(limits.stop_timeout, poll_fn(|context| connection.poll(context))).await;
 }
 
@@ -87,7 +89,7 @@ type Http2<I> = server::Connection<Socket<I>, Framed>;
 
 async fn handshake<I: AsyncRead + AsyncWrite + Unpin>(
     socket: Socket<I>,
-    outlet: &Outlet<I>,
+    flusher: &Flusher<I>,
     limits: Limits,
 ) -> Result<Http2<I>, h2::Error> {
     let mut builder = server::Builder::new();
@@ -97,29 +99,29 @@ async fn handshake<I: AsyncRead + AsyncWrite + Unpin>(
         .max_header_list_size(HEAD_BYTES_MAX)
         .data_frame_budget(SMALL_FRAMES_BYTES_MAX)
         .max_concurrent_reset_streams(RESETS_REMEMBERED_MAX)
-        .max_pending_accept_reset_streams(RESET_AT_ONCE_MAX)
-        .max_local_error_reset_streams(Some(REFUSED_MAX));
+        .max_pending_accept_reset_streams(PENDING_RESETS_MAX)
+        .max_local_error_reset_streams(Some(LOCAL_RESETS_MAX));
     if limits.streams_max < u32::MAX {
         builder.max_concurrent_streams(limits.streams_max);
     }
-    let mut shaking = pin!(builder.handshake(socket));
+    let mut handshaking = pin!(builder.handshake(socket));
     poll_fn(|context| {
-        let shaken = shaking.as_mut().poll(context);
-        match outlet.poll_flush(context) {
+        let result = handshaking.as_mut().poll(context);
+        match flusher.poll_flush(context) {
             Poll::Ready(Err(_)) => Poll::Ready(Err(h2::Error::from(Reason::INTERNAL_ERROR))),
-            Poll::Ready(Ok(())) | Poll::Pending => shaken,
+            Poll::Ready(Ok(())) | Poll::Pending => result,
         }
     })
     .await
 }
 
 /// Returns when the client has not answered a ping in time.
-async fn keepalive(mut pings: PingPong, interval: Duration, patience: Duration) {
+async fn keepalive(mut pings: PingPong, interval: Duration, ping_timeout: Duration) {
     loop {
         sleep(interval).await;
-        match timeout(patience, pings.ping(Ping::opaque())).await {
+        match timeout(ping_timeout, pings.ping(Ping::opaque())).await {
             Ok(Ok(_)) => {}
-            // The connection is ending; it says so itself.
+            // The connection is closing, which `Connection::poll` reports.
             Ok(Err(_)) => pending().await,
             Err(_) => return,
         }
@@ -128,91 +130,89 @@ async fn keepalive(mut pings: PingPong, interval: Duration, patience: Duration) 
 
 struct Connection<I, B, F> {
     h2: Http2<I>,
-    outlet: Outlet<I>,
+    flusher: Flusher<I>,
     calls: FuturesUnordered<F>,
-    held: Held,
-    held_bytes_max: usize,
+    unsent: UnsentBytes,
+    unsent_bytes_max: usize,
     begin: B,
 }
 
 impl<I, B, F> Connection<I, B, F>
 where
     I: AsyncRead + AsyncWrite + Unpin,
-    B: FnMut(Held, Request<RecvStream>, server::SendResponse<Framed>) -> F,
+    B: FnMut(UnsentBytes, Request<RecvStream>, server::SendResponse<Framed>) -> F,
     F: Future<Output = ()>,
 {
-    /// Takes requests, lets calls go on, and repeats while either has
-    /// happened; then writes everything at once. Ready when the connection has
-    /// ended: its calls are then dropped with it.
+    /// Accepts requests and polls the calls until neither makes progress, then flushes all output at once. Returns
+    /// `Ready` when the connection has closed. Its calls are then dropped with it.
     ///
-    /// What a call sends wakes this task through HTTP/2 itself.
+    /// h2 wakes this task when a call sends data.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if is_pushing() && self.calls.len() > PUSHED_CALLS_MAX {
-            // Others of them may have been answered too, and have much to do.
+        if is_pushing() && self.calls.len() > INLINE_CALLS_MAX {
+            // Other calls may be ready too, and may have much work to do.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
         loop {
-            let taken = self.take_requests(context);
-            if taken == Taken::Ended {
-                // The last words, such as a GOAWAY, are worth one try.
-                let _sent: Poll<io::Result<()>> = self.outlet.poll_flush(context);
+            let accepted = self.accept_requests(context);
+            if accepted == Accepted::Ended {
+                // Try once to send the final frames, such as a GOAWAY.
+                let _sent: Poll<io::Result<()>> = self.flusher.poll_flush(context);
                 return Poll::Ready(());
             }
             let mut ended = false;
             while let Poll::Ready(Some(())) = self.calls.poll_next_unpin(context) {
                 ended = true;
             }
-            if !ended && taken == Taken::All {
+            if !ended && accepted == Accepted::All {
                 break;
             }
         }
-        match self.outlet.poll_flush(context) {
+        match self.flusher.poll_flush(context) {
             Poll::Ready(Err(_)) => Poll::Ready(()),
             Poll::Ready(Ok(())) | Poll::Pending => Poll::Pending,
         }
     }
 
-    /// Drives HTTP/2 and begins the calls that have arrived, as long as the
-    /// client takes its answers.
+    /// Drives HTTP/2 and starts the calls that have arrived, unless too many response bytes are unsent.
     ///
-    /// A push has no time for requests: those that wait already, because the
-    /// client did not take its answers, are the connection's own task's.
-    fn take_requests(&mut self, context: &mut Context<'_>) -> Taken {
+    /// An inline poll starts no calls. Requests that were delayed by unsent responses are left to the connection's
+    /// task.
+    fn accept_requests(&mut self, context: &mut Context<'_>) -> Accepted {
         if is_pushing() {
-            if self.held.bytes() >= self.held_bytes_max {
+            if self.unsent.bytes() >= self.unsent_bytes_max {
                 context.waker().wake_by_ref();
             }
-            return if self.h2.poll_closed(context).is_ready() { Taken::Ended } else { Taken::All };
+            return if self.h2.poll_closed(context).is_ready() { Accepted::Ended } else { Accepted::All };
         }
         for _ in 0..ACCEPTED_AT_ONCE_MAX {
-            if self.held.bytes() >= self.held_bytes_max {
+            if self.unsent.bytes() >= self.unsent_bytes_max {
                 if self.h2.poll_closed(context).is_ready() {
-                    return Taken::Ended;
+                    return Accepted::Ended;
                 }
-                if self.held.bytes() >= self.held_bytes_max {
-                    return Taken::All;
+                if self.unsent.bytes() >= self.unsent_bytes_max {
+                    return Accepted::All;
                 }
             }
             match self.h2.poll_accept(context) {
                 Poll::Ready(Some(Ok((request, respond)))) => {
-                    self.calls.push((self.begin)(self.held.clone(), request, respond));
+                    self.calls.push((self.begin)(self.unsent.clone(), request, respond));
                 }
-                Poll::Ready(Some(Err(_)) | None) => return Taken::Ended,
-                Poll::Pending => return Taken::All,
+                Poll::Ready(Some(Err(_)) | None) => return Accepted::Ended,
+                Poll::Pending => return Accepted::All,
             }
         }
-        Taken::Some
+        Accepted::Some
     }
 }
 
 #[derive(PartialEq, Eq)]
-enum Taken {
-    /// Nothing is left to take for now.
+enum Accepted {
+    /// No more requests can be accepted now.
     All,
-    /// There may be more.
+    /// More requests may be waiting.
     Some,
-    /// The connection is over.
+    /// The connection has closed.
     Ended,
 }
 
@@ -228,21 +228,21 @@ mod tests {
     use tokio::sync::{mpsc, oneshot};
     use tokio::task::yield_now;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
     const WINDOW_BYTES: u32 = 16 << 20;
 
-    /// Hands out each call, and answers what it is given.
-    struct Asking(mpsc::UnboundedSender<oneshot::Sender<Bytes>>);
+    /// A service that lets the test supply the response of each call.
+    struct ManualService(mpsc::UnboundedSender<oneshot::Sender<Bytes>>);
 
-    impl Service for Asking {
+    impl Service for ManualService {
         fn find(&self, _: &str) -> Result<Method, Status> {
             Ok(Method { index: 0, streaming: false })
         }
 
         async fn unary(&self, _: Method, _: Metadata, _: Bytes) -> Result<Answer, Status> {
             let (answer, answered) = oneshot::channel();
-            self.0.send(answer).expect("the test listens");
-            Ok(Answer::Whole(answered.await.expect("the test answers")))
+            self.0.send(answer).expect("the test holds the receiver");
+            Ok(Answer::Whole(answered.await.expect("the test sends a response")))
         }
 
         async fn stream(&self, _: Method, _: Metadata, _: &mut Inbound, _: Outbound) -> Result<(), Status> {
@@ -254,16 +254,15 @@ mod tests {
         }
     }
 
-    /// Calls that were asked, on a connection whose two ends are run only when
-    /// the test says so.
-    struct Site {
+    /// A connection with calls in flight. Each end runs only while the test drives its runtime.
+    struct Fixture {
         server: Runtime,
         client: Runtime,
         responses: Vec<client::ResponseFuture>,
         answers: Vec<oneshot::Sender<Bytes>>,
     }
 
-    fn asked(count: usize) -> Site {
+    fn with_calls(count: usize) -> Fixture {
         let runtime = || Builder::new_current_thread().enable_all().build().unwrap();
         let (server, client) = (runtime(), runtime());
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -287,25 +286,26 @@ mod tests {
         });
         let (stream, _) = listener.accept().unwrap();
         stream.set_nonblocking(true).unwrap();
-        let (asking, mut calls) = mpsc::unbounded_channel();
+        let (sender, mut calls) = mpsc::unbounded_channel();
         let answers = server.block_on(async {
             let stream = TcpStream::from_std(stream).unwrap();
             let serving = async move {
-                serve_connection(stream, Bytes::new(), Arc::new(Asking(asking)), Limits::default(), pending()).await;
+                serve_connection(stream, Bytes::new(), Arc::new(ManualService(sender)), Limits::default(), pending())
+                    .await;
                 Ok(())
             };
-            let line = Line::new(tokio::runtime::Handle::current());
-            tokio::spawn(async move { line.run(serving).await });
+            let inline_connection = Line::new(tokio::runtime::Handle::current());
+            tokio::spawn(async move { inline_connection.run(serving).await });
             let mut answers = Vec::new();
             while answers.len() < count {
-                answers.push(timeout(PATIENCE, calls.recv()).await.unwrap().unwrap());
+                answers.push(timeout(TIMEOUT, calls.recv()).await.unwrap().unwrap());
             }
             answers
         });
-        Site { server, client, responses, answers }
+        Fixture { server, client, responses, answers }
     }
 
-    /// Bytes of the answer's messages.
+    /// The length of the response body.
     async fn body_bytes(response: client::ResponseFuture) -> usize {
         let mut body = response.await.unwrap().into_body();
         let mut bytes = 0;
@@ -318,45 +318,46 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_pushed_is_on_the_wire_without_the_connections_task() {
-        let Site { server, client, mut responses, mut answers } = asked(PUSHED_CALLS_MAX);
+    fn an_inline_poll_sends_the_response_without_the_connection_task() {
+        let Fixture { server, client, mut responses, mut answers } = with_calls(INLINE_CALLS_MAX);
         push_after(|| leave(|| answers.remove(0).send(Bytes::from_static(b"here")).unwrap()));
-        let bytes = client.block_on(async { timeout(PATIENCE, body_bytes(responses.remove(0))).await });
-        assert_eq!(bytes.expect("the server's thread did nothing"), 5 + 4);
+        let bytes = client.block_on(async { timeout(TIMEOUT, body_bytes(responses.remove(0))).await });
+        assert_eq!(bytes.expect("the response arrives while the server's runtime is idle"), 5 + 4);
         drop(server);
     }
 
     #[test]
-    fn a_client_with_more_under_way_is_left_to_its_task() {
-        let Site { server, client, mut responses, mut answers } = asked(PUSHED_CALLS_MAX + 1);
+    fn a_connection_with_many_calls_is_left_to_its_task() {
+        let Fixture { server, client, mut responses, mut answers } = with_calls(INLINE_CALLS_MAX + 1);
         let mut response = responses.remove(0);
         push_after(|| leave(|| answers.remove(0).send(Bytes::from_static(b"here")).unwrap()));
         client.block_on(async {
             for _ in 0..10 {
                 yield_now().await;
-                let looked = poll_fn(|context| Poll::Ready(Pin::new(&mut response).poll(context).is_pending())).await;
-                assert!(looked, "who pushes has left it alone");
+                let is_pending =
+                    poll_fn(|context| Poll::Ready(Pin::new(&mut response).poll(context).is_pending())).await;
+                assert!(is_pending, "the inline poll has not sent the response");
             }
         });
         let (stop, stopped) = oneshot::channel::<()>();
         let serving = std::thread::spawn(move || server.block_on(stopped).is_err());
-        let bytes = client.block_on(async { timeout(PATIENCE, body_bytes(response)).await });
-        assert_eq!(bytes.expect("the task was told"), 5 + 4);
+        let bytes = client.block_on(async { timeout(TIMEOUT, body_bytes(response)).await });
+        assert_eq!(bytes.expect("the task was woken"), 5 + 4);
         drop(stop);
         assert!(serving.join().unwrap());
     }
 
     #[test]
-    fn a_client_that_does_not_read_holds_up_nobody_who_pushes() {
+    fn a_client_that_does_not_read_does_not_block_an_inline_poll() {
         const BYTES: usize = 12 << 20;
-        let Site { server, client, mut responses, mut answers } = asked(1);
+        let Fixture { server, client, mut responses, mut answers } = with_calls(1);
         let response = responses.remove(0);
         push_after(|| leave(|| answers.remove(0).send(Bytes::from(vec![7; BYTES])).unwrap()));
-        // The push has come back, and the rest is the task's.
+        // The inline poll has returned. The task sends the rest.
         let (stop, stopped) = oneshot::channel::<()>();
         let serving = std::thread::spawn(move || server.block_on(stopped).is_err());
-        let bytes = client.block_on(async { timeout(PATIENCE, body_bytes(response)).await });
-        assert_eq!(bytes.expect("the task goes on with it"), 5 + BYTES);
+        let bytes = client.block_on(async { timeout(TIMEOUT, body_bytes(response)).await });
+        assert_eq!(bytes.expect("the task sends the rest"), 5 + BYTES);
         drop(stop);
         assert!(serving.join().unwrap());
     }

@@ -1,4 +1,4 @@
-//! One call, from its head to its trailers.
+//! One call, from the request headers to the response trailers.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -14,55 +14,54 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::{Answer, LongMessage};
 use super::fields::is_refused;
-use super::message::{Begun, Compression, Decoder, Framed, Held};
+use super::message::{Compression, Decoder, Framed, PartialBytes, UnsentBytes};
 use super::metadata::{self, Metadata};
 use super::status::{Code, Status};
-use super::stream::{Inbound, Outbound, Wire, unless_gone};
+use super::stream::{Inbound, Outbound, Responder, unless_reset};
 use super::{Limits, Method, Service, plain};
 
-/// Longest message that is sent, as etcd limits it.
+/// The size limit of an outgoing message (etcd's value).
 const MESSAGE_SENT_BYTES_MAX: usize = i32::MAX as usize;
-/// Bytes that a client may send behind its answer before it is told to stop.
+/// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
 
-/// Answers one request. Returns when the answer is queued or has become
-/// pointless.
+/// Serves one request. Returns when the response is queued or the call is cancelled.
 pub(super) async fn exchange<S: Service>(
     service: Arc<S>,
     limits: Limits,
-    (held, begun): (Held, Begun),
+    (unsent, partial): (UnsentBytes, PartialBytes),
     request: Request<RecvStream>,
     respond: SendResponse<Framed>,
 ) {
     let (head, body) = request.into_parts();
-    let mut wire = Wire::new(respond, held);
+    let mut responder = Responder::new(respond, unsent);
     if is_refused(&head.headers) {
-        return wire.reset(Reason::PROTOCOL_ERROR);
+        return responder.reset(Reason::PROTOCOL_ERROR);
     }
     let body = if limits.answers_http && !metadata::mentions_grpc(&head.headers) {
-        match Box::pin(plain::exchange(&*service, head, body, wire)).await {
+        match Box::pin(plain::exchange(&*service, head, body, responder)).await {
             Some(body) => body,
             None => return,
         }
-    } else if let Some(response) = not_a_call(&head) {
-        wire.begin(response, true);
+    } else if let Some(response) = reject_non_grpc(&head) {
+        responder.begin(response, true);
         body
     } else {
-        let opened = open(&*service, &head, limits.message_bytes_max);
-        // The head is done with; a call may live long.
+        let parsed = parse_head(&*service, &head, limits.message_bytes_max);
+        // Free the headers now, because a call may run for a long time.
         drop(head);
-        match opened {
+        match parsed {
             Ok((method, metadata, decoder)) => {
-                let mut inbound = Inbound::new(body, decoder, begun, limits.begun_bytes_max);
+                let mut inbound = Inbound::new(body, decoder, partial, limits.begun_bytes_max);
                 if method.streaming {
-                    Box::pin(stream(&*service, method, metadata, &mut inbound, wire)).await;
+                    Box::pin(stream(&*service, method, metadata, &mut inbound, responder)).await;
                 } else {
-                    unary(&*service, method, metadata, &mut inbound, wire, limits.stall_timeout).await;
+                    unary(&*service, method, metadata, &mut inbound, responder, limits.stall_timeout).await;
                 }
                 inbound.into_body()
             }
             Err(status) => {
-                wire.finish(Err(status));
+                responder.finish(Err(status));
                 body
             }
         }
@@ -72,10 +71,10 @@ pub(super) async fn exchange<S: Service>(
     }
 }
 
-/// Awaits the end of a request that has been answered: most clients send it on its own, behind the message. A stream that
-/// is dropped before is reset, and what then still comes for it would count as an offence of the client. Who says more, or
-/// nothing for so long, is told to stop by just that.
-async fn linger(mut body: RecvStream, patience: Duration) {
+/// Waits for the end of a request after its response. Most clients send END_STREAM in a separate frame after the
+/// message. Dropping the stream earlier resets it, and late frames would count as protocol errors of the client. If the
+/// client sends too much or the timeout expires, the stream is dropped anyway.
+async fn linger(mut body: RecvStream, time_limit: Duration) {
     let mut left = LINGER_BYTES_MAX;
     let ended = poll_fn(|context| {
         loop {
@@ -87,8 +86,8 @@ async fn linger(mut body: RecvStream, patience: Duration) {
             }
         }
     });
-    // Either way it is dropped now.
-    let _ended = timeout(patience, ended).await;
+    // The stream is dropped in either case.
+    let _ended = timeout(time_limit, ended).await;
 }
 
 async fn unary<S: Service>(
@@ -96,8 +95,8 @@ async fn unary<S: Service>(
     method: Method,
     metadata: Metadata,
     inbound: &mut Inbound,
-    mut wire: Wire,
-    patience: Duration,
+    mut responder: Responder,
+    time_limit: Duration,
 ) {
     let deadline = metadata.deadline;
     let answer = pin!(async {
@@ -106,34 +105,39 @@ async fn unary<S: Service>(
         };
         service.unary(method, metadata, message).await
     });
-    let answer = pin!(before(deadline, answer));
-    let Some(answer) = unless_gone(|context| wire.poll_gone(context), answer).await else { return };
+    let answer = pin!(with_deadline(deadline, answer));
+    let Some(answer) = unless_reset(|context| responder.poll_reset(context), answer).await else { return };
     let sent = match answer {
         Ok(answer) if answer.size_bytes() > MESSAGE_SENT_BYTES_MAX => Err(too_large(answer.size_bytes())),
-        Ok(Answer::Whole(message)) => wire.send(message),
-        Ok(Answer::Long(message)) => return Box::pin(long(message, wire, deadline, patience)).await,
+        Ok(Answer::Whole(message)) => responder.send(message),
+        Ok(Answer::Long(message)) => return Box::pin(send_long(message, responder, deadline, time_limit)).await,
         Err(status) => Err(status),
     };
-    wire.finish(sent);
+    responder.finish(sent);
 }
 
-/// Sends a message piece by piece, as the client takes it. Being dropped is how it ends when the client is gone.
-async fn long(mut message: Box<dyn LongMessage>, wire: Wire, deadline: Option<Instant>, patience: Duration) {
-    let outbound = Outbound::new(wire);
+/// Sends a message piece by piece, as flow control allows. The message is dropped if the client cancels the call.
+async fn send_long(
+    mut message: Box<dyn LongMessage>,
+    responder: Responder,
+    deadline: Option<Instant>,
+    time_limit: Duration,
+) {
+    let outbound = Outbound::new(responder);
     let sent = pin!(async {
-        let mut begins = Some(message.size_bytes());
+        let mut total_bytes = Some(message.size_bytes());
         loop {
-            // Also behind the last piece: what the message holds is held until the client has room for it.
-            match timeout(patience, outbound.ready()).await {
+            // Also wait after the last piece, so that the message keeps its resources until that piece fits the window.
+            match timeout(time_limit, outbound.ready()).await {
                 Ok(ready) => ready?,
                 Err(_) => return Ok::<bool, Status>(false),
             }
             let Some(piece) = message.next().await? else { return Ok(true) };
-            outbound.lock().send_piece(begins.take(), piece)?;
+            outbound.lock().send_piece(total_bytes.take(), piece)?;
         }
     });
-    let sent = pin!(before(deadline, sent));
-    match unless_gone(|context| outbound.lock().poll_gone(context), sent).await {
+    let sent = pin!(with_deadline(deadline, sent));
+    match unless_reset(|context| outbound.lock().poll_reset(context), sent).await {
         Some(Ok(true)) => outbound.lock().finish(Ok(())),
         Some(Err(status)) => outbound.lock().finish(Err(status)),
         Some(Ok(false)) => outbound.lock().reset(Reason::CANCEL),
@@ -141,24 +145,30 @@ async fn long(mut message: Box<dyn LongMessage>, wire: Wire, deadline: Option<In
     }
 }
 
-/// gRPC's own words.
+/// The error text is grpc-go's.
 fn too_large(length: usize) -> Status {
     let text = format!("grpc: trying to send message larger than max ({length} vs. {MESSAGE_SENT_BYTES_MAX})");
     Status::new(Code::ResourceExhausted, text)
 }
 
-async fn stream<S: Service>(service: &S, method: Method, metadata: Metadata, inbound: &mut Inbound, wire: Wire) {
-    let outbound = Outbound::new(wire);
+async fn stream<S: Service>(
+    service: &S,
+    method: Method,
+    metadata: Metadata,
+    inbound: &mut Inbound,
+    responder: Responder,
+) {
+    let outbound = Outbound::new(responder);
     let deadline = metadata.deadline;
     let served = pin!(service.stream(method, metadata, inbound, outbound.clone()));
-    let served = pin!(before(deadline, served));
-    if let Some(outcome) = unless_gone(|context| outbound.lock().poll_gone(context), served).await {
+    let served = pin!(with_deadline(deadline, served));
+    if let Some(outcome) = unless_reset(|context| outbound.lock().poll_reset(context), served).await {
         outbound.lock().finish(outcome);
     }
 }
 
-/// What the head says, checked in the order grpc-go checks it.
-fn open<S: Service>(
+/// Parses the request headers, with the checks in grpc-go's order.
+fn parse_head<S: Service>(
     service: &S,
     head: &http::request::Parts,
     message_bytes_max: usize,
@@ -169,8 +179,8 @@ fn open<S: Service>(
     Ok((method, metadata, Decoder::new(compression, message_bytes_max)))
 }
 
-/// The answer to what cannot be a gRPC call: 415 and 405, in etcd's words.
-fn not_a_call(head: &http::request::Parts) -> Option<Response<()>> {
+/// The response to a request that is not a gRPC call: 415 or 405, with etcd's error texts.
+fn reject_non_grpc(head: &http::request::Parts) -> Option<Response<()>> {
     let answer = |http: StatusCode, grpc: Code, text: String| {
         let mut response = Response::new(());
         *response.status_mut() = http;
@@ -191,8 +201,8 @@ fn not_a_call(head: &http::request::Parts) -> Option<Response<()>> {
     None
 }
 
-/// The outcome, or the failure of a call whose deadline has passed.
-async fn before<T>(
+/// Runs `work` until the deadline. It is borrowed for the same reason as in [`unless_reset`].
+async fn with_deadline<T>(
     deadline: Option<Instant>,
     work: Pin<&mut impl Future<Output = Result<T, Status>>>,
 ) -> Result<T, Status> {

@@ -7,8 +7,8 @@
 //! │ 0 or 1 │ endian         │ (gzip if 1)   │
 //! ```
 //!
-//! A message that arrives in one piece, as nearly all do, is handed on as a
-//! slice of the piece. Nothing is reserved for a length that is only claimed.
+//! Nearly all messages arrive in one DATA frame, and are returned as a slice of it. No memory is reserved for a
+//! declared length before the bytes arrive.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -18,20 +18,20 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::status::{Code, Status};
 
-/// Bytes before every message.
+/// The length of the prefix of every message.
 pub const PREFIX_BYTES: usize = 5;
 
-/// How a client compresses, as its `grpc-encoding` says.
+/// The client's compression, from `grpc-encoding`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
-    /// Nothing may be compressed.
+    /// Compressed messages are not allowed.
     Identity,
     /// Messages with flag 1 are gzip.
     Gzip,
 }
 
 impl Compression {
-    /// Reads `grpc-encoding`; what we cannot undo is refused as grpc-go does.
+    /// Parses `grpc-encoding`. An unsupported encoding gets grpc-go's error.
     pub fn from_encoding(encoding: Option<&[u8]>) -> Result<Compression, Status> {
         match encoding {
             None => Ok(Compression::Identity),
@@ -45,33 +45,32 @@ impl Compression {
     }
 }
 
-/// Cuts messages out of DATA frames.
+/// Extracts messages from DATA frames.
 #[derive(Debug)]
 pub struct Decoder {
     compression: Compression,
     size_bytes_max: usize,
-    /// The newest DATA frame, as far as it is not yet cut.
+    /// The unconsumed part of the latest DATA frame.
     piece: Bytes,
-    /// The beginning of a message whose end has not come, prefix included.
-    /// Not empty only while `piece` is.
-    begun: BytesMut,
+    /// An incomplete message, including its prefix. After `take`, either this or `piece` is empty.
+    partial: BytesMut,
 }
 
 impl Decoder {
     /// Messages above `size_bytes_max` are refused, before and after inflating.
     pub fn new(compression: Compression, size_bytes_max: usize) -> Decoder {
-        Decoder { compression, size_bytes_max, piece: Bytes::new(), begun: BytesMut::new() }
+        Decoder { compression, size_bytes_max, piece: Bytes::new(), partial: BytesMut::new() }
     }
 
-    /// Gives the next DATA frame. Every message of the last one was taken.
+    /// Adds the next DATA frame. All messages of the previous frame must have been taken.
     pub fn push(&mut self, piece: Bytes) {
-        assert!(self.piece.is_empty(), "the last piece is used up");
+        assert!(self.piece.is_empty(), "the previous frame is consumed");
         self.piece = piece;
     }
 
     /// The next whole message; `None` when more data is needed.
     pub fn take(&mut self) -> Result<Option<Bytes>, Status> {
-        if self.begun.is_empty() {
+        if self.partial.is_empty() {
             if let Some(header) = self.header(&self.piece)?
                 && self.piece.len() >= header.end()
             {
@@ -79,38 +78,38 @@ impl Decoder {
                 framed.advance(PREFIX_BYTES);
                 return self.finish(header, framed).map(Some);
             }
-            self.begun.extend_from_slice(&self.piece);
+            self.partial.extend_from_slice(&self.piece);
             self.piece = Bytes::new();
             return Ok(None);
         }
         self.fill(PREFIX_BYTES);
-        let Some(header) = self.header(&self.begun)? else { return Ok(None) };
+        let Some(header) = self.header(&self.partial)? else { return Ok(None) };
         self.fill(header.end());
-        if self.begun.len() < header.end() {
+        if self.partial.len() < header.end() {
             return Ok(None);
         }
-        let mut framed = std::mem::take(&mut self.begun).freeze();
+        let mut framed = std::mem::take(&mut self.partial).freeze();
         framed.advance(PREFIX_BYTES);
         self.finish(header, framed).map(Some)
     }
 
-    /// Bytes of a message whose end has not come.
-    pub fn begun_bytes(&self) -> usize {
-        self.begun.len()
+    /// The buffered bytes of an incomplete message.
+    pub fn partial_bytes(&self) -> usize {
+        self.partial.len()
     }
 
     /// Whether the stream may end here: between messages, not inside one.
     pub fn is_between_messages(&self) -> bool {
-        self.begun.is_empty() && self.piece.is_empty()
+        self.partial.is_empty() && self.piece.is_empty()
     }
 
-    /// Moves bytes from `piece` until `begun` has `upto`, or `piece` is used up.
+    /// Moves bytes from `piece` until `partial` has `upto` bytes or `piece` is empty.
     fn fill(&mut self, upto: usize) {
-        let wanted = upto.saturating_sub(self.begun.len()).min(self.piece.len());
-        self.begun.extend_from_slice(&self.piece.split_to(wanted));
+        let wanted = upto.saturating_sub(self.partial.len()).min(self.piece.len());
+        self.partial.extend_from_slice(&self.piece.split_to(wanted));
     }
 
-    /// Reads and checks the prefix, if it is all there.
+    /// Parses and checks the prefix, if it is complete.
     fn header(&self, bytes: &[u8]) -> Result<Option<Header>, Status> {
         let Some((prefix, _)) = bytes.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
         let [flag, length @ ..] = *prefix;
@@ -166,70 +165,71 @@ fn inflate(message: &[u8], size_bytes_max: usize) -> Result<Bytes, Status> {
     Ok(Bytes::from(inflated))
 }
 
-/// What one connection holds of answers that the client has not yet taken.
+/// Counts the unsent response bytes of one connection.
 #[derive(Clone, Debug, Default)]
-pub struct Held(Arc<AtomicUsize>);
+pub struct UnsentBytes(Arc<AtomicUsize>);
 
-/// What one connection holds of messages whose end has not come: a client may begin one on each of its streams.
+/// Counts the bytes of incomplete request messages on one connection. Each stream may have one such message.
 #[derive(Clone, Debug, Default)]
-pub struct Begun(Arc<AtomicUsize>);
+pub struct PartialBytes(Arc<AtomicUsize>);
 
-impl Begun {
+impl PartialBytes {
     /// The sum, in bytes.
     pub fn bytes(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// One stream's part of it. Goes with the stream.
+/// One stream's share of [`PartialBytes`]. It is subtracted on drop.
 #[derive(Debug)]
-pub struct BegunPart {
-    all: Begun,
+pub struct PartialShare {
+    total: PartialBytes,
     bytes: usize,
 }
 
-impl BegunPart {
-    /// A stream that has begun no message.
-    pub fn new(all: Begun) -> BegunPart {
-        BegunPart { all, bytes: 0 }
+impl PartialShare {
+    /// A share of zero bytes.
+    pub fn new(total: PartialBytes) -> PartialShare {
+        PartialShare { total, bytes: 0 }
     }
 
-    /// The stream now holds so many bytes; the connection's sum.
+    /// Sets the stream's share and returns the connection's total.
     pub fn set(&mut self, bytes: usize) -> usize {
         if bytes == self.bytes {
-            // As after nearly every message: others' sums are left alone.
-            return self.all.bytes();
+            // This is the common case, and needs no atomic write.
+            return self.total.bytes();
         }
-        self.all.0.fetch_add(bytes, Ordering::Relaxed);
-        self.all.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.total.0.fetch_add(bytes, Ordering::Relaxed);
+        self.total.0.fetch_sub(self.bytes, Ordering::Relaxed);
         self.bytes = bytes;
-        self.all.bytes()
+        self.total.bytes()
     }
 }
 
-impl Drop for BegunPart {
+impl Drop for PartialShare {
     fn drop(&mut self) {
         self.set(0);
     }
 }
 
-/// The sum over all connections of this process, in bytes.
-static HELD_BY_ALL: AtomicUsize = AtomicUsize::new(0);
+/// The sum of [`UnsentBytes`] over all connections of this process.
+static TOTAL_UNSENT_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// What all connections of this process hold, in bytes.
+/// The unsent response bytes of all connections of this process.
+// RENAME: total_unsent_bytes
 pub fn held_by_all() -> usize {
-    HELD_BY_ALL.load(Ordering::Relaxed)
+    TOTAL_UNSENT_BYTES.load(Ordering::Relaxed)
 }
 
-impl Held {
+impl UnsentBytes {
     fn add(&self, bytes: usize) {
         self.0.fetch_add(bytes, Ordering::Relaxed);
-        HELD_BY_ALL.fetch_add(bytes, Ordering::Relaxed);
+        TOTAL_UNSENT_BYTES.fetch_add(bytes, Ordering::Relaxed);
     }
 
     fn remove(&self, bytes: usize) {
         self.0.fetch_sub(bytes, Ordering::Relaxed);
-        HELD_BY_ALL.fetch_sub(bytes, Ordering::Relaxed);
+        TOTAL_UNSENT_BYTES.fetch_sub(bytes, Ordering::Relaxed);
     }
 
     /// The sum, in bytes.
@@ -240,62 +240,61 @@ impl Held {
 
 /// One outgoing message with its prefix, as a buffer that copies neither.
 ///
-/// It counts in its connection's [`Held`] until the transport lets it go, which
-/// is after its last byte is written or when its stream is reset.
+/// It counts in its connection's [`UnsentBytes`] until h2 drops it, when it is written or its stream is reset.
 #[derive(Debug)]
 pub struct Framed {
     prefix: [u8; PREFIX_BYTES],
-    /// Bytes of the prefix that are already gone.
-    prefix_gone: usize,
+    /// How many bytes of the prefix are consumed.
+    prefix_consumed: usize,
     message: Bytes,
     counted: usize,
-    held: Held,
+    unsent: UnsentBytes,
 }
 
 impl Framed {
     /// Frames a message, which has fewer than 2^32 bytes.
-    pub fn new(message: Bytes, held: &Held) -> Framed {
+    pub fn new(message: Bytes, unsent: &UnsentBytes) -> Framed {
         let size_bytes = message.len();
-        Framed::begin(size_bytes, message, held)
+        Framed::begin(size_bytes, message, unsent)
     }
 
-    /// Frames the first piece of a message of `size_bytes`, which are fewer than 2^32.
-    pub fn begin(size_bytes: usize, piece: Bytes, held: &Held) -> Framed {
+    /// Frames the first piece of a message of `size_bytes`, which must be below 2^32.
+    pub fn begin(size_bytes: usize, piece: Bytes, unsent: &UnsentBytes) -> Framed {
         let length = u32::try_from(size_bytes).expect("a message is shorter than 4 GiB");
         let [a, b, c, d] = length.to_be_bytes();
         let counted = PREFIX_BYTES + piece.len();
-        held.add(counted);
-        Framed { prefix: [0, a, b, c, d], prefix_gone: 0, message: piece, counted, held: held.clone() }
+        unsent.add(counted);
+        Framed { prefix: [0, a, b, c, d], prefix_consumed: 0, message: piece, counted, unsent: unsent.clone() }
     }
 
-    /// A later piece of a message, or the body of an answer that is not gRPC: no prefix.
-    pub fn bare(body: Bytes, held: &Held) -> Framed {
+    /// A buffer without a prefix: a later piece of a message, or the body of a response that is not gRPC.
+    pub fn bare(body: Bytes, unsent: &UnsentBytes) -> Framed {
         let counted = body.len();
-        held.add(counted);
+        unsent.add(counted);
         let prefix = [0; PREFIX_BYTES];
-        Framed { prefix, prefix_gone: PREFIX_BYTES, message: body, counted, held: held.clone() }
+        Framed { prefix, prefix_consumed: PREFIX_BYTES, message: body, counted, unsent: unsent.clone() }
     }
 }
 
 impl Drop for Framed {
     fn drop(&mut self) {
-        self.held.remove(self.counted);
+        self.unsent.remove(self.counted);
     }
 }
 
 impl Buf for Framed {
     fn remaining(&self) -> usize {
-        PREFIX_BYTES - self.prefix_gone + self.message.len()
+        PREFIX_BYTES - self.prefix_consumed + self.message.len()
     }
 
     fn chunk(&self) -> &[u8] {
-        let prefix = &self.prefix[self.prefix_gone..];
+        let prefix = &self.prefix[self.prefix_consumed..];
         if prefix.is_empty() { &self.message } else { prefix }
     }
 
     fn advance(&mut self, count: usize) {
-        let of_prefix = count.min(PREFIX_BYTES - self.prefix_gone);
-        self.prefix_gone += of_prefix;
+        let of_prefix = count.min(PREFIX_BYTES - self.prefix_consumed);
+        self.prefix_consumed += of_prefix;
         self.message.advance(count - of_prefix);
     }
 }
@@ -312,9 +311,9 @@ mod tests {
         bytes
     }
 
-    /// However the bytes are cut into DATA frames, the same messages come out.
+    /// The decoded messages do not depend on the boundaries of DATA frames.
     #[test]
-    fn every_cut_gives_the_same_messages() {
+    fn every_split_gives_the_same_messages() {
         let mut stream = frame(0, b"first");
         stream.extend(frame(0, b""));
         stream.extend(frame(0, b"the third one"));
@@ -351,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_has_only_begun_is_noticed() {
+    fn an_incomplete_message_is_detected() {
         let mut decoder = Decoder::new(Compression::Identity, 10);
         decoder.push(Bytes::from_static(&[0, 0, 0]));
         assert_eq!(decoder.take().unwrap(), None);
@@ -375,16 +374,16 @@ mod tests {
     }
 
     #[test]
-    fn a_framed_message_is_prefix_and_bytes_and_is_counted_while_it_lives() {
-        let held = Held::default();
-        let mut framed = Framed::new(Bytes::from_static(b"abc"), &held);
-        assert_eq!(held.bytes(), 8);
+    fn a_framed_message_has_a_prefix_and_is_counted_until_dropped() {
+        let unsent = UnsentBytes::default();
+        let mut framed = Framed::new(Bytes::from_static(b"abc"), &unsent);
+        assert_eq!(unsent.bytes(), 8);
         let mut copy = vec![0; 2];
         framed.copy_to_slice(&mut copy);
         assert_eq!(framed.remaining(), 6);
         copy.extend_from_slice(&framed.copy_to_bytes(6));
         assert_eq!(copy, b"\0\0\0\0\x03abc");
         drop(framed);
-        assert_eq!(held.bytes(), 0);
+        assert_eq!(unsent.bytes(), 0);
     }
 }

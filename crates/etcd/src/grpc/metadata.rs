@@ -1,5 +1,4 @@
-//! What a call says about itself beside its message: the request headers that
-//! mean something to etcd or to gRPC. Everything else in the head is ignored.
+//! The metadata of a call: the request headers that etcd or gRPC use. All other headers are ignored.
 
 use std::time::Duration;
 
@@ -16,12 +15,12 @@ const TOKEN: HeaderName = HeaderName::from_static("token");
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const CLIENT_API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
-/// The metadata of one call. Cloning shares the texts.
+/// The metadata of one call. Clones share the byte strings.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     /// The auth token: `token`, or `authorization` without its `Bearer ` prefix.
     pub token: Option<Bytes>,
-    /// `hasleader: true`: the client would rather fail than wait for a leader.
+    /// `hasleader: true`: the call fails instead of waiting for a leader.
     pub require_leader: bool,
     /// `client-api-version`, not yet known to be UTF-8.
     pub client_api_version: Option<Bytes>,
@@ -41,14 +40,14 @@ impl Metadata {
                     let text = String::from_utf8_lossy(text.as_bytes());
                     Status::new(Code::Internal, format!("malformed grpc-timeout: {text:?}"))
                 })?;
-                // A deadline beyond what the clock can count is no deadline.
+                // A deadline that overflows the clock is ignored.
                 now.checked_add(timeout)
             }
         };
         Ok(Metadata {
             token: token(headers),
             require_leader: headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
-            client_api_version: headers.get(CLIENT_API_VERSION).map(shared),
+            client_api_version: headers.get(CLIENT_API_VERSION).map(to_bytes),
             deadline,
         })
     }
@@ -66,27 +65,27 @@ pub fn is_grpc(headers: &HeaderMap) -> bool {
     matches!(value.get(name.len()), None | Some(b'+' | b';'))
 }
 
-/// Whether the content type speaks of gRPC in any way, which is what etcd looks at where HTTP is answered too.
+/// Whether the content type contains `application/grpc`. etcd uses this test on ports that also serve HTTP.
 pub fn mentions_grpc(headers: &HeaderMap) -> bool {
     let name = b"application/grpc";
     headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().windows(name.len()).any(|part| part == name))
 }
 
-/// How the client says its messages are compressed, when they are.
+/// The value of `grpc-encoding`, unless it is absent or `identity`.
 pub fn encoding(headers: &HeaderMap) -> Option<Bytes> {
-    headers.get(GRPC_ENCODING).filter(|value| *value != "identity").map(shared)
+    headers.get(GRPC_ENCODING).filter(|value| *value != "identity").map(to_bytes)
 }
 
 fn token(headers: &HeaderMap) -> Option<Bytes> {
     if let Some(value) = headers.get(TOKEN) {
-        return Some(shared(value));
+        return Some(to_bytes(value));
     }
-    let value = shared(headers.get(AUTHORIZATION)?);
+    let value = to_bytes(headers.get(AUTHORIZATION)?);
     let bearer = b"Bearer ";
     Some(if value.starts_with(bearer) { value.slice(bearer.len()..) } else { value })
 }
 
-fn shared(value: &HeaderValue) -> Bytes {
+fn to_bytes(value: &HeaderValue) -> Bytes {
     Bytes::copy_from_slice(value.as_bytes())
 }
 

@@ -1,10 +1,8 @@
 //! gRPC over HTTP/2, server side: the edge between sockets and `rpc`.
 //!
-//! A connection is one task. It drives HTTP/2, and the calls of all its streams
-//! run inside the same task, so an answer that is ready costs no task, no
-//! channel and no wake-up, and the bytes of many answers leave in one write.
-//! A call is dropped when its stream is reset, when its deadline passes or when
-//! its connection ends; what it has proposed by then is not taken back.
+//! Each connection is one task, which drives HTTP/2 and the calls of all its streams. A response that is ready
+//! therefore needs no task, channel or wake-up, and many responses are sent with one write. A call is dropped when its
+//! stream is reset, its deadline passes or its connection closes. Its proposals are not withdrawn.
 //!
 //! ```text
 //! listen ─ stream ─▶ connection ─ request ─▶ exchange ─ bytes ─▶ Service (rpc)
@@ -12,16 +10,14 @@
 //!                      socket └──── framed ─────┘
 //! ```
 //!
-//! The edge knows bytes, paths, metadata and statuses. It must never look into
-//! a message, know a method by name or hold what etcd means by anything; and
-//! `rpc` must never see a type of `h2`, because the edge is meant to be
-//! replaceable.
+//! The edge handles bytes, paths, metadata and statuses. It must never decode a message, refer to a method by name or
+//! implement etcd's semantics. `rpc` must never use a type of `h2`, so that the edge stays replaceable.
 
 mod answer;
 mod connection;
 mod exchange;
 mod fields;
-mod heads;
+mod header_filter;
 pub mod message;
 pub mod metadata;
 mod plain;
@@ -46,24 +42,24 @@ pub use stream::{Inbound, Outbound};
 /// The body of a request or a response that is not gRPC.
 pub type HttpBody = UnsyncBoxBody<Bytes, io::Error>;
 
-/// A method as the service behind the edge numbers it.
+/// Identifies a method of the [`Service`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Method {
-    /// The service's own number.
+    /// An index that the service assigns.
     pub index: usize,
     /// Whether it is called through [`Service::stream`].
     pub streaming: bool,
 }
 
-/// What stands behind the edge.
+/// The handler of the calls that the edge receives.
 ///
-/// A call's future runs on the connection's task: it may wait, but must not
-/// compute for long. Dropping it is how a call is cancelled.
+/// A call's future runs on the connection's task. It may wait, but must not compute for long. A call is cancelled by
+/// dropping its future.
 pub trait Service: Send + Sync + 'static {
-    /// The method of a path such as `/etcdserverpb.KV/Put`, or why there is none.
+    /// Looks up the method of a path such as `/etcdserverpb.KV/Put`.
     fn find(&self, path: &str) -> Result<Method, Status>;
 
-    /// One message in, one message out.
+    /// Handles a call with one request and one response.
     fn unary(
         &self,
         method: Method,
@@ -71,7 +67,7 @@ pub trait Service: Send + Sync + 'static {
         message: Bytes,
     ) -> impl Future<Output = Result<Answer, Status>> + Send;
 
-    /// Any number of messages each way; the call ends with the future.
+    /// Handles a call with any number of messages in each direction. The call ends when the future completes.
     fn stream(
         &self,
         method: Method,
@@ -80,11 +76,11 @@ pub trait Service: Send + Sync + 'static {
         outbound: Outbound,
     ) -> impl Future<Output = Result<(), Status>> + Send;
 
-    /// A request that is not gRPC, where [`Limits::answers_http`] allows such.
+    /// Handles a request that is not gRPC, if the [`Limits`] allow it.
     fn plain(&self, request: http::Request<HttpBody>) -> impl Future<Output = http::Response<HttpBody>> + Send;
 }
 
-/// What the edge allows a client.
+/// The limits and timeouts for clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Longest message a client may send; etcd's is `--max-request-bytes` + 512 KiB.
@@ -92,26 +88,26 @@ pub struct Limits {
     /// `--max-concurrent-streams`, for each connection.
     pub streams_max: u32,
     /// Whether requests that are not gRPC are answered too ([`Service::plain`]), or refused.
+    // RENAME: serves_http
     pub answers_http: bool,
-    /// A connection is pinged this often (`--grpc-keepalive-interval`), and
-    /// given up when no answer comes within `keepalive_timeout`.
+    /// The interval between pings (`--grpc-keepalive-interval`). The connection is closed if a ping is not acknowledged
+    /// within `keepalive_timeout`.
     pub keepalive_interval: Duration,
     /// `--grpc-keepalive-timeout`.
     pub keepalive_timeout: Duration,
-    /// How long a connection has to become one: first byte to HTTP/2 preface.
+    /// The timeout from the first byte to the end of the HTTP/2 preface.
     pub handshake_timeout: Duration,
-    /// How long calls may go on after the server was told to stop.
+    /// How long calls may continue after shutdown has begun.
     pub stop_timeout: Duration,
-    /// Answers a client does not read are held up to this many bytes for each
-    /// connection; beyond it, no further call of the connection begins.
+    /// The limit on unsent response bytes per connection. At the limit, the connection starts no new calls.
+    // RENAME: unsent_bytes_max
     pub held_bytes_max: usize,
-    /// Messages whose end has not come are held up to this many bytes for each
-    /// connection; the one that makes them more is refused.
+    /// The limit on bytes of incomplete request messages per connection. The message that exceeds it is refused.
+    // RENAME: partial_bytes_max
     pub begun_bytes_max: usize,
-    /// A client that takes nothing of a long answer for so long is given up:
-    /// its call ends, and what the answer holds is free.
+    /// A long response is cancelled, and its resources are freed, if the client reads nothing for this time.
     pub stall_timeout: Duration,
-    /// How long the end of a request is awaited behind its answer.
+    /// How long to wait for the end of a request after its response is sent.
     pub linger_timeout: Duration,
 }
 

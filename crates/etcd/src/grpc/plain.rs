@@ -1,4 +1,4 @@
-//! HTTP requests that are not gRPC, on a connection that takes both.
+//! HTTP requests that are not gRPC, on a connection that serves both.
 
 use std::future::poll_fn;
 use std::io;
@@ -14,56 +14,56 @@ use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame};
 
-use super::stream::{Wire, unless_gone};
+use super::stream::{Responder, unless_reset};
 use super::{HttpBody, Service};
 
-/// Answers one request. Returns what is left of it, or nothing if the client is gone.
+/// Serves one request. Returns the unread request body, or `None` if the stream was reset.
 pub(super) async fn exchange<S: Service>(
     service: &S,
     head: Parts,
     body: RecvStream,
-    mut wire: Wire,
+    mut responder: Responder,
 ) -> Option<RecvStream> {
     let has_body = head.method != Method::HEAD;
     let body = Arc::new(Mutex::new(body));
     let request = Request::from_parts(head, RequestBody(body.clone()).boxed_unsync());
     let answer = pin!(service.plain(request));
-    let (mut head, content) = unless_gone(|context| wire.poll_gone(context), answer).await?.into_parts();
+    let (mut head, content) = unless_reset(|context| responder.poll_reset(context), answer).await?.into_parts();
     if let Some(length) = content.size_hint().exact() {
         head.headers.insert(CONTENT_LENGTH, length.into());
     }
     let head = Response::from_parts(head, ());
-    let is_all = !has_body || content.is_end_stream();
-    if !wire.begin(head, is_all) {
+    let end_stream = !has_body || content.is_end_stream();
+    if !responder.begin(head, end_stream) {
         return None;
     }
-    match is_all {
+    match end_stream {
         true => drop(content),
-        false => send(content, &mut wire).await?,
+        false => send(content, &mut responder).await?,
     }
     Arc::into_inner(body).map(|body| body.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Sends the content as the client takes it.
-async fn send(mut content: HttpBody, wire: &mut Wire) -> Option<()> {
+/// Sends the response body as flow control allows.
+async fn send(mut content: HttpBody, responder: &mut Responder) -> Option<()> {
     loop {
         let next = pin!(content.frame());
-        match unless_gone(|context| wire.poll_gone(context), next).await? {
+        match unless_reset(|context| responder.poll_reset(context), next).await? {
             Some(Ok(frame)) => {
                 let Ok(data) = frame.into_data() else { continue };
                 let is_last = content.is_end_stream();
-                poll_fn(|context| wire.poll_ready(context)).await.ok()?;
-                wire.send_plain(data, is_last);
+                poll_fn(|context| responder.poll_ready(context)).await.ok()?;
+                responder.send_plain(data, is_last);
                 if is_last {
                     return Some(());
                 }
             }
             Some(Err(_)) => {
-                wire.reset(Reason::INTERNAL_ERROR);
+                responder.reset(Reason::INTERNAL_ERROR);
                 return None;
             }
             None => {
-                wire.send_plain(Bytes::new(), true);
+                responder.send_plain(Bytes::new(), true);
                 return Some(());
             }
         }

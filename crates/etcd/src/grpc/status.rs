@@ -1,8 +1,7 @@
-//! How a call ended: gRPC's seventeen codes and the two trailers that carry them.
+//! The status of a call: gRPC's seventeen codes and the two trailers that carry them.
 //!
-//! Nothing here knows which words etcd uses for which failure; those come from
-//! the store and from `rpc`. This file only puts them on the wire, and the
-//! transport's own words beside them.
+//! etcd's error messages come from the store and from `rpc`. This file only encodes them, and defines the errors of the
+//! transport.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,7 +15,7 @@ pub const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 /// The trailer with the text, percent-encoded.
 pub const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
-/// gRPC's status codes; the number is what travels.
+/// gRPC's status codes, with their wire values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 #[allow(missing_docs, reason = "the names are gRPC's")]
@@ -62,7 +61,7 @@ impl Code {
         Code::Unauthenticated,
     ];
 
-    /// The code of this number; a number nobody knows is `Unknown`.
+    /// The code with this number, or `Unknown` if there is none.
     pub fn from_number(number: u8) -> Code {
         Code::ALL.get(usize::from(number)).copied().unwrap_or(Code::Unknown)
     }
@@ -79,7 +78,7 @@ impl Code {
     }
 }
 
-/// Why a call failed: a code that is not `Ok`, and the words.
+/// The error of a call: a code other than `Ok`, and a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     code: Code,
@@ -87,18 +86,18 @@ pub struct Status {
 }
 
 impl Status {
-    /// A failure. `Code::Ok` is no failure.
+    /// Creates an error. Panics if `code` is `Code::Ok`.
     pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
-        assert!(code != Code::Ok, "a status is how a call fails");
+        assert!(code != Code::Ok, "a status must have an error code");
         Status { code, message: message.into() }
     }
 
-    /// What a client sees that left, or whose stream was reset, before the answer.
+    /// The status of a call whose client disconnected or reset the stream before the response.
     pub fn canceled() -> Status {
         Status::new(Code::Canceled, "context canceled")
     }
 
-    /// What a client sees whose `grpc-timeout` has passed.
+    /// The status of a call whose `grpc-timeout` has expired.
     pub fn deadline_exceeded() -> Status {
         Status::new(Code::DeadlineExceeded, "context deadline exceeded")
     }
@@ -108,19 +107,19 @@ impl Status {
         self.code
     }
 
-    /// The words, not encoded.
+    /// The message, without percent-encoding.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// The trailers of a call that failed so.
+    /// The trailers that carry this status.
     pub fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(2);
         self.write(&mut trailers);
         trailers
     }
 
-    /// Adds the two fields to headers (an answer of trailers only).
+    /// Adds the code and the message to `headers`, as a trailers-only response needs.
     pub fn write(&self, headers: &mut HeaderMap) {
         headers.insert(GRPC_STATUS, self.code.header());
         if !self.message.is_empty() {
@@ -130,20 +129,20 @@ impl Status {
 }
 
 impl fmt::Display for Status {
-    /// As Go's clients print it, which is also how a watch's `cancel_reason` looks.
+    /// Uses the format of Go's clients, which a watch's `cancel_reason` also has.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "rpc error: code = {} desc = {}", self.code.name(), self.message)
     }
 }
 
-/// The trailers of a call that went well.
+/// The trailers of a successful call.
 pub fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
     trailers.insert(GRPC_STATUS, Code::Ok.header());
     trailers
 }
 
-/// gRPC's `Percent-Encoded`: what is not printable ASCII, and `%`, as `%XX`.
+/// gRPC's `Percent-Encoded`: `%` and all bytes outside printable ASCII become `%XX`.
 fn percent_encode(message: &str) -> HeaderValue {
     const HEX: &[u8; 16] = b"0123456789ABCDEF";
     let plain = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b'%';

@@ -1,6 +1,6 @@
-//! The two ends of a call as a handler sees them: messages in, messages out.
+//! The incoming and outgoing messages of a call, as a handler uses them.
 //!
-//! A handler need not watch for its client's leaving. The exchange drops it.
+//! A handler need not check for cancellation. `exchange` drops it when the client disconnects or resets the stream.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use h2::{Reason, RecvStream, SendStream};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
 
-use super::message::{Begun, BegunPart, Decoder, Framed, Held};
+use super::message::{Decoder, Framed, PartialBytes, PartialShare, UnsentBytes};
 use super::status::{Code, Status, ok_trailers};
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
@@ -22,24 +22,23 @@ const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 pub struct Inbound {
     body: RecvStream,
     decoder: Decoder,
-    begun: BegunPart,
-    begun_bytes_max: usize,
+    partial: PartialShare,
+    partial_bytes_max: usize,
 }
 
 impl Inbound {
-    /// `begun` is what all streams of the connection may have begun, up to `begun_bytes_max`.
-    pub(super) fn new(body: RecvStream, decoder: Decoder, begun: Begun, begun_bytes_max: usize) -> Inbound {
-        Inbound { body, decoder, begun: BegunPart::new(begun), begun_bytes_max }
+    /// `partial` counts the bytes of incomplete messages on the whole connection, which `partial_bytes_max` limits.
+    pub(super) fn new(body: RecvStream, decoder: Decoder, partial: PartialBytes, partial_bytes_max: usize) -> Inbound {
+        Inbound { body, decoder, partial: PartialShare::new(partial), partial_bytes_max }
     }
 
-    /// What is left of the request.
+    /// The unread request body.
     pub(super) fn into_body(self) -> RecvStream {
         self.body
     }
 
-    /// The next message; `None` when the client has said its last. Fails when
-    /// a message is malformed, too large or cut off. May be dropped and called
-    /// again without losing anything.
+    /// The next message, or `None` at the end of the request. Fails when a message is malformed, too large or
+    /// truncated. Cancel safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         poll_fn(|context| self.poll_next(context)).await
     }
@@ -48,9 +47,11 @@ impl Inbound {
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         loop {
             let message = self.decoder.take()?;
-            if self.begun.set(self.decoder.begun_bytes()) > self.begun_bytes_max {
-                let text =
-                    format!("grpc: more than {} bytes of unfinished messages on one connection", self.begun_bytes_max);
+            if self.partial.set(self.decoder.partial_bytes()) > self.partial_bytes_max {
+                let text = format!(
+                    "grpc: more than {} bytes of unfinished messages on one connection",
+                    self.partial_bytes_max
+                );
                 return Poll::Ready(Err(Status::new(Code::ResourceExhausted, text)));
             }
             if message.is_some() {
@@ -58,8 +59,7 @@ impl Inbound {
             }
             match ready!(self.body.poll_data(context)) {
                 Some(Ok(piece)) => {
-                    // The window is for what we have not looked at; what we
-                    // gather is bounded by the size of a message.
+                    // The window limits only unread data. The decoder's buffer is bounded by the message size limit.
                     let released = self.body.flow_control().release_capacity(piece.len());
                     released.map_err(|_| Status::canceled())?;
                     self.decoder.push(piece);
@@ -75,21 +75,21 @@ impl Inbound {
     }
 }
 
-/// The sending half of one HTTP/2 stream, before and after its head is sent.
-pub(super) struct Wire {
+/// The sending half of one HTTP/2 stream, before and after its headers are sent.
+pub(super) struct Responder {
     respond: SendResponse<Framed>,
     body: Option<SendStream<Framed>>,
-    held: Held,
-    /// Bytes that are still to come of the message that was begun.
+    unsent: UnsentBytes,
+    /// The remaining bytes of a message that is sent in pieces.
     missing: usize,
 }
 
-impl Wire {
-    pub(super) fn new(respond: SendResponse<Framed>, held: Held) -> Wire {
-        Wire { respond, body: None, held, missing: 0 }
+impl Responder {
+    pub(super) fn new(respond: SendResponse<Framed>, unsent: UnsentBytes) -> Responder {
+        Responder { respond, body: None, unsent, missing: 0 }
     }
 
-    /// Sends the head, once. Fails when the stream is gone.
+    /// Sends the response headers on the first call. Fails if the stream is closed.
     fn body(&mut self) -> Result<&mut SendStream<Framed>, Status> {
         if self.body.is_none() {
             let mut response = Response::new(());
@@ -97,27 +97,27 @@ impl Wire {
             let body = self.respond.send_response(response, false);
             self.body = Some(body.map_err(|_| Status::canceled())?);
         }
-        Ok(self.body.as_mut().expect("it was set just now"))
+        Ok(self.body.as_mut().expect("the body was set above"))
     }
 
-    /// Queues one message. It waits for the client's window inside HTTP/2.
+    /// Queues one message. h2 buffers it until the client's window allows sending.
     pub(super) fn send(&mut self, message: Bytes) -> Result<(), Status> {
-        let framed = Framed::new(message, &self.held);
+        let framed = Framed::new(message, &self.unsent);
         self.body()?.send_data(framed, false).map_err(|_| Status::canceled())
     }
 
-    /// Queues the first piece of a message of `size_bytes`, or a later one.
-    pub(super) fn send_piece(&mut self, begins: Option<usize>, piece: Bytes) -> Result<(), Status> {
-        let whole = begins.unwrap_or(self.missing);
-        self.missing = whole.checked_sub(piece.len()).expect("a message is as long as it was said to be");
-        let framed = match begins {
-            Some(size_bytes) => Framed::begin(size_bytes, piece, &self.held),
-            None => Framed::bare(piece, &self.held),
+    /// Queues a piece of a message. `total_bytes` is its whole length for the first piece, and `None` for later ones.
+    pub(super) fn send_piece(&mut self, total_bytes: Option<usize>, piece: Bytes) -> Result<(), Status> {
+        let whole = total_bytes.unwrap_or(self.missing);
+        self.missing = whole.checked_sub(piece.len()).expect("the pieces do not exceed the declared length");
+        let framed = match total_bytes {
+            Some(size_bytes) => Framed::begin(size_bytes, piece, &self.unsent),
+            None => Framed::bare(piece, &self.unsent),
         };
         self.body()?.send_data(framed, false).map_err(|_| Status::canceled())
     }
 
-    /// Ends the stream at once; what is queued is dropped.
+    /// Resets the stream and drops all queued data.
     pub(super) fn reset(&mut self, reason: Reason) {
         match &mut self.body {
             Some(body) => body.send_reset(reason),
@@ -125,15 +125,15 @@ impl Wire {
         }
     }
 
-    /// Ends the call. Nobody hears of it if the stream is gone, and nobody cares.
+    /// Ends the call with a status. Does nothing if the stream is closed.
     ///
-    /// Behind a part of a message there can be no status: a client would find the message cut off, and say so instead. It
-    /// gets a reset, and makes its own deadline of that.
+    /// A status cannot follow an incomplete message, because the client would report the truncation instead. The stream
+    /// is reset in that case, which a client reports as a timeout if its deadline has passed.
     pub(super) fn finish(&mut self, outcome: Result<(), Status>) {
         if self.missing > 0 {
             return self.reset(Reason::CANCEL);
         }
-        let gone = match (&mut self.body, outcome) {
+        let sent = match (&mut self.body, outcome) {
             (Some(body), Ok(())) => body.send_trailers(ok_trailers()),
             (Some(body), Err(status)) => body.send_trailers(status.trailers()),
             (None, outcome) => {
@@ -147,25 +147,25 @@ impl Wire {
                 self.respond.send_response(response, true).map(|_| ())
             }
         };
-        drop(gone);
+        drop(sent);
     }
 
-    /// Sends the head of an answer to something that is no gRPC call. False when the stream is gone.
-    pub(super) fn begin(&mut self, head: Response<()>, is_all: bool) -> bool {
-        self.body = self.respond.send_response(head, is_all).ok();
+    /// Sends the headers of a response that is not gRPC. Returns false if the stream is closed.
+    pub(super) fn begin(&mut self, head: Response<()>, end_stream: bool) -> bool {
+        self.body = self.respond.send_response(head, end_stream).ok();
         self.body.is_some()
     }
 
-    /// Queues a piece of the answer that has [begun](Wire::begin).
+    /// Queues a piece of the response body, after [`Responder::begin`].
     pub(super) fn send_plain(&mut self, piece: Bytes, is_last: bool) {
         if let Some(body) = &mut self.body {
-            // As above: a stream that is gone needs no answer.
-            let _gone = body.send_data(Framed::bare(piece, &self.held), is_last);
+            // A closed stream needs no response.
+            let _sent = body.send_data(Framed::bare(piece, &self.unsent), is_last);
         }
     }
 
     /// Ready when the client has reset the stream or the connection has ended.
-    pub(super) fn poll_gone(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_reset(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match &mut self.body {
             Some(body) => body.poll_reset(context).map(drop),
             None => self.respond.poll_reset(context).map(drop),
@@ -182,7 +182,7 @@ impl Wire {
                 Some(Err(_)) | None => return Poll::Ready(Err(Status::canceled())),
             }
         }
-        // An idle stream keeps nothing of the connection's window to itself.
+        // An idle stream must not reserve any of the connection's window.
         body.reserve_capacity(0);
         Poll::Ready(Ok(()))
     }
@@ -190,20 +190,19 @@ impl Wire {
 
 /// The server's messages.
 #[derive(Clone)]
-pub struct Outbound(Arc<Mutex<Wire>>);
+pub struct Outbound(Arc<Mutex<Responder>>);
 
 impl Outbound {
-    pub(super) fn new(wire: Wire) -> Outbound {
-        Outbound(Arc::new(Mutex::new(wire)))
+    pub(super) fn new(responder: Responder) -> Outbound {
+        Outbound(Arc::new(Mutex::new(responder)))
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Wire> {
-        self.0.lock().expect("no holder of a stream panics")
+    pub(super) fn lock(&self) -> MutexGuard<'_, Responder> {
+        self.0.lock().expect("the stream's lock is not poisoned")
     }
 
-    /// Waits until the client has taken, or has room for, all that was sent.
-    /// A handler that waits here before each message holds at most one message
-    /// for a client that does not read.
+    /// Waits until all queued data fits into the client's window. A handler that calls this before each message buffers
+    /// at most one message for a client that does not read.
     pub async fn ready(&self) -> Result<(), Status> {
         poll_fn(|context| self.poll_ready(context)).await
     }
@@ -213,24 +212,25 @@ impl Outbound {
         self.lock().poll_ready(context)
     }
 
-    /// Sends one message; see [`Outbound::ready`]. Fails when the client is gone.
+    /// Sends one message; see [`Outbound::ready`]. Fails when the stream is closed.
     pub fn send(&self, message: Bytes) -> Result<(), Status> {
         self.lock().send(message)
     }
 }
 
-/// The outcome, or `None` as soon as the client is gone, which is looked at only when the work has to wait.
+/// Runs `work`. Returns `None` if the client resets the stream or disconnects, which is checked only while `work` is
+/// pending.
 ///
-/// This and [`before`] borrow the work: taken by value, it would lie twice in the future of each.
-pub(super) async fn unless_gone<T>(
-    mut poll_gone: impl FnMut(&mut Context<'_>) -> Poll<()>,
+/// `work` is borrowed, because the future of this function would store it twice if it were passed by value.
+pub(super) async fn unless_reset<T>(
+    mut poll_reset: impl FnMut(&mut Context<'_>) -> Poll<()>,
     mut work: Pin<&mut impl Future<Output = T>>,
 ) -> Option<T> {
     poll_fn(|context| {
         if let Poll::Ready(outcome) = work.as_mut().poll(context) {
             return Poll::Ready(Some(outcome));
         }
-        poll_gone(context).map(|()| None)
+        poll_reset(context).map(|()| None)
     })
     .await
 }
