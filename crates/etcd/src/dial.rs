@@ -1,4 +1,4 @@
-//! Connections to URLs of members: over TCP or a unix socket, with TLS where the URL says so.
+//! Outgoing connections to members, over TCP or a unix socket, with TLS if the URL's scheme requires it.
 
 use std::fmt;
 use std::io;
@@ -12,53 +12,53 @@ use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
 /// The timeout of incoming and outgoing TLS handshakes (etcd's value).
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Makes connections. Cloning gives another handle to the same certificates.
+/// Opens connections. Clones share the TLS configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Dialer {
-    /// None: only plain connections can be made.
-    tls: Option<Arc<Outgoing>>,
-    /// Where connections over TCP come from. None: the system chooses.
+    /// `None` allows only plaintext connections.
+    tls: Option<Arc<LazyTls>>,
+    /// The local address of TCP connections. With `None`, the system chooses it.
     from: Option<IpAddr>,
 }
 
-/// What outgoing connections with TLS need. A member without them pays nothing for it.
-struct Outgoing {
-    make: Box<dyn Fn() -> Result<Client, String> + Send + Sync>,
-    made: OnceLock<Result<(Handshakes, Arc<Client>), String>>,
+/// The state for outgoing TLS connections. It is initialized on first use.
+struct LazyTls {
+    init: Box<dyn Fn() -> Result<Client, String> + Send + Sync>,
+    state: OnceLock<Result<(Handshakes, Arc<Client>), String>>,
 }
 
-impl Outgoing {
-    /// Reads files the first time.
+impl LazyTls {
+    /// The first call reads the certificate files.
     fn get(&self) -> &Result<(Handshakes, Arc<Client>), String> {
-        self.made.get_or_init(|| {
-            let client = (self.make)()?;
+        self.state.get_or_init(|| {
+            let client = (self.init)()?;
             let handshakes = Handshakes::start().map_err(|error| format!("cannot start threads for TLS: {error}"))?;
             Ok((handshakes, Arc::new(client)))
         })
     }
 }
 
-impl fmt::Debug for Outgoing {
+impl fmt::Debug for LazyTls {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Outgoing").field("made", &self.made).finish_non_exhaustive()
+        out.debug_struct("LazyTls").field("state", &self.state).finish_non_exhaustive()
     }
 }
 
 impl Dialer {
-    /// `make` is called when a URL asks for TLS for the first time. Handshakes are done on threads of their own.
-    pub fn new(make: impl Fn() -> Result<Client, String> + Send + Sync + 'static) -> Dialer {
-        Dialer { tls: Some(Arc::new(Outgoing { make: Box::new(make), made: OnceLock::new() })), from: None }
+    /// `init` is called when the first URL requires TLS. Handshakes run on dedicated threads.
+    pub fn new(init: impl Fn() -> Result<Client, String> + Send + Sync + 'static) -> Dialer {
+        Dialer { tls: Some(Arc::new(LazyTls { init: Box::new(init), state: OnceLock::new() })), from: None }
     }
 
-    /// The same, with connections that come from this address of the machine.
+    /// Sets the local address of TCP connections.
     pub fn from(self, address: Option<IpAddr>) -> Dialer {
         Dialer { from: address, ..self }
     }
 
-    /// Reads the files now instead of at the first connection.
+    /// Reads the certificate files now instead of at the first connection.
     ///
     /// # Errors
-    /// When they cannot be used.
+    /// When a file is unreadable or invalid.
     pub fn prepare(&self) -> Result<(), String> {
         match self.tls.as_ref().map(|tls| tls.get()) {
             Some(Err(reason)) => Err(reason.clone()),
@@ -66,18 +66,18 @@ impl Dialer {
         }
     }
 
-    /// When the certificates end that are used.
+    /// The expiry times of the certificates in use.
     pub fn expiries(&self) -> Vec<Expiry> {
-        match self.tls.as_ref().and_then(|tls| tls.made.get()) {
+        match self.tls.as_ref().and_then(|tls| tls.state.get()) {
             Some(Ok((_, client))) => client.expiries(),
             Some(Err(_)) | None => Vec::new(),
         }
     }
 
-    /// Connects to `scheme://host:port` or `unix://path`. How long that takes is the caller's to limit.
+    /// Connects to `scheme://host:port` or `unix://path`. The caller must apply a timeout.
     ///
     /// # Errors
-    /// When nothing listens there, or the handshake fails; not with the URL, which the caller knows.
+    /// When the connection or the handshake fails. The error does not include the URL.
     pub async fn dial(&self, url: &str) -> io::Result<Stream> {
         let (scheme, authority) = url.split_once("://").unwrap_or(("http", url));
         let authority = authority.trim_end_matches('/');
@@ -94,7 +94,7 @@ impl Dialer {
         if !matches!(scheme, "https" | "unixs") {
             return Ok(Stream::Plain(socket));
         }
-        // A certificate names the file of a socket, not the folder that it is in.
+        // For a unix socket, the certificate names the socket file without its directory.
         let host = match authority.rsplit_once(if is_unix { '/' } else { ':' }) {
             Some((_, file)) if is_unix => file,
             Some((host, _)) => host,
@@ -102,7 +102,7 @@ impl Dialer {
         };
         let tls =
             self.tls.clone().ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, "TLS is not configured"))?;
-        if tls.made.get().is_none() {
+        if tls.state.get().is_none() {
             let tls = tls.clone();
             tokio::task::spawn_blocking(move || _ = tls.get()).await?;
         }
@@ -111,13 +111,13 @@ impl Dialer {
     }
 }
 
-/// Connects to the first place of this name that answers. Only those of the address's own family can.
+/// Connects from `address` to the first reachable address of `authority` in the same address family.
 async fn connect_from(address: IpAddr, authority: &str) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no address to reach from {address}"));
-    for place in lookup_host(authority).await?.filter(|place| place.is_ipv4() == address.is_ipv4()) {
+    let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no address is reachable from {address}"));
+    for target in lookup_host(authority).await?.filter(|target| target.is_ipv4() == address.is_ipv4()) {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.bind((address, 0).into())?;
-        match socket.connect(place).await {
+        match socket.connect(target).await {
             Ok(stream) => return Ok(stream),
             Err(error) => last = error,
         }
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_comes_from_the_address_that_was_asked_for() {
+    async fn a_connection_uses_the_configured_local_address() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         for from in ["127.0.0.1", "127.0.0.2"] {
@@ -139,6 +139,6 @@ mod tests {
             assert_eq!(listener.accept().await.unwrap().1.ip().to_string(), from);
         }
         let error = Dialer::default().from("::1".parse().ok()).dial(&url).await.map(|_| ()).unwrap_err();
-        assert_eq!(error.to_string(), "no address to reach from ::1");
+        assert_eq!(error.to_string(), "no address is reachable from ::1");
     }
 }

@@ -1,4 +1,4 @@
-//! Requests to other members: one connection, one request at a time.
+//! The HTTP/1 client for requests to members. A connection carries one request at a time.
 
 use std::error::Error;
 use std::time::Duration;
@@ -12,31 +12,31 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::dial::Dialer;
-use crate::write_timeout::Timed;
+use crate::write_timeout::WriteTimeout;
 
-/// A short answer's body may have this many bytes.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The default size limit of a response body that is read into memory.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// What a request carries.
+/// The body of a request.
 pub(crate) type RequestBody = BoxBody<Bytes, std::io::Error>;
 
-/// Why a request has no answer.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
-    /// Nothing to dial, or nobody there.
+    /// The connection could not be established.
     #[error("cannot reach {url}: {reason}")]
     Unreachable {
-        /// Where.
+        /// The target URL.
         url: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The connection broke off, or the answer is not HTTP.
+    /// The connection was lost, or the response is invalid.
     #[error("request to {url} failed: {reason}")]
     Failed {
-        /// Where.
+        /// The target URL.
         url: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -56,83 +56,83 @@ impl RequestError {
         reason
     }
 
-    /// With what is behind the error: a refused certificate, for one.
-    fn broke_off(url: &str, error: &hyper::Error) -> Self {
+    /// Includes the error's sources, such as a rejected certificate.
+    fn with_sources(url: &str, error: &hyper::Error) -> Self {
         let mut reason = error.to_string();
         let mut source = error.source();
-        while let Some(inner) = source {
-            let text = inner.to_string();
+        while let Some(cause) = source {
+            let text = cause.to_string();
             if !reason.contains(&text) {
                 reason = format!("{reason}: {text}");
             }
-            source = inner.source();
+            source = cause.source();
         }
         if url.starts_with("https:") && error.is_incomplete_message() {
-            reason.push_str("; if the other member refuses the certificate of this one, its log says why");
+            reason.push_str("; if the peer rejected this member's certificate, the peer's log has the reason");
         }
         RequestError::failed(url, reason)
     }
 }
 
 /// An open connection.
-pub(crate) struct Lane {
+pub(crate) struct Connection {
     url: String,
     sender: SendRequest<RequestBody>,
 }
 
-impl Lane {
+impl Connection {
     /// Connects to a peer URL.
     pub async fn open(
         dialer: &Dialer,
         url: &str,
         dial_timeout: Duration,
         write_timeout: Duration,
-    ) -> Result<Lane, RequestError> {
+    ) -> Result<Connection, RequestError> {
         let stream = match tokio::time::timeout(dial_timeout, dialer.dial(url)).await {
-            Ok(Ok(stream)) => Timed::over(stream, write_timeout),
+            Ok(Ok(stream)) => WriteTimeout::over(stream, write_timeout),
             Ok(Err(error)) => return Err(RequestError::unreachable(url, error)),
             Err(_) => return Err(RequestError::unreachable(url, "dial timed out")),
         };
-        Lane::over(url, stream).await
+        Connection::over(url, stream).await
     }
 
     /// Starts HTTP/1 on an established stream. The caller is responsible for timeouts.
     pub async fn over(
         url: &str,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    ) -> Result<Lane, RequestError> {
+    ) -> Result<Connection, RequestError> {
         let (sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| RequestError::unreachable(url, error))?;
-        // Ends when the sender and the answer's body are dropped, or the peer closes.
+        // The task ends when the sender and the response body are dropped, or the peer closes the connection.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(error = %error, "connection to peer ended");
             }
         });
-        Ok(Lane { url: url.to_owned(), sender })
+        Ok(Connection { url: url.to_owned(), sender })
     }
 
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Whether it can take another request.
+    /// Whether the connection can be reused.
     pub fn is_open(&self) -> bool {
         !self.sender.is_closed()
     }
 
-    /// Sends the request and awaits the head of the answer.
+    /// Sends the request and waits for the response headers.
     pub async fn request(&mut self, request: Request<RequestBody>) -> Result<Response<Incoming>, RequestError> {
-        self.sender.ready().await.map_err(|error| RequestError::broke_off(&self.url, &error))?;
-        self.sender.send_request(request).await.map_err(|error| RequestError::broke_off(&self.url, &error))
+        self.sender.ready().await.map_err(|error| RequestError::with_sources(&self.url, &error))?;
+        self.sender.send_request(request).await.map_err(|error| RequestError::with_sources(&self.url, &error))
     }
 }
 
-/// A request without headers but the host's.
+/// Builds a request with only a `Host` header.
 pub(crate) fn request(method: Method, url: &str, path: &str, body: RequestBody) -> Request<RequestBody> {
     let mut request = Request::new(body);
     *request.method_mut() = method;
-    // Paths here are made of constants and hexadecimal numbers.
+    // Callers build paths from constants and numbers, so parsing does not fail.
     *request.uri_mut() = path.parse().unwrap_or_default();
     let authority = url.split_once("://").map_or(url, |(_, authority)| authority);
     if let Ok(host) = HeaderValue::from_str(authority) {
@@ -149,21 +149,21 @@ pub(crate) fn full_body(bytes: Bytes) -> RequestBody {
     Full::new(bytes).map_err(|never| match never {}).boxed()
 }
 
-/// The status and the whole, bounded body.
-pub(crate) async fn read_answer(
+/// Reads a whole response, with the default size limit.
+pub(crate) async fn read_response(
     url: &str,
-    answer: Response<Incoming>,
+    response: Response<Incoming>,
 ) -> Result<(StatusCode, http::HeaderMap, Bytes), RequestError> {
-    read_limited(url, answer, ANSWER_BYTES_MAX).await
+    read_limited(url, response, RESPONSE_BYTES_MAX).await
 }
 
 /// Reads a whole response. Fails if the body is longer than `bytes_max`.
 pub(crate) async fn read_limited(
     url: &str,
-    answer: Response<Incoming>,
+    response: Response<Incoming>,
     bytes_max: usize,
 ) -> Result<(StatusCode, http::HeaderMap, Bytes), RequestError> {
-    let (head, body) = answer.into_parts();
+    let (head, body) = response.into_parts();
     let body = Limited::new(body, bytes_max);
     let body = body.collect().await.map_err(|error| RequestError::failed(url, error))?;
     Ok((head.status, head.headers, body.to_bytes()))

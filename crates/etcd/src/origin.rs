@@ -1,7 +1,7 @@
-//! Whether a client's certificate belongs to the address that it comes from, as etcd's `checkCertSAN` decides.
+//! Checks that a client's certificate matches its remote address, like etcd's `checkCertSAN`.
 //!
-//! The certificate has to name the address, or a host that has this address: by reverse look-up, which alone can match
-//! wildcards, or by forward look-up. Without any name the certificate is good everywhere.
+//! The certificate must list the address, or a host name that has this address by reverse or forward look-up. Only a
+//! reverse look-up can match a wildcard. A certificate without names and addresses is valid for every address.
 //!
 //! ```text
 //!   certificate of *.etcd.ns.svc ◀─ etcd-0.etcd.ns.svc ◀─ PTR ◀─ 10.0.0.7 ◀─ connection
@@ -17,28 +17,29 @@ use tls::Stream;
 use tls::verify::{self, Facts};
 use tokio::time::timeout;
 
-/// How long all look-ups for one connection may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The timeout of all look-ups for one connection together.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A certificate that comes from an address of another host.
+/// A client's certificate does not match its address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
+// RENAME: AddressMismatch
 pub struct Stranger {
-    /// The name that it wanted to reach, if it has said one.
+    /// The server name that the client requested (SNI), if any.
     pub server_name: Option<String>,
-    /// Addresses that the certificate is for.
+    /// The IP addresses in the certificate.
     pub ip_addresses: Vec<IpAddr>,
-    /// Hosts that the certificate is for.
+    /// The DNS names in the certificate.
     pub dns_names: Vec<String>,
-    /// What was compared.
+    /// A description of the mismatch.
     pub reason: String,
 }
 
-/// Compares the certificate that a client has shown with the client's address. Clients without certificate pass, and those
-/// of unix sockets, which have no address.
+/// Compares a client's certificate with its address. Clients without a certificate pass. So do clients on unix sockets,
+/// which have no address.
 ///
 /// # Errors
-/// When they do not belong together, or no server says so in time.
+/// When they do not match, or the DNS look-ups time out.
 pub async fn check(stream: &Stream) -> Result<(), Stranger> {
     let (Some(certificate), Some(address)) = (stream.peer_certificate(), stream.peer()) else { return Ok(()) };
     let address = address.ip().to_canonical();
@@ -56,41 +57,44 @@ pub async fn check(stream: &Stream) -> Result<(), Stranger> {
     let reason = match verify::host(certificate, &address.to_string()) {
         Ok(()) => return Ok(()),
         Err(refusal) if dns_names.is_empty() => refusal.to_string(),
-        Err(_) => match timeout(PATIENCE, look_up(address, &dns_names)).await {
+        Err(_) => match timeout(LOOKUP_TIMEOUT, look_up(address, &dns_names)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(reason)) => reason,
-            Err(_) => format!("no server has told within {} s whether {address} is {dns_names:?}", PATIENCE.as_secs()),
+            Err(_) => format!(
+                "DNS look-up timed out after {} s while matching {address} with {dns_names:?}",
+                LOOKUP_TIMEOUT.as_secs()
+            ),
         },
     };
     Err(Stranger { server_name, ip_addresses, dns_names, reason })
 }
 
 async fn look_up(address: IpAddr, allowed: &[String]) -> Result<(), String> {
-    // The thread that asks may carry the heartbeats of members.
+    // Reading files may block, and the calling thread may also send raft heartbeats.
     let names = tokio::task::spawn_blocking(Names::of_system).await.map_err(|error| error.to_string())?;
     names.belongs(address, allowed).await
 }
 
-/// Where hosts are looked up. Read anew for each check, since both files change while a member runs.
+/// The system's name resolution settings. They are read for each check, because the files may change at run time.
 struct Names {
-    /// Lines of an address and its names, as in `/etc/hosts`. They count before the servers.
+    /// The contents of `/etc/hosts`, which take precedence over DNS.
     hosts: String,
     servers: ResolvConf,
 }
 
 impl Names {
     fn of_system() -> Names {
-        // Without the file there are only the servers.
+        // Without the file, only DNS is used.
         let hosts = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
         Names { hosts, servers: ResolvConf::default() }
     }
 
-    /// Whether the address is that of one of these hosts, or why not.
+    /// Checks that the address belongs to one of the allowed hosts.
     async fn belongs(&self, address: IpAddr, allowed: &[String]) -> Result<(), String> {
         let resolver = StubResolver::from_conf(self.servers.clone());
-        let mut trouble = None;
+        let mut last_error = None;
         let found = self.names(&resolver, address).await.unwrap_or_else(|error| {
-            trouble = Some(error);
+            last_error = Some(error);
             Vec::new()
         });
         if found.iter().any(|name| allowed.iter().any(|pattern| matches(pattern, name))) {
@@ -100,12 +104,12 @@ impl Names {
             match self.addresses(&resolver, name).await {
                 Ok(addresses) if addresses.iter().any(|found| found.to_canonical() == address) => return Ok(()),
                 Ok(_) => {}
-                Err(error) => trouble = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        let trouble = trouble.map(|error| format!(" ({error})")).unwrap_or_default();
+        let last_error = last_error.map(|error| format!(" ({error})")).unwrap_or_default();
         Err(format!(
-            "tls: {:?} does not match any of DNSNames {allowed:?}; its names are {found:?}{trouble}",
+            "tls: {:?} does not match any of DNSNames {allowed:?}; its names are {found:?}{last_error}",
             address.to_string()
         ))
     }
@@ -127,7 +131,7 @@ impl Names {
             return Ok(known);
         }
         let mut last = Ok(Vec::new());
-        for name in self.whole(name) {
+        for name in self.candidates(name) {
             let name: Name<Vec<u8>> = name.parse().map_err(io::Error::other)?;
             last = resolver.lookup_host(name).await.map(|found| found.iter().collect::<Vec<IpAddr>>());
             if last.as_ref().is_ok_and(|found| !found.is_empty()) {
@@ -137,9 +141,9 @@ impl Names {
         last
     }
 
-    /// What a name may stand for, as Go tries it: one with enough dots first as it is, then below the domains of this
-    /// machine (`search` in resolv.conf); others the other way round.
-    fn whole(&self, name: &str) -> Vec<String> {
+    /// The names to query, in Go's order. A name with at least `ndots` dots is tried unchanged first, then with the
+    /// `search` domains of resolv.conf. For other names the search domains come first.
+    fn candidates(&self, name: &str) -> Vec<String> {
         if name.ends_with('.') {
             return vec![name.to_owned()];
         }
@@ -153,14 +157,14 @@ impl Names {
 
     fn hosts(&self) -> impl Iterator<Item = (IpAddr, &str)> {
         self.hosts.lines().flat_map(|line| {
-            let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
-            let address = words.next().and_then(|word| word.parse::<IpAddr>().ok());
-            address.into_iter().flat_map(move |address| words.clone().map(move |name| (address.to_canonical(), name)))
+            let mut fields = line.split('#').next().unwrap_or_default().split_whitespace();
+            let address = fields.next().and_then(|field| field.parse::<IpAddr>().ok());
+            address.into_iter().flat_map(move |address| fields.clone().map(move |name| (address.to_canonical(), name)))
         })
     }
 }
 
-/// A wildcard stands for any number of labels here, unlike elsewhere: etcd compares only what follows it.
+/// Unlike in TLS, a wildcard matches any number of labels, because etcd compares only the suffix.
 fn matches(pattern: &str, name: &str) -> bool {
     match pattern.strip_prefix("*.") {
         Some(domain) => name.match_indices('.').any(|(dot, _)| is_same(&name[dot + 1..], domain)),
@@ -168,7 +172,7 @@ fn matches(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// As DNS compares names.
+/// Compares DNS names, ignoring case and trailing dots.
 fn is_same(one: &str, other: &str) -> bool {
     one.trim_end_matches('.').eq_ignore_ascii_case(other.trim_end_matches('.'))
 }

@@ -1,4 +1,5 @@
-//! How this member speaks TLS: made once at start from the flags, shared by all listeners and outgoing connections.
+//! The member's TLS configuration. It is built from the flags at startup, and shared by all listeners and outgoing
+//! connections.
 
 pub mod expiry;
 
@@ -14,27 +15,28 @@ use tls::{
     Trust,
 };
 
-/// What HTTP/2 and HTTP/1 are called in a handshake.
+/// The ALPN names of HTTP/2 and HTTP/1.
 const HTTP: [&str; 2] = ["h2", "http/1.1"];
 const HTTP1: &str = "http/1.1";
 
-/// How one kind of listener speaks TLS.
+/// The TLS acceptor of one kind of listener.
 #[derive(Clone, Debug)]
+// RENAME: TlsAcceptor
 pub struct Secured {
     handshakes: Arc<Handshakes>,
     server: Arc<Server>,
-    /// Compare a client's certificate with its address.
+    /// Whether a client's certificate must match its address.
     checks_address: bool,
 }
 
 impl Secured {
-    /// The handshake with a client that has connected.
+    /// Performs the server side of a handshake.
     ///
     /// # Errors
-    /// Why there is no connection: a [`tls::Rejected`] or a [`Stranger`](origin::Stranger).
+    /// The inner error is a [`tls::Rejected`], or the error of [`origin::check`].
     pub async fn accept(&self, socket: Socket) -> io::Result<Stream> {
-        let shaken = self.handshakes.accept(self.server.clone(), socket, HANDSHAKE_TIMEOUT).await;
-        let stream = shaken.map_err(|rejected| {
+        let result = self.handshakes.accept(self.server.clone(), socket, HANDSHAKE_TIMEOUT).await;
+        let stream = result.map_err(|rejected| {
             let kind = match &rejected.cause {
                 HandshakeError::Failed(error) => error.kind(),
                 HandshakeError::Late(_) => io::ErrorKind::TimedOut,
@@ -42,21 +44,22 @@ impl Secured {
             };
             io::Error::new(kind, rejected)
         })?;
-        // Boxed: most connections need no room for look-ups.
+        // The future is boxed, because it is large and most connections skip the check.
         if self.checks_address
-            && let Err(stranger) = Box::pin(origin::check(&stream)).await
+            && let Err(mismatch) = Box::pin(origin::check(&stream)).await
         {
             stream.dismiss().await;
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, stranger));
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, mismatch));
         }
         Ok(stream)
     }
 }
 
-/// Keys and certificates.
+/// The TLS acceptors and the dialer of a member.
 #[derive(Clone, Debug)]
+// RENAME: TlsContext
 pub struct Secure {
-    /// For client URLs with TLS. None: there is no such URL.
+    /// For client URLs with TLS. `None` if there is no such URL.
     pub clients: Option<Secured>,
     /// For metrics URLs with TLS.
     pub metrics: Option<Secured>,
@@ -67,7 +70,8 @@ pub struct Secure {
 }
 
 impl Secure {
-    /// Reads the files that the flags name, where a URL asks for TLS. Makes certificates where the flags say so.
+    /// Reads the certificate files for the URLs that use TLS. Generates certificates for `--auto-tls` and
+    /// `--peer-auto-tls`.
     ///
     /// # Errors
     /// One line that names the flag, the file and the cause.
@@ -78,9 +82,9 @@ impl Secure {
         let metrics = config.listen_metrics_urls.iter().find(|url| url.is_secure());
         let peers = config.listen_peer_urls.iter().find(|url| url.is_secure());
 
-        let client_pair = shown(config, &security.clients, client_urls())?;
-        let peer_pair = shown(config, &security.peers, config.listen_peer_urls.iter())?;
-        // Members have threads of their own, which clients cannot keep busy.
+        let client_pair = server_pair(config, &security.clients, client_urls())?;
+        let peer_pair = server_pair(config, &security.peers, config.listen_peer_urls.iter())?;
+        // Peer handshakes have their own threads, so that clients cannot delay them.
         let (for_clients, for_members) = (handshakes(clients.or(metrics))?, handshakes(peers)?);
         let secured = |threads: &Option<Arc<Handshakes>>, side: &Side, pair: &Option<Pair>, missing, speaks| {
             let (Some(handshakes), Some(pair)) = (threads.clone(), pair.clone()) else { return Err(missing) };
@@ -119,7 +123,7 @@ impl Secure {
         Ok(Secure { clients, metrics, peers, dialer })
     }
 
-    /// When the certificates end that this member uses. Looks at their files.
+    /// The expiry times of this member's certificates. Accesses their files.
     fn expiries(&self) -> Vec<Expiry> {
         let servers = [&self.clients, &self.metrics, &self.peers].into_iter().flatten();
         let mut all: Vec<Expiry> =
@@ -138,8 +142,8 @@ fn handshakes(url: Option<&Url>) -> Result<Option<Arc<Handshakes>>, String> {
     started.map_err(|error| format!("cannot start threads for TLS: {error}"))
 }
 
-/// What those who connect are shown: what is given, or what is made.
-fn shown<'a>(config: &Config, side: &Side, urls: impl Iterator<Item = &'a Url>) -> Result<Option<Pair>, String> {
+/// The server certificate and key: configured or generated.
+fn server_pair<'a>(config: &Config, side: &Side, urls: impl Iterator<Item = &'a Url>) -> Result<Option<Pair>, String> {
     let prefix = side.prefix;
     if !side.generates() {
         if side.is_generated {
@@ -148,11 +152,11 @@ fn shown<'a>(config: &Config, side: &Side, urls: impl Iterator<Item = &'a Url>) 
         let names = [format!("{prefix}cert-file"), format!("{prefix}key-file")];
         return pair(&names, side.certificate.as_deref(), side.key.as_deref());
     }
-    let place = if prefix.is_empty() { "client" } else { "peer" };
-    let directory = config.data_dir.join("fixtures").join(place);
+    let subdirectory = if prefix.is_empty() { "client" } else { "peer" };
+    let directory = config.data_dir.join("fixtures").join(subdirectory);
     let hosts: Vec<String> = urls.map(|url| url.host().to_owned()).filter(|host| !host.is_empty()).collect();
-    let made = tls::self_signed(&directory, &hosts, config.security.generated_years);
-    made.map(Some).map_err(|reason| format!("--{prefix}auto-tls: {reason}"))
+    let generated = tls::self_signed(&directory, &hosts, config.security.generated_years);
+    generated.map(Some).map_err(|reason| format!("--{prefix}auto-tls: {reason}"))
 }
 
 fn pair(flags: &[String; 2], certificate: Option<&Path>, key: Option<&Path>) -> Result<Option<Pair>, String> {
@@ -166,12 +170,12 @@ fn pair(flags: &[String; 2], certificate: Option<&Path>, key: Option<&Path>) -> 
 }
 
 fn server(security: &Security, side: &Side, pair: Pair, speaks: &[&'static str]) -> Result<Arc<Server>, String> {
-    // As with etcd, a file of authorities alone makes certificates mandatory, and a generated certificate makes none so.
-    let asks = side.needs_certificate || side.authorities.is_some();
-    let needs_certificate = asks && !side.generates();
-    if asks && !needs_certificate {
+    // As in etcd, a CA file alone makes client certificates mandatory, unless the server certificate is generated.
+    let is_requested = side.needs_certificate || side.authorities.is_some();
+    let needs_certificate = is_requested && !side.generates();
+    if is_requested && !needs_certificate {
         tracing::warn!(
-            "client certificates are not required, because --{}auto-tls makes the member's own",
+            "client certificates are not required, because --{}auto-tls generates the member's certificate",
             side.prefix
         );
     }
@@ -184,7 +188,7 @@ fn server(security: &Security, side: &Side, pair: Pair, speaks: &[&'static str])
     Server::new(settings).map(Arc::new).map_err(|reason| format!("TLS ({}): {reason}", flag_of(side, &reason)))
 }
 
-/// The flag of the file that a reason names.
+/// The flag for the file that an error message mentions.
 fn flag_of(side: &Side, reason: &str) -> String {
     let prefix = side.prefix;
     let crl_flag = if prefix.is_empty() { "client-crl-file".to_owned() } else { format!("{prefix}crl-file") };
@@ -198,13 +202,13 @@ fn flag_of(side: &Side, reason: &str) -> String {
     named.map_or_else(|| format!("--{prefix}cert-file and others"), |(_, flag)| format!("--{flag}"))
 }
 
-fn client(security: &Security, pair_shown: Option<Pair>) -> Result<Client, String> {
+fn client(security: &Security, listener_pair: Option<Pair>) -> Result<Client, String> {
     let side = &security.peers;
     let names = [format!("{}client-cert-file", side.prefix), format!("{}client-key-file", side.prefix)];
     let own = pair(&names, side.client_certificate.as_deref(), side.client_key.as_deref())?;
     let settings = ClientSettings {
-        pair: own.or(pair_shown),
-        // No other member can know who signed a generated certificate.
+        pair: own.or(listener_pair),
+        // Generated certificates are self-signed, so peers cannot verify them.
         servers: (!side.generates()).then(|| servers(side)).transpose()?,
         server_name: None,
         protocol: protocol(security)?,
@@ -213,7 +217,8 @@ fn client(security: &Security, pair_shown: Option<Pair>) -> Result<Client, Strin
     Client::new(settings).map_err(|reason| format!("TLS between members: {reason}"))
 }
 
-/// Whose certificates other members must have. As with etcd, a member without a certificate of its own lets in all names.
+/// How the server certificates of peers are verified. As in etcd, a member without its own certificate allows all
+/// names.
 fn servers(side: &Side) -> Result<Trust, String> {
     if side.is_empty() {
         let (authorities, revoked) = (side.authorities.clone(), side.revoked.clone());

@@ -1,7 +1,7 @@
-//! A socket that gives up on a peer that does not read.
+//! A stream with a write timeout.
 //!
-//! Reading may be idle for ever (a stream's far end says nothing on it); writing may not. Whoever has been unable to write
-//! for the whole timeout gets an error, which ends the connection and empties its queue.
+//! Reads have no timeout, because the receiver of a raft stream sends nothing on it. A write that makes no progress for
+//! the whole timeout fails, which closes the connection and drops its queue.
 
 use std::io;
 use std::pin::Pin;
@@ -11,22 +11,22 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
-/// A connection with a limit on how long a write may stand still.
-pub(crate) struct Timed<S> {
+/// Wraps a stream and fails writes that stall.
+pub(crate) struct WriteTimeout<S> {
     stream: S,
     write_timeout: Duration,
     stalled: Option<Pin<Box<Sleep>>>,
-    /// What stands still is a flush.
+    /// The stalled operation is a flush.
     is_flushing: bool,
 }
 
-impl<S> Timed<S> {
+impl<S> WriteTimeout<S> {
     pub fn over(stream: S, write_timeout: Duration) -> Self {
-        Timed { stream, write_timeout, stalled: None, is_flushing: false }
+        WriteTimeout { stream, write_timeout, stalled: None, is_flushing: false }
     }
 
-    /// Passes progress on; turns a stall beyond the timeout into an error.
-    fn watch<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    /// Returns `polled`, or an error if the operation has been pending for longer than the timeout.
+    fn check_stall<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             self.stalled = None;
             return polled;
@@ -34,21 +34,21 @@ impl<S> Timed<S> {
         let deadline = Instant::now() + self.write_timeout;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(deadline)));
         ready!(stalled.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "peer does not read")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the peer")))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_read(cx, buffer)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Timed<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let polled = Pin::new(&mut this.stream).poll_write(cx, bytes);
-        this.watch(cx, polled)
+        this.check_stall(cx, polled)
     }
 
     fn poll_write_vectored(
@@ -58,26 +58,26 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Timed<S> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let polled = Pin::new(&mut this.stream).poll_write_vectored(cx, parts);
-        this.watch(cx, polled)
+        this.check_stall(cx, polled)
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    /// Below TLS, what was written may still wait for the socket.
+    /// With TLS, written bytes may still be buffered, so a flush can stall too.
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let flushed = Pin::new(&mut this.stream).poll_flush(cx);
         if flushed.is_pending() {
             this.is_flushing = true;
         } else if !this.is_flushing {
-            // Without TLS this says nothing of a write that stands still.
+            // Without TLS a flush always succeeds. That must not reset the timer of a stalled write.
             return flushed;
         } else {
             this.is_flushing = false;
         }
-        this.watch(cx, flushed)
+        this.check_stall(cx, flushed)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -92,11 +92,11 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     #[tokio::test]
-    async fn a_peer_that_does_not_read_is_given_up() {
+    async fn a_write_times_out_if_the_peer_does_not_read() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ours = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (_theirs, _) = listener.accept().await.unwrap();
-        let mut timed = Timed::over(ours, Duration::from_millis(50));
+        let mut timed = WriteTimeout::over(ours, Duration::from_millis(50));
         let chunk = vec![0u8; 1 << 20];
         let mut written = 0;
         let error = loop {

@@ -1,4 +1,4 @@
-//! Look-ups at a DNS server of the test's own, on loopback.
+//! Tests against a mock DNS server on loopback.
 
 use super::*;
 use domain::base::iana::{Rcode, Rtype};
@@ -7,7 +7,7 @@ use domain::rdata::{A, Aaaa, Ptr};
 use domain::resolv::stub::conf::{ServerConf, Transport};
 use tokio::net::UdpSocket;
 
-/// Answers with these records: a name, and what it has.
+/// Starts a DNS server with these records, each a name and its data.
 async fn serve(records: &'static [(&'static str, &'static str)]) -> ResolvConf {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
@@ -25,16 +25,16 @@ async fn serve(records: &'static [(&'static str, &'static str)]) -> ResolvConf {
     servers
 }
 
-fn answer(asked: &Message<&[u8]>, records: &[(&str, &str)]) -> Vec<u8> {
-    let question = asked.sole_question().unwrap();
+fn answer(query: &Message<&[u8]>, records: &[(&str, &str)]) -> Vec<u8> {
+    let question = query.sole_question().unwrap();
     let name = question.qname().to_string();
-    let found: Vec<&str> = records.iter().filter(|(known, _)| *known == name).map(|(_, has)| *has).collect();
+    let found: Vec<&str> = records.iter().filter(|(known, _)| *known == name).map(|(_, data)| *data).collect();
     let code = if found.is_empty() { Rcode::NXDOMAIN } else { Rcode::NOERROR };
-    let mut answer = MessageBuilder::new_vec().start_answer(asked, code).unwrap();
-    for has in found {
-        match (question.qtype(), has.parse::<IpAddr>()) {
+    let mut answer = MessageBuilder::new_vec().start_answer(query, code).unwrap();
+    for data in found {
+        match (question.qtype(), data.parse::<IpAddr>()) {
             (Rtype::PTR, Err(_)) => {
-                answer.push((question.qname(), 60, Ptr::new(has.parse::<Name<Vec<u8>>>().unwrap()))).unwrap();
+                answer.push((question.qname(), 60, Ptr::new(data.parse::<Name<Vec<u8>>>().unwrap()))).unwrap();
             }
             (Rtype::A, Ok(IpAddr::V4(address))) => answer.push((question.qname(), 60, A::new(address))).unwrap(),
             (Rtype::AAAA, Ok(IpAddr::V6(address))) => answer.push((question.qname(), 60, Aaaa::new(address))).unwrap(),
@@ -51,7 +51,7 @@ async fn belongs(names: &Names, address: &str, allowed: &[&str]) -> Result<(), S
 
 /// As with the certificates of Bitnami's chart, where the service gives each pod several names.
 #[tokio::test]
-async fn any_of_an_addresss_names_may_match_also_a_wildcard() {
+async fn any_name_of_an_address_may_match_including_wildcards() {
     let records = &[
         ("7.0.0.10.in-addr.arpa", "10-0-0-7.etcd.ns.svc.cluster.local"),
         ("7.0.0.10.in-addr.arpa", "etcd-0.etcd-headless.ns.svc.cluster.local"),
@@ -71,27 +71,27 @@ async fn any_of_an_addresss_names_may_match_also_a_wildcard() {
 }
 
 #[tokio::test]
-async fn without_a_name_of_its_own_an_address_may_be_that_of_a_named_host() {
+async fn an_address_without_a_ptr_record_matches_by_forward_lookup() {
     let records = &[("node1.example", "10.0.0.6"), ("node1.example", "10.0.0.7"), ("node2.test", "fd00::2")];
     let names = Names { hosts: String::new(), servers: serve(records).await };
     assert_eq!(belongs(&names, "10.0.0.7", &["node1.example"]).await, Ok(()));
-    // Below the domain of this machine.
+    // `node2` resolves through the search domain.
     assert_eq!(belongs(&names, "fd00::2", &["none.example", "node2"]).await, Ok(()));
     assert!(belongs(&names, "10.0.0.8", &["node1.example", "node2"]).await.is_err());
 }
 
 #[tokio::test]
-async fn the_hosts_file_counts_before_the_servers() {
+async fn the_hosts_file_takes_precedence_over_dns() {
     let hosts = "127.0.0.1 localhost\n# 10.0.0.9 no\n10.0.0.7\tnode1.here node1 # the first\n10.0.0.8 node2\n";
     let records = &[("7.0.0.10.in-addr.arpa", "other.example"), ("node2", "10.0.0.9"), ("node3", "10.0.0.9")];
     let names = Names { hosts: hosts.to_owned(), servers: serve(records).await };
-    for (address, name, is_its) in [
+    for (address, name, expected) in [
         ("10.0.0.7", "node1", true),
         ("10.0.0.7", "*.here", true),
         ("10.0.0.7", "other.example", false),
         ("10.0.0.9", "node2", false),
         ("10.0.0.9", "node3", true),
     ] {
-        assert_eq!(belongs(&names, address, &[name]).await.is_ok(), is_its, "{address} {name}");
+        assert_eq!(belongs(&names, address, &[name]).await.is_ok(), expected, "{address} {name}");
     }
 }

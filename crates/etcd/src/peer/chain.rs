@@ -1,6 +1,6 @@
-//! Asking the other members for their hash chains: our own path on the peer port.
+//! Fetches the hash chains of the other members, through a path on the peer port that only Quorate has.
 //!
-//! An etcd does not know it and answers 404, as it does to any path; then it is left in peace for a while.
+//! An etcd member responds with 404, and is then skipped for a while.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,55 +12,55 @@ use tokio::task::JoinSet;
 
 use super::headers::hex;
 use super::remote::{Remote, lock};
-use super::transport::Inner;
-use crate::http_client::{self, Lane, RequestError};
+use super::transport::Transport;
+use crate::http_client::{self, Connection, RequestError};
 
-/// Answered with [`Report::encode`].
+/// The response body is [`Report::encode`].
 pub(super) const PATH: &str = "/quorate/chain";
 
-/// A member that does not know the path is asked again after so long: it may be another program by then.
-const STRANGE_FOR: Duration = Duration::from_secs(30);
+/// How long a member without this path is skipped. It may be replaced by Quorate in the meantime.
+const UNSUPPORTED_BACKOFF: Duration = Duration::from_secs(30);
 
-/// Asks all at once.
-pub(super) async fn ask_all(inner: &Arc<Inner>, patience: Duration) -> BTreeMap<u64, Report> {
-    let mut asked = JoinSet::new();
-    for remote in inner.remotes.load().members.values() {
-        let (inner, remote) = (inner.clone(), remote.clone());
-        asked.spawn(async move { (remote.id, tokio::time::timeout(patience, ask(&inner, &remote)).await) });
+/// Queries all members concurrently.
+pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> BTreeMap<u64, Report> {
+    let mut requests = JoinSet::new();
+    for remote in transport.remotes.load().members.values() {
+        let (transport, remote) = (transport.clone(), remote.clone());
+        requests.spawn(async move { (remote.id, tokio::time::timeout(timeout, fetch(&transport, &remote)).await) });
     }
     let mut reports = BTreeMap::new();
-    while let Some(answered) = asked.join_next().await {
-        match answered {
+    while let Some(joined) = requests.join_next().await {
+        match joined {
             Ok((id, Ok(Ok(Some(report))))) => {
                 reports.insert(id, report);
             }
             Ok((id, Ok(Err(error)))) => {
-                tracing::debug!("remote-peer-id" = %hex(id), error = %error, "a member did not tell its hash chain");
+                tracing::debug!("remote-peer-id" = %hex(id), error = %error, "failed to fetch the hash chain of a member");
             }
-            // It has none, or no time.
+            // The member has no chain, or the request timed out.
             Ok((_, Ok(Ok(None)) | Err(_))) | Err(_) => {}
         }
     }
     reports
 }
 
-/// None: it speaks of no chain, or not of one that can be compared.
-async fn ask(inner: &Inner, remote: &Remote) -> Result<Option<Report>, RequestError> {
+/// Returns `None` if the member has no chain that can be compared.
+async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>, RequestError> {
     if lock(&remote.no_chain_until).is_some_and(|moment| Instant::now() < moment) {
         return Ok(None);
     }
     let Some(url) = remote.url() else { return Ok(None) };
-    let mut lane = match remote.idle_lane(&url) {
+    let mut connection = match remote.take_connection(&url) {
         Some(idle) => idle,
-        None => Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.write).await?,
+        None => Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?,
     };
     let mut request = http_client::request(Method::GET, &url, PATH, http_client::no_body());
-    inner.introduce(request.headers_mut(), Some(remote.id));
-    let answer = lane.request(request).await?;
-    let (status, _, body) = http_client::read_answer(&url, answer).await?;
-    remote.keep_lane(lane);
+    transport.add_identity(request.headers_mut(), Some(remote.id));
+    let response = connection.request(request).await?;
+    let (status, _, body) = http_client::read_response(&url, response).await?;
+    remote.keep_connection(connection);
     if status != StatusCode::OK {
-        *lock(&remote.no_chain_until) = Some(Instant::now() + STRANGE_FOR);
+        *lock(&remote.no_chain_until) = Some(Instant::now() + UNSUPPORTED_BACKOFF);
         return Ok(None);
     }
     Ok(Report::decode(&body))

@@ -1,7 +1,7 @@
-//! Bytes as they arrive, taken in pieces of a known length.
+//! A buffer of received chunks, from which pieces of a known length are taken.
 //!
-//! Nothing is allocated for what a peer announces, only for what it has sent: a piece is handed out once all of it is
-//! here. A piece inside one chunk shares it; a piece across chunks is copied once.
+//! Memory is allocated only for bytes that have arrived, never for a declared length. A piece within one chunk shares
+//! its memory. A piece that spans chunks is copied once.
 
 use std::collections::VecDeque;
 
@@ -22,7 +22,7 @@ impl Chunks {
         }
     }
 
-    /// Bytes waiting.
+    /// The number of buffered bytes.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -65,7 +65,7 @@ impl Chunks {
         self.take(1).map(|mut bytes| bytes.get_u8())
     }
 
-    /// Everything that waits, chunk by chunk.
+    /// Removes all buffered chunks.
     pub fn drain(&mut self) -> impl Iterator<Item = Bytes> + '_ {
         self.len = 0;
         self.chunks.drain(..)
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_come_whole_or_not_at_all() {
+    fn only_complete_pieces_are_returned() {
         let mut chunks = Chunks::default();
         assert_eq!(chunks.take(1), None);
         assert_eq!(chunks.take(0), Some(Bytes::new()));
@@ -87,7 +87,7 @@ mod tests {
         assert_eq!(chunks.take(9), None);
         assert_eq!(chunks.take(1).unwrap(), "a");
         assert_eq!(chunks.take(3).unwrap(), "bcd", "across two chunks");
-        assert_eq!(chunks.take(3).unwrap(), "efg", "exactly the rest of one");
+        assert_eq!(chunks.take(3).unwrap(), "efg", "exactly the rest of a chunk");
         assert_eq!((chunks.len(), chunks.take_u8()), (1, Some(b'h')));
         assert_eq!(chunks.take_u64(), None);
     }

@@ -1,18 +1,18 @@
-//! How messages follow each other on the two streams, as etcd frames them.
+//! etcd's framing of messages on the two streams.
 //!
 //! ```text
-//! message   │ length u64 │ raftpb.Message │                    heartbeat of the link: MsgHeartbeat without from and to
+//! message   │ length u64 │ raftpb.Message │                    link heartbeat: MsgHeartbeat without from and to
 //!
-//! msgappv2  │ 0 │                                             heartbeat of the link
+//! msgappv2  │ 0 │                                             link heartbeat
 //!           │ 1 │ count u64 │ { size u64 │ raftpb.Entry }… │ commit u64 │
 //!           │ 2 │ size u64 │ raftpb.Message │
 //! ```
 //!
-//! Numbers are big-endian. Frame 1 is an append whose place is known: it begins where the last one ended, in the same term,
-//! so both ends remember term and index. It names neither sender nor receiver; its entries are therefore the same bytes
-//! for every follower, and [`SharedAppends`] keeps the last ones.
+//! Numbers are big-endian. Type 1 is an append that continues the previous one in the same term, so both ends track
+//! term and index. It has no sender or receiver. Its encoded entries are the same for every follower, and
+//! [`SharedAppends`] caches the latest ones.
 //!
-//! A length is an announcement: it is checked against its limit and then awaited, never allocated.
+//! A declared length is checked against its limit. No memory is allocated for it before the bytes arrive.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -24,29 +24,29 @@ use raft::{Entry, Message, MessageKind};
 use super::chunks::Chunks;
 use super::wire::{self, WireError};
 
-/// The largest message a stream may announce (etcd's limit).
+/// The size limit of a message on a stream (etcd's value).
 pub const FRAME_BYTES_MAX: u64 = 512 * 1024 * 1024;
-/// The largest message in front of a snapshot's body.
+/// The size limit of the message that precedes a snapshot's body.
 pub const SNAPSHOT_MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// What an entry costs besides its bytes, when a frame's size is bounded.
+/// The overhead per entry that counts towards a frame's size limit.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
-/// From here on encoded entries are kept for the next follower, and sent without another copy.
+/// Encoded entries of at least this size are cached for the next follower, and sent without another copy.
 const SHARED_BYTES_MIN: usize = 16 * 1024;
 
-/// Which of the two streams.
+/// The type of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum StreamKind {
     /// Appends from leader to follower.
     MsgApp,
-    /// Everything else.
+    /// All other messages.
     Message,
 }
 
 impl StreamKind {
-    /// Both.
+    /// Both types.
     pub const ALL: [StreamKind; 2] = [StreamKind::MsgApp, StreamKind::Message];
 
-    /// Path without the dialler's id.
+    /// The URL path, without the id of the dialling member.
     pub fn path(self) -> &'static str {
         match self {
             StreamKind::MsgApp => "/raft/stream/msgapp",
@@ -63,26 +63,26 @@ impl StreamKind {
     }
 }
 
-/// Why a stream cannot be read on.
+/// A fatal error in a stream's data.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// More than the limit was announced.
+    /// A declared length exceeds the limit.
     #[error("a frame of {announced} bytes is above the limit of {limit}")]
     TooLarge {
-        /// Bytes announced.
+        /// The declared length.
         announced: u64,
-        /// Bytes allowed.
+        /// The limit.
         limit: u64,
     },
-    /// A first byte that msgappv2 does not have.
+    /// An unknown msgappv2 frame type.
     #[error("failed to parse type {0} in msgappv2 stream")]
     UnknownType(u8),
-    /// What is in the frame is not a message.
+    /// The frame does not contain a valid message.
     #[error(transparent)]
     Wire(#[from] WireError),
 }
 
-/// Buffers ready to be sent, in order. Small writes share one, large ones keep their own.
+/// Buffers to be sent, in order. Small writes are coalesced, and large ones keep their own buffer.
 #[derive(Default)]
 pub(super) struct Pieces {
     ready: VecDeque<Bytes>,
@@ -124,15 +124,16 @@ impl Pieces {
     }
 }
 
-/// The entries of the last large append, encoded: a leader sends the same ones to every follower.
+/// Caches the encoded entries of the last large append, because a leader sends the same entries to every follower.
 ///
-/// First index, last index and last term name them: two logs that agree on an entry agree on all before it.
+/// The key is the first index, the last index and the last term. By raft's log matching property, it identifies the
+/// entries.
 #[derive(Default)]
 pub(super) struct SharedAppends {
-    last: Mutex<Option<(EntriesName, Bytes)>>,
+    last: Mutex<Option<(EntriesKey, Bytes)>>,
 }
 
-type EntriesName = (u64, u64, u64);
+type EntriesKey = (u64, u64, u64);
 
 impl SharedAppends {
     fn encoded(&self, entries: &[Entry]) -> Bytes {
@@ -140,13 +141,13 @@ impl SharedAppends {
         let (Some(first), Some(last), true) = (entries.first(), entries.last(), size_bytes >= SHARED_BYTES_MIN) else {
             return encode_entries(entries, size_bytes);
         };
-        let name = (first.index, last.index, last.term);
-        let known = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some((_, bytes)) = known.filter(|(known, _)| *known == name) {
+        let key = (first.index, last.index, last.term);
+        let cached = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some((_, bytes)) = cached.filter(|(cached, _)| *cached == key) {
             return bytes;
         }
         let bytes = encode_entries(entries, size_bytes);
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((name, bytes.clone()));
+        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((key, bytes.clone()));
         bytes
     }
 }
@@ -164,7 +165,7 @@ fn encode_entries(entries: &[Entry], size_bytes: usize) -> Bytes {
 /// The writing end of a stream.
 pub(super) struct Encoder {
     kind: StreamKind,
-    /// Where the last append of this stream ended.
+    /// The term and last index of the previous append on this stream.
     term: u64,
     index: u64,
 }
@@ -201,7 +202,7 @@ impl Encoder {
         self.index = message.entries.last().map_or(message.index, |entry| entry.index);
     }
 
-    /// What keeps an idle link known to be alive.
+    /// Encodes a link heartbeat, which shows that an idle stream is alive.
     pub fn heartbeat(&self, out: &mut Pieces) {
         match self.kind {
             StreamKind::MsgApp => out.write(1, |open| open.put_u8(0)),
@@ -219,29 +220,27 @@ fn write_message(message: &Message, out: &mut Pieces) {
     });
 }
 
-/// A message with its length in front: what precedes a snapshot's body.
+/// Encodes a message with a length prefix, as it precedes a snapshot's body.
 pub(super) fn framed(message: &Message) -> Bytes {
     let mut out = Pieces::default();
     write_message(message, &mut out);
     out.open.freeze()
 }
 
-/// What a stream brought.
+/// A decoded frame.
 #[derive(Debug, PartialEq)]
-#[allow(clippy::large_enum_variant, reason = "it lives for one turn of a loop; a box per message would cost more")]
+#[allow(clippy::large_enum_variant, reason = "the value is short-lived; a box per message would cost more")]
 pub(super) enum Received {
-    /// The link is alive.
+    /// A link heartbeat.
     Heartbeat,
-    /// Something for raft.
+    /// A raft message.
     Message(Message),
 }
 
-/// Reads all messages of a stream that comes in these chunks: how many there
-/// were, heartbeats of the link included, or what was wrong. For what feeds
-/// the reader with anything.
+/// Decodes a whole stream and returns the number of messages, including link heartbeats. Used by the fuzzer.
 ///
 /// # Errors
-/// The words of the first error.
+/// The text of the first error.
 pub fn read_all(kind: StreamKind, chunks: impl IntoIterator<Item = Bytes>) -> Result<usize, String> {
     let mut decoder = Decoder::new(kind, 1, 2);
     let mut count = 0;
@@ -271,22 +270,22 @@ enum State {
     Idle,
     /// Type 2, or the message stream: the length is known.
     Message { size: u64 },
-    /// Type 2: the length is awaited.
+    /// Type 2: the length is next.
     MessageSize,
-    /// Type 1: the count is awaited.
+    /// Type 1: the number of entries is next.
     Count,
-    /// Type 1: this many entries are still to come; the bytes counted so far.
+    /// Type 1: `left` entries remain, and `counted` bytes count towards the limit so far.
     Entries { left: u64, size: Option<u64>, counted: u64, message: Box<Message> },
 }
 
 impl Decoder {
-    /// Reads what `remote` sends to `local`.
+    /// A decoder for the messages that `remote` sends to `local`.
     pub fn new(kind: StreamKind, local: u64, remote: u64) -> Self {
         let chunks = Chunks::default();
         Decoder { chunks, kind, local, remote, term: 0, index: 0, limit: FRAME_BYTES_MAX, state: State::Idle }
     }
 
-    /// Reads the one message in front of a snapshot's body.
+    /// A decoder for the message that precedes a snapshot's body.
     pub fn before_snapshot() -> Self {
         Decoder { limit: SNAPSHOT_MESSAGE_BYTES_MAX, ..Decoder::new(StreamKind::Message, 0, 0) }
     }
@@ -295,12 +294,12 @@ impl Decoder {
         self.chunks.push(chunk);
     }
 
-    /// What was received behind the last message.
+    /// The bytes received after the last decoded message.
     pub fn rest(mut self) -> Vec<Bytes> {
         self.chunks.drain().collect()
     }
 
-    /// The next message, once all of it is here. After an error the stream is of no use.
+    /// The next frame, if it is complete. After an error the stream must be closed.
     pub fn next(&mut self) -> Result<Option<Received>, FrameError> {
         loop {
             let before = self.chunks.len();
@@ -312,7 +311,7 @@ impl Decoder {
         }
     }
 
-    /// Reads one piece, if it is here.
+    /// Advances the state machine by one step, if enough bytes have arrived.
     fn step(&mut self) -> Result<Option<Received>, FrameError> {
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Idle if self.kind == StreamKind::Message => self.read_size(),

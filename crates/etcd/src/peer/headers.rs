@@ -2,11 +2,11 @@
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// A header of members that keep to the term to which a proposal is bound ([`raft::Raft::binding_term`]). Others append such a
-/// proposal in any term, so none is sent to them.
-pub(super) const BINDS: &str = "x-quorate-binds";
+/// Sent by members that append a bound proposal only in its term ([`raft::Raft::binding_term`]). Other members would
+/// append it in any term, so they are not sent such proposals.
+pub(super) const BOUND_TERM_HEADER: &str = "x-quorate-binds";
 
-/// An id as members write it to each other: lower case, no leading zeros.
+/// Formats an id for the peer protocol: lower-case hexadecimal without leading zeros.
 pub(crate) fn hex(id: u64) -> String {
     format!("{id:x}")
 }
@@ -15,7 +15,7 @@ pub(super) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
     headers.get(name)?.to_str().ok()
 }
 
-/// Adds a header whose value is known to be printable; anything else is left out.
+/// Sets a header. An invalid value is skipped.
 pub(super) fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {
     if let Ok(value) = HeaderValue::from_str(value) {
         headers.insert(HeaderName::from_static(name), value);

@@ -1,4 +1,4 @@
-//! Leases live at the leader; a follower asks there on its clients' behalf.
+//! Forwards lease requests from a follower to the leader, which tracks the deadlines.
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
@@ -9,67 +9,67 @@ use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use super::headers::{hex, set};
 use super::local::RemainingLease;
 use super::remote::Remote;
-use super::transport::Inner;
-use crate::http_client::{self, Lane, RequestError};
+use super::transport::Transport;
+use crate::http_client::{self, Connection, RequestError};
 
-/// Why the leader's word on a lease is not known.
+/// Why a forwarded lease request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ForwardError {
-    /// The leader has not applied everything yet.
+    /// The leader timed out while applying committed entries.
     #[error("waiting for node to catch up its applied index has timed out")]
     ApplyTimeout,
-    /// That member is not known, or is not the leader any more.
+    /// The target member is unknown or no longer the leader.
     #[error("not a primary lessor")]
     NotPrimary,
-    /// It could not be asked.
+    /// The HTTP request failed.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// It answered something else.
+    /// The response was unexpected.
     #[error("lease: unknown error({0})")]
-    Answer(String),
-    /// It took too long.
+    Unexpected(String),
+    /// The request timed out.
     #[error("lease request to the leader timed out")]
     Timeout,
 }
 
-/// Seconds the lease now has; 0: there is no such lease.
-pub(super) async fn keep_alive(inner: &Inner, leader: u64, id: i64) -> Result<i64, ForwardError> {
+/// Renews a lease. Returns its TTL in seconds, or 0 if it does not exist.
+pub(super) async fn keep_alive(transport: &Transport, leader: u64, id: i64) -> Result<i64, ForwardError> {
     let request = LeaseKeepAliveRequest { id };
-    let Some(body) = ask(inner, leader, "/leases", request.encode_to_vec().into()).await? else { return Ok(0) };
-    let answer = LeaseKeepAliveResponse::decode(body).map_err(|error| ForwardError::Answer(error.to_string()))?;
-    if answer.id != id {
-        return Err(ForwardError::Answer(format!("renewed lease {:x} instead of {id:x}", answer.id)));
+    let Some(body) = post(transport, leader, "/leases", request.encode_to_vec().into()).await? else { return Ok(0) };
+    let response = LeaseKeepAliveResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
+    if response.id != id {
+        return Err(ForwardError::Unexpected(format!("renewed lease {:x} instead of {id:x}", response.id)));
     }
-    Ok(answer.ttl)
+    Ok(response.ttl)
 }
 
-/// What the lease has left; -1: there is no such lease.
+/// Returns the remaining time of a lease. The TTL is -1 if it does not exist.
 pub(super) async fn time_to_live(
-    inner: &Inner,
+    transport: &Transport,
     leader: u64,
     id: i64,
     keys: bool,
 ) -> Result<RemainingLease, ForwardError> {
-    let asked = LeaseTimeToLiveRequest { id, keys };
-    let request = LeaseInternalRequest { lease_time_to_live_request: Some(asked) };
-    let Some(body) = ask(inner, leader, "/leases/internal", request.encode_to_vec().into()).await? else {
+    let query = LeaseTimeToLiveRequest { id, keys };
+    let request = LeaseInternalRequest { lease_time_to_live_request: Some(query) };
+    let Some(body) = post(transport, leader, "/leases/internal", request.encode_to_vec().into()).await? else {
         return Ok(RemainingLease { ttl: -1, ..RemainingLease::default() });
     };
-    let answer = LeaseInternalResponse::decode(body).map_err(|error| ForwardError::Answer(error.to_string()))?;
-    match answer.lease_time_to_live_response {
-        Some(answer) if answer.id == id => {
-            Ok(RemainingLease { ttl: answer.ttl, granted_ttl: answer.granted_ttl, keys: answer.keys })
+    let response = LeaseInternalResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
+    match response.lease_time_to_live_response {
+        Some(response) if response.id == id => {
+            Ok(RemainingLease { ttl: response.ttl, granted_ttl: response.granted_ttl, keys: response.keys })
         }
-        _ => Err(ForwardError::Answer("answer is about another lease".to_owned())),
+        _ => Err(ForwardError::Unexpected("the response is for another lease".to_owned())),
     }
 }
 
-/// One POST, over an idle connection if there is one. None: there is no such lease.
-async fn ask(inner: &Inner, leader: u64, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
-    let remote = inner.member(leader).ok_or(ForwardError::NotPrimary)?;
-    let patience = inner.timeouts.dial + inner.timeouts.read;
-    let attempt = attempt(inner, &remote, path, body);
-    let (status, text) = tokio::time::timeout(patience, attempt).await.map_err(|_| ForwardError::Timeout)??;
+/// Sends one POST, on an idle connection if there is one. Returns `None` if the lease does not exist.
+async fn post(transport: &Transport, leader: u64, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
+    let remote = transport.member(leader).ok_or(ForwardError::NotPrimary)?;
+    let timeout = transport.timeouts.dial + transport.timeouts.read;
+    let attempt = attempt(transport, &remote, path, body);
+    let (status, text) = tokio::time::timeout(timeout, attempt).await.map_err(|_| ForwardError::Timeout)??;
     match status {
         StatusCode::OK => Ok(Some(text)),
         StatusCode::REQUEST_TIMEOUT => Err(ForwardError::ApplyTimeout),
@@ -79,34 +79,40 @@ async fn ask(inner: &Inner, leader: u64, path: &str, body: Bytes) -> Result<Opti
             if text.contains("not a primary lessor") {
                 Err(ForwardError::NotPrimary)
             } else {
-                Err(ForwardError::Answer(text))
+                Err(ForwardError::Unexpected(text))
             }
         }
     }
 }
 
-async fn attempt(inner: &Inner, remote: &Remote, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), ForwardError> {
+async fn attempt(
+    transport: &Transport,
+    remote: &Remote,
+    path: &str,
+    body: Bytes,
+) -> Result<(StatusCode, Bytes), ForwardError> {
     let url = remote.url().ok_or(ForwardError::NotPrimary)?;
     let build = || {
         let mut request = http_client::request(Method::POST, &url, path, http_client::full_body(body.clone()));
         set(request.headers_mut(), "content-type", "application/protobuf");
-        set(request.headers_mut(), "x-etcd-cluster-id", &hex(inner.identity.cluster_id));
+        set(request.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
         request
     };
-    // A renewal may be repeated: if the idle connection was closed meanwhile, a fresh one is tried.
-    let reused = match remote.idle_lane(&url) {
-        Some(mut lane) => lane.request(build()).await.ok().map(|answer| (lane, answer)),
+    // Lease requests are safe to repeat, so a failure on an idle connection is retried on a new one.
+    let reused = match remote.take_connection(&url) {
+        Some(mut connection) => connection.request(build()).await.ok().map(|response| (connection, response)),
         None => None,
     };
-    let (lane, answer) = match reused {
+    let (connection, response) = match reused {
         Some(both) => both,
         None => {
-            let mut lane = Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.write).await?;
-            let answer = lane.request(build()).await?;
-            (lane, answer)
+            let mut connection =
+                Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?;
+            let response = connection.request(build()).await?;
+            (connection, response)
         }
     };
-    let (status, _, text) = http_client::read_answer(&url, answer).await?;
-    remote.keep_lane(lane);
+    let (status, _, text) = http_client::read_response(&url, response).await?;
+    remote.keep_connection(connection);
     Ok((status, text))
 }

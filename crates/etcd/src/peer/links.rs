@@ -4,41 +4,45 @@ use std::sync::Arc;
 
 use super::headers::hex;
 use super::remote::{self, Remote};
-use super::transport::{Inner, Remotes};
-use super::{acquaint, pipeline, probe, reader};
+use super::transport::{Remotes, Transport};
+use super::{first_start_check, pipeline, probe, reader};
 
-/// Strangers with whom we speak because they spoke to us first.
-pub(super) const STRANGERS_MAX: usize = 64;
+/// The limit on links to senders that are not in the member list.
+pub(super) const UNLISTED_MAX: usize = 64;
 
 /// Starts the tasks of a link.
-pub(super) fn begin(inner: &Arc<Inner>, id: u64, urls: Vec<String>, is_member: bool) -> Arc<Remote> {
+pub(super) fn start(transport: &Arc<Transport>, id: u64, urls: Vec<String>, is_member: bool) -> Arc<Remote> {
     let (remote, inbox) = Remote::new(id, urls);
     let remote = Arc::new(remote);
-    pipeline::start(inner, &remote, inbox);
-    acquaint::start(inner, &remote);
+    pipeline::start(transport, &remote, inbox);
+    first_start_check::start(transport, &remote);
     if is_member {
-        reader::start(inner, &remote);
-        probe::start(inner, &remote);
+        reader::start(transport, &remote);
+        probe::start(transport, &remote);
     }
     remote
 }
 
-/// Somebody not in our roster wrote: remember where it can be answered.
-pub(super) fn meet(inner: &Arc<Inner>, id: u64, urls: Vec<String>) {
-    let remotes = inner.remotes.load();
-    if id == inner.identity.member_id || urls.is_empty() || remotes.get(id).is_some() || inner.local.is_removed(id) {
+/// Adds a link to a sender that is not in the member list, so that raft can respond to it.
+pub(super) fn add_unlisted(transport: &Arc<Transport>, id: u64, urls: Vec<String>) {
+    let remotes = transport.remotes.load();
+    if id == transport.identity.member_id
+        || urls.is_empty()
+        || remotes.get(id).is_some()
+        || transport.local.is_removed(id)
+    {
         return;
     }
-    let _changing = remote::lock(&inner.changing);
-    let mut after = Remotes::clone(&inner.remotes.load());
+    let _changing = remote::lock(&transport.changing);
+    let mut after = Remotes::clone(&transport.remotes.load());
     if after.get(id).is_some() {
         return;
     }
-    // Whoever is let go is met again with the next word from there.
-    if after.strangers.len() >= STRANGERS_MAX {
-        after.strangers.remove(0).stop();
+    // An evicted sender is added again with its next request.
+    if after.unlisted.len() >= UNLISTED_MAX {
+        after.unlisted.remove(0).stop();
     }
     tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "added new remote peer");
-    after.strangers.push(begin(inner, id, urls, false));
-    inner.remotes.store(Arc::new(after));
+    after.unlisted.push(start(transport, id, urls, false));
+    transport.remotes.store(Arc::new(after));
 }

@@ -1,4 +1,4 @@
-//! What the network asks of the member behind it.
+//! The interface through which the peer transport calls the local member.
 
 use std::fmt;
 use std::io;
@@ -8,77 +8,78 @@ use bytes::Bytes;
 use proto::etcdserverpb::Member;
 use raft::{Message, SnapshotMeta};
 
-/// An answer that takes a while.
+/// A boxed future.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// The member, as its links see it. Called on the network's threads; only what says so may block.
+/// The local member. Its methods are called on the transport's threads, and may block only where documented.
 pub trait Local: Send + Sync + 'static {
-    /// A message for raft. Must not block.
+    /// Delivers a message to raft. Must not block.
     fn deliver(&self, message: Message);
-    /// Runs `work`, which delivers messages that belong together. Must not block.
+    /// Runs `work` and processes the messages that it delivers as one batch. Must not block.
     fn gather(&self, work: &mut dyn FnMut()) {
         work();
     }
-    /// As [`Local::gather`], on a thread that does nothing but bring what others append. May block while that is written.
+    /// The same for the thread that only receives appends. May block while the entries are written.
     fn gather_appends(&self, work: &mut dyn FnMut()) {
         self.gather(work);
     }
-    /// Messages to this member are being lost. Must not block.
+    /// Reports that messages to member `id` were lost. Must not block.
     fn unreachable(&self, id: u64);
-    /// How sending a snapshot ended. Must not block.
+    /// Reports the result of sending a snapshot. Must not block.
     fn snapshot_sent(&self, id: u64, ok: bool);
-    /// Other members say that this one was removed; it must stop.
+    /// A peer reports that this member was removed. The member must exit.
     fn removed(&self);
-    /// This one's first start is not over, and the member at `url` knows it as one that has run: its data is lost, it must stop.
+    /// During this member's first start, the peer at `url` reports that it has run before. Its data is lost, so it must
+    /// exit.
     fn has_run(&self, url: &str, me: store::roster::Member);
-    /// A snapshot of now, to be sent. May block.
+    /// Creates a snapshot of the current state for sending. May block.
     fn snapshot(&self) -> io::Result<SnapshotBody>;
-    /// Where the body of a received snapshot goes; `beside` came in its message ([`SnapshotBody::data`]). May block.
-    fn receive_snapshot(&self, index: u64, beside: Bytes) -> io::Result<Box<dyn SnapshotSink>>;
-    /// A snapshot that was received is of no use: one receipt of it need not be kept. May block.
+    /// Opens the sink for an incoming snapshot. `message_data` is [`SnapshotBody::data`] from its message. May block.
+    fn receive_snapshot(&self, index: u64, message_data: Bytes) -> io::Result<Box<dyn SnapshotSink>>;
+    /// Releases one received copy of a snapshot that will not be installed. May block.
     fn discard_snapshot(&self, index: u64);
-    /// The roster, by id.
+    /// The member list, sorted by id.
     fn members(&self) -> Vec<Member>;
     /// Whether a member was removed from the cluster.
     fn is_removed(&self, id: u64) -> bool;
     /// The version the cluster agreed on.
     fn cluster_version(&self) -> Option<String>;
-    /// Whether a downgrade is under way, as of now. The error is for the caller's eyes.
+    /// Whether a downgrade is in progress, read linearizably. The error text is sent to the peer.
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>>;
-    /// Makes a learner a voter, as leader or through it. All members afterwards.
+    /// Promotes a learner, through the leader if necessary. Returns the new member list.
     fn promote(&self, id: u64) -> BoxFuture<Result<Vec<Member>, PromoteError>>;
-    /// The hash of keys up to a revision (0: the present one). The error is for the caller's eyes. May block.
+    /// Hashes the keys up to a revision (0: the current one). The error text is sent to the peer. May block.
     fn hash_kv(&self, revision: i64) -> Result<HashKv, String>;
-    /// The hash chain of this member, encoded. None: it has none to compare.
+    /// The encoded hash chain of this member, or `None` if it has none to compare.
     fn chain(&self) -> Option<Vec<u8>> {
         None
     }
-    /// Renews a lease, as leader. The TTL in seconds.
+    /// Renews a lease on the leader. Returns the TTL in seconds.
     fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>>;
-    /// How long a lease has left, as leader.
+    /// Returns the remaining time of a lease on the leader.
     fn time_to_live(&self, id: i64, keys: bool) -> BoxFuture<Result<RemainingLease, LeaseError>>;
 }
 
-/// Writes a snapshot's body, piece by piece, into what it is given.
+/// Passes a snapshot's body, piece by piece, to a callback.
 pub type SnapshotWriter = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
 
 /// A snapshot to be sent.
 pub struct SnapshotBody {
-    /// Where it stands in the log. May be later than what raft asked for.
+    /// The snapshot's log position. It may be later than the one that raft requested.
     pub meta: SnapshotMeta,
-    /// What members up to 3.6 expect in the message itself: their version 2 store.
+    /// The v2 store, which etcd up to 3.6 expects in the message itself.
     pub data: Bytes,
-    /// Size of the body, for the log.
+    /// The size of the body, for logging and metrics.
     pub size_bytes: u64,
     /// Produces the body, on a thread that may block.
     pub write: SnapshotWriter,
 }
 
-/// Takes a snapshot's body. Dropped without [`SnapshotSink::finish`], it leaves nothing behind.
+/// Stores a snapshot's body. If it is dropped before [`SnapshotSink::finish`], it leaves no files.
 pub trait SnapshotSink: Send {
-    /// The next bytes. May block.
+    /// Appends bytes. May block.
     fn write(&mut self, bytes: &[u8]) -> io::Result<()>;
-    /// All bytes were there: make them durable under their name. May block.
+    /// Makes the complete body durable under its final name. May block.
     fn finish(self: Box<Self>) -> io::Result<()>;
 }
 
@@ -87,35 +88,35 @@ pub trait SnapshotSink: Send {
 pub struct HashKv {
     /// CRC-32C over keys and values.
     pub hash: u32,
-    /// Below it, history is compacted.
+    /// History below this revision is compacted.
     pub compact_revision: i64,
-    /// Up to here was hashed.
+    /// The last revision that the hash covers.
     pub hash_revision: i64,
-    /// The member's present revision.
+    /// The member's current revision.
     pub revision: i64,
 }
 
-/// A lease's time.
+/// The remaining time of a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RemainingLease {
-    /// Seconds left; -1: there is no such lease.
+    /// The remaining seconds, or -1 if the lease does not exist.
     pub ttl: i64,
-    /// Seconds it was granted.
+    /// The granted TTL in seconds.
     pub granted_ttl: i64,
-    /// Its keys, when asked for.
+    /// The attached keys, if requested.
     pub keys: Vec<Bytes>,
 }
 
-/// Why a learner does not become a voter.
+/// Why promoting a learner failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PromoteError {
     /// There is no such member.
     NotFound,
-    /// It votes already.
+    /// The member is already a voter.
     NotLearner,
-    /// It lacks too much of the log.
+    /// The learner is too far behind the leader.
     NotReady,
-    /// Something else, in words.
+    /// Any other error.
     Other(String),
 }
 
@@ -125,20 +126,20 @@ impl fmt::Display for PromoteError {
             PromoteError::NotFound => "membership: ID not found",
             PromoteError::NotLearner => "membership: can only promote a learner member",
             PromoteError::NotReady => "etcdserver: can only promote a learner member which is in sync with leader",
-            PromoteError::Other(words) => words,
+            PromoteError::Other(message) => message,
         })
     }
 }
 
-/// Why the leader has no answer about a lease.
+/// Why a lease request failed on the member that received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseError {
     /// There is no such lease.
     NotFound,
-    /// It has not applied everything yet.
+    /// The member timed out while applying committed entries.
     ApplyTimeout,
-    /// It is not the leader.
+    /// The member is not the leader.
     NotPrimary,
-    /// Something else, in words.
+    /// Any other error.
     Other(String),
 }

@@ -1,23 +1,29 @@
-//! The network between members: etcd's rafthttp, both directions.
+//! The transport between members: client and server of etcd's rafthttp protocol.
 //!
-//! Every member dials every other one twice, for two endless answers: the `msgapp` stream brings it appends, the `message`
-//! stream everything else. So a member *sends* on the streams that others have dialled. What finds no stream goes out as a
-//! POST (the pipeline), a snapshot as a POST of its own. Messages are raft's, bytes are etcd's: an etcd 3.5 at the other end
-//! notices nothing.
+//! Every member opens two streams to each peer, as HTTP responses that never end. It receives appends on the `msgapp`
+//! stream and all other messages on the `message` stream. A member therefore *sends* on the streams that its peers have
+//! opened. Without a stream, a message is sent as a POST request (the pipeline). Each snapshot is a separate POST
+//! request. The wire format is compatible with etcd 3.5 and later.
 //!
-//! What this part must never do: make Core wait (queues are bounded, what does not fit is dropped and reported as
-//! unreachable), let appends hold up heartbeats (they have streams of their own), believe a length before the bytes are
-//! here, or look inside an entry.
+//! The transport must never:
 //!
-//! Files: [`wire`] and [`frame`] turn messages into bytes and back, [`outbox`] is the queue in front of a stream, [`Line`]
-//! the connection behind it, [`remote`] one other member, `acquaint`, `reader`, `pipeline`, `snapshot`, `probe`, `lease` and `promotion`
-//! what we ask of it, `server` what it asks of us, and `door`
-//! who may ask.
+//! - block Core. Queues are bounded; on overflow the message is dropped and the peer is reported as unreachable.
+//! - let appends delay heartbeats. They use separate streams.
+//! - allocate memory for a declared length before the bytes arrive.
+//! - decode an appended entry.
+//!
+//! Modules:
+//!
+//! - encoding: `wire`, [`frame`]
+//! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
+//! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
+//! - other requests: `snapshot`, `lease`, `promotion`, `chain`
+//! - the peer listener: `server`, `admission`
 
-mod acquaint;
+mod admission;
 mod chain;
 mod chunks;
-mod door;
+mod first_start_check;
 pub mod frame;
 mod headers;
 mod lease;
@@ -61,19 +67,19 @@ use crate::dial::Dialer;
 use crate::line::{self, Line};
 use crate::logging::throttle::Throttle;
 use crate::secure::Secured;
-use crate::write_timeout::Timed;
+use crate::write_timeout::WriteTimeout;
 use remote::{REFUSAL_LOG_INTERVAL, Sent};
-use sender_filter::Wary;
-use transport::{Inner, Remotes};
+use sender_filter::SenderFilter;
+use transport::{Remotes, Transport};
 
-/// All links of this member. Cloning gives another handle to the same links.
+/// A handle to this member's links to all peers. Clones share the links.
 #[derive(Clone)]
 pub struct Peers {
-    inner: Arc<Inner>,
+    transport: Arc<Transport>,
 }
 
 impl Peers {
-    /// No links yet: they come with [`Peers::set_remotes`]. An election timeout will do for `timeouts`.
+    /// Creates a transport without links; [`Peers::set_remotes`] adds them. `timeouts` may be an election timeout.
     pub fn new(
         identity: Identity,
         timeouts: impl Into<Timeouts>,
@@ -81,7 +87,7 @@ impl Peers {
         runtimes: impl Into<Runtimes>,
         dialer: Dialer,
     ) -> Peers {
-        let inner = Inner {
+        let transport = Transport {
             identity,
             timeouts: timeouts.into(),
             local,
@@ -90,44 +96,48 @@ impl Peers {
             shared: Arc::default(),
             remotes: ArcSwap::default(),
             changing: std::sync::Mutex::default(),
-            wary: Wary::default(),
+            sender_filter: SenderFilter::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             receiving: std::sync::Mutex::default(),
         };
-        Peers { inner: Arc::new(inner) }
+        Peers { transport: Arc::new(transport) }
     }
 
-    /// This member's first start is not over: it hears nobody who has not been asked whether this one has run. Comes before the
-    /// first link.
+    /// Drops each peer's messages until its member list shows that this member has not run before. Must be called
+    /// before the first link is added.
+    // RENAME: begin_first_start_check
     pub fn be_wary(&self) {
-        self.inner.wary.begin();
+        self.transport.sender_filter.begin();
     }
 
-    /// Whether there are members that are not heard.
+    /// Whether the first-start check is in progress.
+    // RENAME: is_checking_first_start
     pub fn is_wary(&self) -> bool {
-        self.inner.wary.is_on()
+        self.transport.sender_filter.is_enabled()
     }
 
-    /// Everybody is heard from now on: somebody who was asked leads.
+    /// Accepts the messages of all peers from now on. Called once a checked member is the leader.
+    // RENAME: end_first_start_check
     pub fn be_trusting(&self) {
-        self.inner.wary.end();
+        self.transport.sender_filter.end();
     }
 
-    /// Why a member is not heard although it may answer.
+    /// Why the first-start check drops the messages of a peer, which may otherwise be reachable.
+    // RENAME: first_start_error
     pub fn why_deaf_to(&self, id: u64) -> Option<String> {
-        self.inner.wary.why_deaf_to(id)
+        self.transport.sender_filter.drop_reason(id)
     }
 
-    /// The roster changed: links to new members begin, links to members no longer listed end, URLs are updated.
+    /// Applies a new member list: starts links to new members, stops those to removed members and updates URLs.
     pub fn set_remotes(&self, roster: Vec<(u64, Vec<String>)>) {
-        let _changing = remote::lock(&self.inner.changing);
-        let before = self.inner.remotes.load_full();
-        let mut after = Remotes { members: BTreeMap::new(), strangers: before.strangers.clone() };
+        let _changing = remote::lock(&self.transport.changing);
+        let before = self.transport.remotes.load_full();
+        let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
         for (id, urls) in roster {
-            if id == self.inner.identity.member_id {
+            if id == self.transport.identity.member_id {
                 continue;
             }
-            after.strangers.extract_if(.., |stranger| stranger.id == id).for_each(|stranger| stranger.stop());
+            after.unlisted.extract_if(.., |sender| sender.id == id).for_each(|sender| sender.stop());
             let remote = match before.members.get(&id) {
                 Some(known) => {
                     known.set_urls(urls);
@@ -135,26 +145,27 @@ impl Peers {
                 }
                 None => {
                     tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "started remote peer");
-                    links::begin(&self.inner, id, urls, true)
+                    links::start(&self.transport, id, urls, true)
                 }
             };
             after.members.insert(id, remote);
         }
-        for (id, gone) in &before.members {
+        for (id, removed) in &before.members {
             if !after.members.contains_key(id) {
-                gone.stop();
+                removed.stop();
                 tracing::info!("remote-peer-id" = %hex(*id), "stopped remote peer");
             }
         }
-        self.inner.remotes.store(Arc::new(after));
+        self.transport.remotes.store(Arc::new(after));
     }
 
-    /// Sends what Core has decided. Never waits. What cannot go out is dropped and reported as unreachable.
+    /// Sends Core's messages without blocking. If a queue is full, the message is dropped and the peer is reported as
+    /// unreachable.
     pub fn send(&self, messages: impl ExactSizeIterator<Item = Message>) {
         if messages.len() == 0 {
             return;
         }
-        let remotes = self.inner.remotes.load();
+        let remotes = self.transport.remotes.load();
         let ((), woken) = line::woken_by(|| self.queue(&remotes, messages));
         woken.iter().for_each(Line::push);
     }
@@ -165,89 +176,91 @@ impl Peers {
             let Some(remote) = remotes.get(to) else {
                 tracing::debug!(to = %hex(to), kind = ?message.kind, "ignored message send request; unknown remote peer target");
                 if message.kind == MessageKind::Snap {
-                    self.inner.local.snapshot_sent(to, false);
+                    self.transport.local.snapshot_sent(to, false);
                 }
                 continue;
             };
             if message.kind == MessageKind::Snap {
-                snapshot::start(&self.inner, remote.clone(), message);
+                snapshot::start(&self.transport, remote.clone(), message);
             } else if remote.send(message) == Sent::Lost {
-                self.inner.local.unreachable(to);
+                self.transport.local.unreachable(to);
             }
         }
     }
 
-    /// A snapshot that has come was not taken; its files go. Never waits.
+    /// Deletes, in the background, the files of a received snapshot that raft has not accepted.
     pub fn discard_snapshot(&self, index: u64) {
-        self.inner.discard_snapshot(index);
+        self.transport.discard_snapshot(index);
     }
 
-    /// The other members that there are links to.
+    /// The ids of the other members.
     pub fn members(&self) -> Vec<u64> {
-        self.inner.remotes.load().members.keys().copied().collect()
+        self.transport.remotes.load().members.keys().copied().collect()
     }
 
-    /// Since when a member answers. None: it does not, or is unknown.
+    /// Since when a member has been reachable. `None` if it is unreachable or unknown.
     pub fn active_since(&self, id: u64) -> Option<Instant> {
-        self.inner.remotes.load().members.get(&id)?.active_since()
+        self.transport.remotes.load().members.get(&id)?.active_since()
     }
 
-    /// Why a member does not answer, as far as that is known.
+    /// The last error of an unreachable member, if any.
+    // RENAME: last_error
     pub fn trouble(&self, id: u64) -> Option<String> {
-        self.inner.remotes.load().members.get(&id)?.trouble()
+        self.transport.remotes.load().members.get(&id)?.last_error()
     }
 
-    /// What was counted, by member. For metrics.
-    pub fn for_each_counters(&self, mut see: impl FnMut(u64, &Counters)) {
-        for (id, remote) in &self.inner.remotes.load().members {
-            see(*id, &remote.counters);
+    /// Visits the counters of each member, for metrics.
+    pub fn for_each_counters(&self, mut visit: impl FnMut(u64, &Counters)) {
+        for (id, remote) in &self.transport.remotes.load().members {
+            visit(*id, &remote.counters);
         }
     }
 
-    /// What connects to members.
+    /// The dialer for connections to members.
     pub fn dialer(&self) -> &Dialer {
-        &self.inner.dialer
+        &self.transport.dialer
     }
 
-    /// Answers members until the future is dropped, which closes every connection. With `tls` they have to speak it.
+    /// Serves peers until the future is dropped, which closes every connection. If `tls` is set, TLS is required.
     pub async fn serve(self, listener: tls::Listener, tls: Option<Secured>) {
-        server::serve(self.inner, listener, tls).await;
+        server::serve(self.transport, listener, tls).await;
     }
 
-    /// Answers what comes on one connection until it ends; `address` is who the operator is told of.
+    /// Serves one connection until it closes. `address` is used in log lines.
+    // RENAME: serve_connection
     pub async fn talk<S>(&self, stream: S, address: SocketAddr)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let stream = Timed::over(stream, self.inner.timeouts.write);
-        server::serve_connection(self.inner.clone(), stream, Some(address)).await;
+        let stream = WriteTimeout::over(stream, self.transport.timeouts.write);
+        server::serve_connection(self.transport.clone(), stream, Some(address)).await;
     }
 
-    /// The hash chains of the other members: of those that answer in time, and know what that is.
-    pub async fn chains(&self, patience: Duration) -> BTreeMap<u64, store::chain::Report> {
-        chain::ask_all(&self.inner, patience).await
+    /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.
+    pub async fn chains(&self, timeout: Duration) -> BTreeMap<u64, store::chain::Report> {
+        chain::fetch_all(&self.transport, timeout).await
     }
 
-    /// Renews a lease at the leader. The TTL in seconds; 0: there is no such lease.
+    /// Renews a lease on the leader. Returns the TTL in seconds, or 0 if the lease does not exist.
     pub async fn lease_keep_alive(&self, leader: u64, id: i64) -> Result<i64, ForwardError> {
-        lease::keep_alive(&self.inner, leader, id).await
+        lease::keep_alive(&self.transport, leader, id).await
     }
 
-    /// Asks the leader how long a lease has left. TTL -1: there is no such lease.
+    /// Fetches a lease's remaining time from the leader. The TTL is -1 if the lease does not exist.
     pub async fn lease_time_to_live(&self, leader: u64, id: i64, keys: bool) -> Result<RemainingLease, ForwardError> {
-        lease::time_to_live(&self.inner, leader, id, keys).await
+        lease::time_to_live(&self.transport, leader, id, keys).await
     }
 
-    /// Asks the leader to make a learner a voter. All members afterwards.
+    /// Asks the leader to promote a learner. Returns the new member list.
     pub async fn promote(&self, leader: u64, id: u64) -> Result<Vec<proto::etcdserverpb::Member>, PromoteError> {
-        promotion::ask(&self.inner, leader, id).await
+        promotion::forward(&self.transport, leader, id).await
     }
 
-    /// Ends all links; without it the tasks that read streams go on. What waits in queues is lost.
+    /// Stops all links and drops queued messages. Without this call, the tasks that read streams keep running.
     pub fn stop(&self) {
-        let _changing = remote::lock(&self.inner.changing);
-        let before = self.inner.remotes.swap(Arc::default());
-        before.members.values().chain(&before.strangers).for_each(|remote| remote.stop());
+        let _changing = remote::lock(&self.transport.changing);
+        let before = self.transport.remotes.swap(Arc::default());
+        before.members.values().chain(&before.unlisted).for_each(|remote| remote.stop());
     }
 }
 

@@ -1,8 +1,8 @@
-//! The queue in front of one stream, and the stream's body that empties it.
+//! The send queue of one stream, and the HTTP body that drains it.
 //!
-//! Core puts messages in and never waits: a queue that is full, in number or in bytes, refuses. The body is polled by the
-//! connection only when it can send, so a slow peer fills its own queue and nothing else. A queue lives as long as its
-//! stream; a new stream of the same kind gets a new queue, which ends the old one.
+//! Core never waits for a queue: a message is refused if the queue is full by count or by size. The connection polls
+//! the body only when it can send, so a slow peer fills only its own queue. A queue lives as long as its stream. A new
+//! stream of the same kind gets a new queue, which replaces the old one.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -19,34 +19,34 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::frame::{Encoder, Pieces, SharedAppends, StreamKind};
 
-/// Messages that may wait for one stream (etcd's number).
+/// The capacity of a stream's queue in messages (etcd's value).
 pub const STREAM_QUEUE_MAX: usize = 4096;
-/// Bytes that may wait for one stream. One message always fits.
+/// The capacity of a stream's queue in bytes. An empty queue accepts a message of any size.
 pub const STREAM_QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// The body stops collecting here and lets the connection write.
+/// The body encodes messages up to this size before it lets the connection write.
 const BATCH_BYTES: usize = 64 * 1024;
-/// A message without entries, roughly.
+/// The approximate size of a message without entries.
 const MESSAGE_BYTES: usize = 64;
 
-/// Why a message was not taken. It comes back, so that it can go another way.
+/// Why a message was not queued.
 #[derive(Debug)]
 pub(super) enum Refused {
     /// The queue is full: the peer is too slow.
     Full,
-    /// The stream has ended.
+    /// The stream has ended. The message is returned, so that it can be sent another way.
     Closed(Box<Message>),
 }
 
-/// Core's end.
+/// The sending end of a queue, used by Core.
 #[derive(Debug, Clone)]
 pub(super) struct Outbox {
     sender: mpsc::Sender<Message>,
     waiting_bytes: Arc<AtomicUsize>,
-    /// The process at the other end keeps to the terms of bound proposals.
-    pub binds: bool,
+    /// The peer appends a bound proposal only in the proposal's term.
+    pub respects_bound_term: bool,
 }
 
-/// The stream's end.
+/// The receiving end of a queue.
 pub(super) struct Inbox {
     receiver: mpsc::Receiver<Message>,
     waiting_bytes: Arc<AtomicUsize>,
@@ -55,7 +55,10 @@ pub(super) struct Inbox {
 pub(super) fn queue(messages_max: usize) -> (Outbox, Inbox) {
     let (sender, receiver) = mpsc::channel(messages_max);
     let waiting_bytes = Arc::new(AtomicUsize::new(0));
-    (Outbox { sender, waiting_bytes: waiting_bytes.clone(), binds: false }, Inbox { receiver, waiting_bytes })
+    (
+        Outbox { sender, waiting_bytes: waiting_bytes.clone(), respects_bound_term: false },
+        Inbox { receiver, waiting_bytes },
+    )
 }
 
 impl Outbox {
@@ -75,7 +78,7 @@ impl Outbox {
         Err(refused)
     }
 
-    /// Whether nobody empties it any more.
+    /// Whether the receiving end is closed.
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
@@ -105,7 +108,7 @@ fn cost(message: &Message) -> usize {
     MESSAGE_BYTES + message.context.len() + data
 }
 
-/// The endless body of a stream: messages as they come, a heartbeat of the link when none came for a while.
+/// The HTTP body of a stream: the queued messages, and link heartbeats while the stream is idle.
 pub(super) struct StreamBody {
     inbox: Inbox,
     encoder: Encoder,
@@ -171,7 +174,7 @@ impl Body for StreamBody {
 
 impl Drop for StreamBody {
     fn drop(&mut self) {
-        // The queue is closed first, so that whoever is told finds no stream any more.
+        // Close the queue first, so that the stream is already unavailable when `on_end` reports it.
         self.inbox.receiver.close();
         if let Some(on_end) = self.on_end.take() {
             on_end();
@@ -203,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_queue_is_bounded_in_bytes_but_takes_one_of_any_size() {
+    async fn a_queue_is_bounded_in_bytes_but_accepts_one_message_of_any_size() {
         let (outbox, mut inbox) = queue(100);
         assert!(outbox.send(message(STREAM_QUEUE_BYTES_MAX)).is_ok());
         assert!(matches!(outbox.send(message(0)), Err(Refused::Full)));

@@ -1,4 +1,4 @@
-//! Asking every member now and then how far away it is, and what time it has.
+//! Probes each member periodically to measure the round-trip time.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -8,39 +8,39 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::headers::hex;
 use super::remote::Remote;
-use super::transport::Inner;
-use crate::http_client::{self, Lane, RequestError};
+use super::transport::Transport;
+use crate::http_client::{self, Connection, RequestError};
 
-/// The answer to a probe, `{"OK":true,"Now":"<time>"}`.
+/// The response to a probe, `{"OK":true,"Now":"<time>"}`.
 #[derive(serde::Deserialize)]
 struct Health {
     #[serde(rename = "OK")]
     ok: bool,
 }
 
-pub(super) fn start(inner: &Arc<Inner>, remote: &Arc<Remote>) {
-    inner.spawn(remote, run(Arc::downgrade(inner), remote.clone(), inner.timeouts.probe));
+pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
+    transport.spawn(remote, run(Arc::downgrade(transport), remote.clone(), transport.timeouts.probe));
 }
 
-async fn run(inner: Weak<Inner>, remote: Arc<Remote>, every: Duration) {
-    let mut due = tokio::time::interval(every);
-    due.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut lane: Option<Lane> = None;
+async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration) {
+    let mut ticks = tokio::time::interval(interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut connection: Option<Connection> = None;
     loop {
-        due.tick().await;
-        let Some(inner) = inner.upgrade() else { return };
+        ticks.tick().await;
+        let Some(transport) = transport.upgrade() else { return };
         let Some(url) = remote.url() else { continue };
         let begin = Instant::now();
-        let probe = probe(&inner, &mut lane, &url);
-        match tokio::time::timeout(inner.timeouts.dial + inner.timeouts.read, probe).await {
+        let probe = probe(&transport, &mut connection, &url);
+        match tokio::time::timeout(transport.timeouts.dial + transport.timeouts.read, probe).await {
             Ok(Ok(())) => {
                 crate::metrics::network::round_trip(remote.id, begin.elapsed());
             }
             failed => {
-                lane = None;
+                connection = None;
                 let reason = match failed {
                     Ok(Err(error)) => error.to_string(),
-                    _ => "no answer in time".to_owned(),
+                    _ => "timed out waiting for the response".to_owned(),
                 };
                 tracing::debug!("remote-peer-id" = %hex(remote.id), error = %reason, "prober detected unhealthy status");
             }
@@ -48,13 +48,15 @@ async fn run(inner: Weak<Inner>, remote: Arc<Remote>, every: Duration) {
     }
 }
 
-async fn probe(inner: &Inner, lane: &mut Option<Lane>, url: &str) -> Result<(), RequestError> {
-    let lane = match lane {
+async fn probe(transport: &Transport, connection: &mut Option<Connection>, url: &str) -> Result<(), RequestError> {
+    let connection = match connection {
         Some(open) if open.is_open() && open.url() == url => open,
-        _ => lane.insert(Lane::open(&inner.dialer, url, inner.timeouts.dial, inner.timeouts.write).await?),
+        _ => connection
+            .insert(Connection::open(&transport.dialer, url, transport.timeouts.dial, transport.timeouts.write).await?),
     };
-    let answer = lane.request(http_client::request(Method::GET, url, "/raft/probing", http_client::no_body())).await?;
-    let (status, _, body) = http_client::read_answer(url, answer).await?;
+    let response =
+        connection.request(http_client::request(Method::GET, url, "/raft/probing", http_client::no_body())).await?;
+    let (status, _, body) = http_client::read_response(url, response).await?;
     match serde_json::from_slice::<Health>(&body) {
         Ok(health) if health.ok && status == StatusCode::OK => Ok(()),
         _ => Err(RequestError::failed(url, format!("status {status}"))),

@@ -1,25 +1,25 @@
-//! `POST /members/promote/ID`: only the leader knows whether a learner is ready to vote, so everybody asks there.
+//! `POST /members/promote/ID`. Promotions are forwarded to the leader, because only it knows a learner's progress.
 
 use http::{Method, StatusCode};
 use proto::etcdserverpb::Member;
 
 use super::headers::hex;
 use super::local::PromoteError;
-use super::reply::{self, Answer, text};
-use super::transport::Inner;
-use crate::http_client::{self, Lane};
+use super::reply::{self, Reply, text};
+use super::transport::Transport;
+use crate::http_client::{self, Connection};
 
 /// The id follows, as a decimal number.
 pub(super) const PREFIX: &str = "/members/promote/";
 
-/// What another member is answered.
-pub(super) async fn answer(inner: &Inner, path: &str) -> Answer {
-    let asked = path.strip_prefix(PREFIX).unwrap_or_default();
-    // A sign would be taken for a part of the number.
-    let Some(id) = asked.parse().ok().filter(|_| !asked.starts_with('+')) else {
-        return text(StatusCode::NOT_FOUND, &format!("member {asked} not found in cluster"));
+/// Handles a promotion request from another member.
+pub(super) async fn handle(transport: &Transport, path: &str) -> Reply {
+    let id_text = path.strip_prefix(PREFIX).unwrap_or_default();
+    // `parse` would accept a leading plus sign.
+    let Some(id) = id_text.parse().ok().filter(|_| !id_text.starts_with('+')) else {
+        return text(StatusCode::NOT_FOUND, &format!("member {id_text} not found in cluster"));
     };
-    let error = match inner.local.promote(id).await {
+    let error = match transport.local.promote(id).await {
         Ok(members) => return reply::members(members),
         Err(error) => error,
     };
@@ -32,26 +32,28 @@ pub(super) async fn answer(inner: &Inner, path: &str) -> Answer {
     text(status, &error.to_string())
 }
 
-/// Asks the leader. On a connection of its own: what is asked twice is refused the second time.
-pub(super) async fn ask(inner: &Inner, leader: u64, id: u64) -> Result<Vec<Member>, PromoteError> {
+/// Forwards a promotion to the leader. It uses a new connection and no retry, because a repeated promotion is refused.
+pub(super) async fn forward(transport: &Transport, leader: u64, id: u64) -> Result<Vec<Member>, PromoteError> {
     let other = |error: &dyn std::fmt::Display| PromoteError::Other(error.to_string());
-    let url = inner.member(leader).and_then(|remote| remote.url()).ok_or_else(|| other(&"the leader is not known"))?;
-    let asking = async {
-        let mut lane = Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.write).await?;
+    let url =
+        transport.member(leader).and_then(|remote| remote.url()).ok_or_else(|| other(&"the leader is not known"))?;
+    let exchange = async {
+        let mut connection =
+            Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?;
         let request = http_client::request(Method::POST, &url, &format!("{PREFIX}{id}"), http_client::no_body());
-        let answer = lane.request(request).await?;
-        http_client::read_answer(&url, answer).await
+        let response = connection.request(request).await?;
+        http_client::read_response(&url, response).await
     };
-    let patience = inner.timeouts.dial + inner.timeouts.read;
-    let answered = tokio::time::timeout(patience, asking).await.map_err(|late| other(&late))?;
-    let (status, _, body) = answered.map_err(|error| other(&error))?;
-    let words = String::from_utf8_lossy(&body);
-    let says = |error: PromoteError| words.contains(&error.to_string());
+    let timeout = transport.timeouts.dial + transport.timeouts.read;
+    let result = tokio::time::timeout(timeout, exchange).await.map_err(|elapsed| other(&elapsed))?;
+    let (status, _, body) = result.map_err(|error| other(&error))?;
+    let body_text = String::from_utf8_lossy(&body);
+    let mentions = |error: PromoteError| body_text.contains(&error.to_string());
     match status {
         StatusCode::OK => reply::read_members(&body).map_err(|error| other(&error)),
         StatusCode::NOT_FOUND => Err(PromoteError::NotFound),
-        StatusCode::PRECONDITION_FAILED if says(PromoteError::NotReady) => Err(PromoteError::NotReady),
-        StatusCode::PRECONDITION_FAILED if says(PromoteError::NotLearner) => Err(PromoteError::NotLearner),
-        _ => Err(other(&format_args!("{status}: {}", words.trim()))),
+        StatusCode::PRECONDITION_FAILED if mentions(PromoteError::NotReady) => Err(PromoteError::NotReady),
+        StatusCode::PRECONDITION_FAILED if mentions(PromoteError::NotLearner) => Err(PromoteError::NotLearner),
+        _ => Err(other(&format_args!("{status}: {}", body_text.trim()))),
     }
 }

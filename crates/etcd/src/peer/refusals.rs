@@ -4,37 +4,39 @@ use std::time::Instant;
 
 use super::headers::hex;
 use super::remote;
-use super::transport::{Inner, Rejected};
+use super::transport::{Rejected, Transport};
 
-/// A message that came and does not reach raft. Its sender goes on sending.
-pub(super) fn say_rejected(inner: &Inner, from: u64, rejected: &Rejected) {
+/// Logs a received message that is not delivered to raft. Rate-limited, because the sender will send more.
+pub(super) fn log_rejected(transport: &Transport, from: u64, rejected: &Rejected) {
     let from = hex(from);
     let kind = format!("{from} {rejected}");
-    let Some(untold) = remote::lock(&inner.refusals).due(&kind, Instant::now()) else { return };
+    let Some(suppressed) = remote::lock(&transport.refusals).due(&kind, Instant::now()) else { return };
     let reason = match rejected {
-        Rejected::Mismatch(to) => wrong_member(&hex(*to), &hex(inner.identity.member_id)),
-        Rejected::Removed => "it has been removed from the cluster; it is told so".to_owned(),
-        Rejected::Bare | Rejected::Local | Rejected::Proposal(_) => "no member of this version sends such".to_owned(),
+        Rejected::Mismatch(to) => wrong_member(&hex(*to), &hex(transport.identity.member_id)),
+        Rejected::Removed => "the peer has been removed from the cluster".to_owned(),
+        Rejected::MissingSnapshotBody | Rejected::Local | Rejected::Proposal(_) => {
+            "members of this version do not send such messages".to_owned()
+        }
     };
-    tracing::warn!("remote-peer-id" = from, error = %rejected, reason, "suppressed-lines" = untold, "failed to process Raft message");
+    tracing::warn!("remote-peer-id" = from, error = %rejected, reason, "suppressed-lines" = suppressed, "failed to process Raft message");
 }
 
 pub(super) fn wrong_member(wanted: &str, me: &str) -> String {
     format!(
-        "it wants member {wanted}, this is {me}: a peer URL leads to the wrong member (were data directories or addresses \
-         exchanged?), or this one has replaced that one"
+        "peer expects member {wanted}, this is {me}: a peer URL leads to the wrong member (were data directories or \
+         addresses swapped?), or this member has replaced the expected one"
     )
 }
 
-/// What another member says when it refuses this one, with what it means.
-pub(super) fn explained(said: &str) -> String {
-    let meaning = match said {
+/// Appends an explanation to the error text with which a peer has refused this member.
+pub(super) fn explain(error_text: &str) -> String {
+    let meaning = match error_text {
         "cluster ID mismatch" => {
-            "it is of another cluster, by its --initial-cluster, --initial-cluster-token or --data-dir, or by this one's"
+            "the peer is in another cluster; compare --initial-cluster, --initial-cluster-token and --data-dir"
         }
-        "to field mismatch" => "its peer URL leads to another member: were data directories or addresses exchanged?",
-        "incompatible version" => "the two versions do not go together",
-        _ => return said.to_owned(),
+        "to field mismatch" => "its peer URL leads to another member: were data directories or addresses swapped?",
+        "incompatible version" => "the two versions cannot run in one cluster",
+        _ => return error_text.to_owned(),
     };
-    format!("{said} ({meaning})")
+    format!("{error_text} ({meaning})")
 }

@@ -1,4 +1,4 @@
-//! One other member as seen from here: where it is, whether it answers, and the queues towards it.
+//! The state for one peer: its URLs, its reachability and its send queues.
 //!
 //! ```text
 //!            ┌── msgapp  queue ──▶ stream it dialled ─┐
@@ -7,7 +7,8 @@
 //!            └── snapshot ───────▶ one POST at a time ┘
 //! ```
 //!
-//! Choosing never waits. What has no stream goes through the pipeline; what finds its queue full is lost, and raft is told.
+//! Sending never blocks. Without a stream, a message uses the pipeline. If its queue is full, it is dropped and raft is
+//! notified.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,19 +21,19 @@ use super::frame::StreamKind;
 use super::headers::hex;
 use super::local::Local;
 use super::outbox::{Inbox, Outbox, Refused, STREAM_QUEUE_MAX, queue};
-use crate::http_client::Lane;
+use crate::http_client::Connection;
 use crate::logging::throttle::Throttle;
 
-/// Messages that may wait for the pipeline (etcd's number).
+/// The capacity of the pipeline's queue in messages (etcd's value).
 pub const PIPELINE_QUEUE_MAX: usize = 64;
 
 /// The minimum time between two log lines about refusals with the same peer and reason.
 pub(super) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Idle connections kept.
-const LANES_MAX: usize = 8;
+/// The limit on idle connections to one peer.
+const IDLE_CONNECTIONS_MAX: usize = 8;
 
-/// What was counted for one remote. For metrics.
+/// The counters of one peer, for metrics.
 #[derive(Debug, Default)]
 pub struct Counters {
     /// Bytes of messages sent.
@@ -41,13 +42,13 @@ pub struct Counters {
     pub received_bytes: AtomicU64,
     /// Messages or snapshots that could not be sent.
     pub sent_failures: AtomicU64,
-    /// Streams that broke off because of what came in.
+    /// Streams that were closed because of invalid data.
     pub received_failures: AtomicU64,
-    /// How often it has ceased to answer.
+    /// How often the peer has become unreachable.
     pub disconnects: AtomicU64,
 }
 
-/// Another member, or a stranger that has introduced itself.
+/// Another member, or an unknown sender that has provided its URLs.
 pub(super) struct Remote {
     pub id: u64,
     urls: Mutex<Urls>,
@@ -56,14 +57,14 @@ pub(super) struct Remote {
     message: Mutex<Option<Outbox>>,
     pipeline: Outbox,
     active: Mutex<Active>,
-    /// What has been said lately of its refusals.
+    /// Rate-limits the log lines about requests that the peer has refused.
     refusals: Mutex<Throttle>,
-    /// A snapshot is on its way.
-    pub snapshot_under_way: AtomicBool,
-    /// Until when it need not be asked for its hash chain.
+    /// A snapshot is being sent to the peer.
+    pub is_sending_snapshot: AtomicBool,
+    /// The peer's hash chain is not requested before this time.
     pub no_chain_until: Mutex<Option<Instant>>,
     /// Idle connections for requests.
-    pub lanes: Mutex<Vec<Lane>>,
+    pub idle_connections: Mutex<Vec<Connection>>,
     pub counters: Counters,
     stopped: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
@@ -77,15 +78,15 @@ struct Urls {
 #[derive(Default)]
 struct Active {
     since: Option<Instant>,
-    /// Why the last try failed, while it does not answer.
-    trouble: Option<String>,
+    /// The error of the last attempt, while the peer is unreachable.
+    last_error: Option<String>,
 }
 
-/// How a message left.
+/// The result of sending a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Sent {
     Queued,
-    /// It is lost; raft must be told.
+    /// The message was dropped, and raft must be notified.
     Lost,
 }
 
@@ -101,9 +102,9 @@ impl Remote {
             pipeline,
             active: Mutex::new(Active::default()),
             refusals: Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
-            snapshot_under_way: AtomicBool::new(false),
+            is_sending_snapshot: AtomicBool::new(false),
             no_chain_until: Mutex::new(None),
-            lanes: Mutex::new(Vec::new()),
+            idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),
             stopped: AtomicBool::new(false),
             tasks: Mutex::new(Vec::new()),
@@ -111,17 +112,17 @@ impl Remote {
         (remote, inbox)
     }
 
-    /// The URL to use now, as `http://host:port`. None: it has none.
+    /// The current URL, as `http://host:port`. `None` if the peer has no URL.
     pub fn url(&self) -> Option<String> {
         let urls = lock(&self.urls);
         urls.all.get(urls.next % urls.all.len().max(1)).cloned()
     }
 
-    /// This URL did not work; the next one is tried next.
-    pub fn avoid(&self, url: &str) {
+    /// Switches to the next URL, if the failed `url` is still the current one.
+    pub fn mark_url_failed(&self, url: &str) {
         let mut urls = lock(&self.urls);
         let count = urls.all.len().max(1);
-        if urls.all.get(urls.next % count).is_some_and(|present| present == url) {
+        if urls.all.get(urls.next % count).is_some_and(|current| current == url) {
             urls.next = (urls.next + 1) % count;
         }
     }
@@ -130,39 +131,39 @@ impl Remote {
         let mut urls = lock(&self.urls);
         if urls.all != all {
             *urls = Urls { all, next: 0 };
-            lock(&self.lanes).clear();
+            lock(&self.idle_connections).clear();
         }
     }
 
-    /// An idle connection to this URL of it, if there is one. It is taken out: a request that is given up half-way leaves
-    /// no connection behind to go on with.
-    pub fn idle_lane(&self, url: &str) -> Option<Lane> {
-        let mut lanes = lock(&self.lanes);
-        lanes.retain(|lane| lane.is_open() && lane.url() == url);
-        lanes.pop()
+    /// Takes an idle connection to `url` out of the pool. If the request is cancelled, the connection is dropped with
+    /// it and never reused.
+    pub fn take_connection(&self, url: &str) -> Option<Connection> {
+        let mut idle_connections = lock(&self.idle_connections);
+        idle_connections.retain(|connection| connection.is_open() && connection.url() == url);
+        idle_connections.pop()
     }
 
-    /// Keeps a connection whose answer has come for a later request.
-    pub fn keep_lane(&self, lane: Lane) {
-        let mut lanes = lock(&self.lanes);
-        if lanes.len() < LANES_MAX {
-            lanes.push(lane);
+    /// Returns a connection to the pool after its response was read.
+    pub fn keep_connection(&self, connection: Connection) {
+        let mut idle_connections = lock(&self.idle_connections);
+        if idle_connections.len() < IDLE_CONNECTIONS_MAX {
+            idle_connections.push(connection);
         }
     }
 
-    /// Opens the queue of a stream that the remote has just dialled. A former stream of this kind ends.
-    /// `binds`: the process at its other end keeps to the terms of [bound](is_bound) proposals.
-    pub fn attach(&self, kind: StreamKind, binds: bool) -> (Outbox, Inbox) {
+    /// Creates the queue of a stream that the peer has just opened, replacing that of an earlier stream of this kind.
+    /// `respects_bound_term` says whether the peer respects the term of [bound](is_bound) proposals.
+    pub fn attach(&self, kind: StreamKind, respects_bound_term: bool) -> (Outbox, Inbox) {
         let (mut outbox, inbox) = queue(STREAM_QUEUE_MAX);
-        outbox.binds = binds;
+        outbox.respects_bound_term = respects_bound_term;
         *lock(self.slot(kind)) = Some(outbox.clone());
         (outbox, inbox)
     }
 
-    /// A stream has ended. A newer one is left alone.
+    /// Removes the queue of a stream that has ended, unless a newer stream has replaced it.
     pub fn detach(&self, kind: StreamKind, ended: &Outbox) {
         let mut slot = lock(self.slot(kind));
-        if slot.as_ref().is_some_and(|present| present.is_same(ended)) {
+        if slot.as_ref().is_some_and(|current| current.is_same(ended)) {
             *slot = None;
         }
     }
@@ -180,9 +181,9 @@ impl Remote {
         }
     }
 
-    /// Puts a message (not a snapshot) into the queue where it belongs.
+    /// Queues a message other than a snapshot, on a stream if possible and otherwise on the pipeline.
     pub fn send(&self, message: Message) -> Sent {
-        assert_ne!(message.kind, MessageKind::Snap, "snapshots have their own way");
+        assert_ne!(message.kind, MessageKind::Snap, "snapshots are sent separately");
         let order: &[StreamKind] = match message.kind {
             MessageKind::App => &StreamKind::ALL,
             _ => &[StreamKind::Message],
@@ -192,8 +193,8 @@ impl Remote {
         for kind in order {
             let outbox = lock(self.slot(*kind)).clone();
             let Some(outbox) = outbox.filter(|outbox| !outbox.is_closed()) else { continue };
-            if is_bound && !outbox.binds {
-                // Another program has taken the leader's place. It would append the proposal in a later term too.
+            if is_bound && !outbox.respects_bound_term {
+                // The leader's process was replaced by one that would also append the proposal in a later term.
                 return self.lost();
             }
             match outbox.send(message) {
@@ -213,18 +214,18 @@ impl Remote {
         Sent::Lost
     }
 
-    /// It answered.
+    /// Marks the peer as reachable.
     pub fn activate(&self) {
         let mut active = lock(&self.active);
         if active.since.is_none() {
-            *active = Active { since: Some(Instant::now()), trouble: None };
+            *active = Active { since: Some(Instant::now()), last_error: None };
             tracing::info!("peer-id" = %hex(self.id), "peer became active");
         }
     }
 
-    /// It did not answer, or broke off. Said once, when it is news.
+    /// Marks the peer as unreachable. Logs a warning only if it was reachable before.
     pub fn deactivate(&self, action: &str, reason: &str) {
-        let failed = Active { since: None, trouble: Some(reason.to_owned()) };
+        let failed = Active { since: None, last_error: Some(reason.to_owned()) };
         let was_active = std::mem::replace(&mut *lock(&self.active), failed).since.is_some();
         let id = hex(self.id);
         if was_active {
@@ -235,11 +236,11 @@ impl Remote {
         }
     }
 
-    /// It has refused this member, and will again: it is asked ten times a second.
-    pub fn ignored(&self, reason: &str) {
-        if let Some(untold) = lock(&self.refusals).due(reason, Instant::now()) {
+    /// Logs that the peer has refused this member. Rate-limited, because the request is retried ten times a second.
+    pub fn log_refusal(&self, reason: &str) {
+        if let Some(suppressed) = lock(&self.refusals).due(reason, Instant::now()) {
             let id = hex(self.id);
-            tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = untold, "request sent was ignored by remote peer");
+            tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = suppressed, "request sent was ignored by remote peer");
         }
     }
 
@@ -247,16 +248,16 @@ impl Remote {
         lock(&self.active).since
     }
 
-    /// Why it does not answer, as far as that is known.
-    pub fn trouble(&self) -> Option<String> {
-        lock(&self.active).trouble.clone()
+    /// The error of the last attempt, while the peer is unreachable.
+    pub fn last_error(&self) -> Option<String> {
+        lock(&self.active).last_error.clone()
     }
 
-    pub fn adopt(&self, task: AbortHandle) {
+    pub fn add_task(&self, task: AbortHandle) {
         lock(&self.tasks).push(task);
     }
 
-    /// Ends its tasks and streams. What waits is lost.
+    /// Aborts the peer's tasks and detaches its streams. Queued messages may be lost.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
         for task in lock(&self.tasks).drain(..) {
@@ -265,7 +266,7 @@ impl Remote {
         for kind in StreamKind::ALL {
             *lock(self.slot(kind)) = None;
         }
-        lock(&self.lanes).clear();
+        lock(&self.idle_connections).clear();
     }
 }
 
@@ -274,7 +275,7 @@ pub(super) fn is_bound(message: &Message) -> bool {
     message.kind == MessageKind::Prop && message.log_term != 0
 }
 
-/// Ends the stream's part in the remote when the connection drops its body.
+/// Returns the callback that detaches a stream when the connection drops its body.
 pub(super) fn on_stream_end(
     remote: Arc<Remote>,
     local: Arc<dyn Local>,
@@ -285,7 +286,7 @@ pub(super) fn on_stream_end(
         remote.detach(kind, &outbox);
         let id = hex(remote.id);
         match remote.stopped.load(Ordering::Relaxed) {
-            // By this member itself, which stops, or has let the other one go.
+            // This member is shutting down or has removed the peer.
             true => {
                 tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %id, "stopped TCP streaming connection with remote peer");
             }
@@ -293,7 +294,7 @@ pub(super) fn on_stream_end(
                 tracing::warn!("stream-writer-type" = kind.title(), "remote-peer-id" = %id, "closed TCP streaming connection with remote peer");
             }
         }
-        // What was queued or on its way may be lost: raft probes again.
+        // Queued and in-flight messages may be lost, so raft must probe the peer again.
         local.unreachable(remote.id);
     })
 }
@@ -302,7 +303,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Counts attempts for tests and metrics.
+/// Increments a counter.
 pub(super) fn count(counter: &AtomicU64, by: usize) {
     counter.fetch_add(by as u64, Ordering::Relaxed);
 }

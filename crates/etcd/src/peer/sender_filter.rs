@@ -5,45 +5,44 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Who is heard.
+/// While enabled, accepts only the peers that have passed the check.
 #[derive(Default)]
-pub(super) struct Wary {
-    is_on: AtomicBool,
-    /// Who was asked, and who could not be, with the reason.
-    asked: Mutex<BTreeMap<u64, Result<(), String>>>,
+pub(super) struct SenderFilter {
+    is_enabled: AtomicBool,
+    /// The result of the check for each peer, with the reason if the request failed.
+    checked: Mutex<BTreeMap<u64, Result<(), String>>>,
 }
 
-impl Wary {
+impl SenderFilter {
     pub fn begin(&self) {
-        self.is_on.store(true, Ordering::Release);
+        self.is_enabled.store(true, Ordering::Release);
     }
 
     pub fn end(&self) {
-        self.is_on.store(false, Ordering::Release);
+        self.is_enabled.store(false, Ordering::Release);
     }
 
-    pub fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Acquire)
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Acquire)
     }
 
-    pub fn hears(&self, id: u64) -> bool {
-        !self.is_on() || matches!(remote::lock(&self.asked).get(&id), Some(Ok(())))
+    pub fn accepts(&self, id: u64) -> bool {
+        !self.is_enabled() || matches!(remote::lock(&self.checked).get(&id), Some(Ok(())))
     }
 
-    /// Why a member is not heard, once that is known.
-    pub fn why_deaf_to(&self, id: u64) -> Option<String> {
-        let asked = remote::lock(&self.asked);
-        asked.get(&id).filter(|_| self.is_on())?.clone().err()
+    /// Why a peer's messages are dropped, once a request to it has failed.
+    pub fn drop_reason(&self, id: u64) -> Option<String> {
+        let checked = remote::lock(&self.checked);
+        checked.get(&id).filter(|_| self.is_enabled())?.clone().err()
     }
 
-    pub fn hear(&self, id: u64) {
-        remote::lock(&self.asked).insert(id, Ok(()));
+    pub fn accept(&self, id: u64) {
+        remote::lock(&self.checked).insert(id, Ok(()));
     }
 
-    pub fn cannot_ask(&self, id: u64, url: &str, error: &str) {
-        let why = format!(
-            "it is not heard, because it cannot be asked at {url}/members whether this member has run before: {error}"
-        );
-        remote::lock(&self.asked).insert(id, Err(why));
+    pub fn record_failure(&self, id: u64, url: &str, error: &str) {
+        let reason =
+            format!("its messages are ignored until {url}/members shows whether this member has run before: {error}");
+        remote::lock(&self.checked).insert(id, Err(reason));
     }
 }

@@ -1,6 +1,6 @@
-//! What other members ask of us: the peer listener.
+//! The peer listener, which serves the requests of other members.
 //!
-//! One function per path. Every answer of the raft paths carries our cluster id. Who may ask is decided in `door`.
+//! Each path has one handler, whose responses carry the cluster id. `admission` decides which peers are served.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -28,10 +28,10 @@ use super::chain;
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
 use super::headers::{header, hex, set};
 use super::local::LeaseError;
-use super::reply::{Answer, empty, json, members, plain, protobuf, text, with_type};
-use super::snapshot::{Receiving, Stored, Storing};
-use super::transport::{Inner, Rejected};
-use super::{door, pipeline, promotion, refusals, wire};
+use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
+use super::snapshot::{ReceivePermit, Stored, Storing};
+use super::transport::{Rejected, Transport};
+use super::{admission, pipeline, promotion, refusals, wire};
 use crate::line::Line;
 use crate::listen::Speech;
 use crate::listen::first::open;
@@ -39,55 +39,55 @@ use crate::listen::rejected::Rejections;
 use crate::secure::Secured;
 use crate::undecided::Undecided;
 use crate::version;
-use crate::write_timeout::Timed;
+use crate::write_timeout::WriteTimeout;
 
-/// Connections open at a time; further ones wait to be accepted.
+/// The limit on open connections. Further connections wait to be accepted.
 const CONNECTIONS_MAX: usize = 1024;
-/// The body of a lease request.
+/// The size limit of the body of a lease or hash request.
 const LEASE_BYTES_MAX: usize = 64 * 1024;
-/// Time for a request's head, also between requests.
+/// The timeout for a request's headers, which also limits the idle time between requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause after the system refused a connection (no descriptors, for example).
+/// The pause after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Accepts for ever. Dropping the future closes every connection.
+/// Accepts connections until the future is dropped, which closes all of them.
 ///
-/// With TLS a connection counts as a member's once its handshake is over: those that never end theirs keep no member out.
-pub(super) async fn serve(inner: Arc<Inner>, listener: Listener, tls: Option<Secured>) {
+/// A TLS connection counts towards the limit only after its handshake, so stalled handshakes cannot lock members out.
+pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Option<Secured>) {
     let mut connections = JoinSet::new();
-    let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let undecided = Undecided::new(CONNECTIONS_MAX);
     let shared = Arc::new((tls.map_or(Speech::Plain, Speech::Tls), Rejections::of_peers()));
     loop {
         while connections.try_join_next().is_some() {}
-        if matches!(shared.0, Speech::Plain) && room.acquire().await.is_err() {
+        if matches!(shared.0, Speech::Plain) && permits.acquire().await.is_err() {
             return;
         }
         match listener.accept().await {
             Ok(socket) => {
-                let (inner, shared, room) = (inner.clone(), shared.clone(), room.clone());
-                let (mut place, _) = undecided.enter();
+                let (transport, shared, permits) = (transport.clone(), shared.clone(), permits.clone());
+                let (mut slot, _) = undecided.enter();
                 connections.spawn(async move {
-                    let (speech, rejections): &(Speech, Rejections) = &shared;
+                    let (security, rejections): &(Speech, Rejections) = &shared;
                     let address = socket.peer();
-                    // Messages are small and awaited; a socket that cannot be told so still works.
+                    // Messages are small and latency matters. The socket still works if the option cannot be set.
                     let _slower = socket.set_nodelay();
-                    // One that finds no room before others come has to go.
-                    let entering = async {
-                        let stream = open(speech, socket, rejections).await?;
-                        Ok((stream, room.acquire_owned().await))
+                    // Until it has a permit, this connection can be evicted by newer ones.
+                    let admitting = async {
+                        let stream = open(security, socket, rejections).await?;
+                        Ok((stream, permits.acquire_owned().await))
                     };
-                    let (stream, _permit) = match place.hold(timeout(HEAD_TIMEOUT, entering)).await {
+                    let (stream, _permit) = match slot.hold(timeout(HEAD_TIMEOUT, admitting)).await {
                         Some(Ok(Ok((stream, Ok(permit))))) => (stream, permit),
                         Some(Ok(Err(rejected))) => return rejections.tell(&rejected),
                         Some(Ok(Ok((_, Err(_)))) | Err(_)) | None => return,
                     };
-                    drop(place);
-                    let stream = Timed::over(stream, inner.timeouts.write);
-                    serve_connection(inner, stream, address).await;
+                    drop(slot);
+                    let stream = WriteTimeout::over(stream, transport.timeouts.write);
+                    serve_connection(transport, stream, address).await;
                 });
             }
-            // The member stops.
+            // The member is shutting down.
             Err(error) if is_rt_shutdown_err(&error) => return,
             Err(error) => {
                 tracing::warn!(error = %error, "failed to accept a connection of a peer");
@@ -97,33 +97,32 @@ pub(super) async fn serve(inner: Arc<Inner>, listener: Listener, tls: Option<Sec
     }
 }
 
-/// Answers what comes on one connection until it ends.
-/// `address` is who the operator is told of; a unix socket has none.
-pub(super) async fn serve_connection<S>(inner: Arc<Inner>, stream: Timed<S>, address: Option<SocketAddr>)
+/// Serves one connection until it closes. `address` is used in log lines, and is `None` for a unix socket.
+pub(super) async fn serve_connection<S>(transport: Arc<Transport>, stream: WriteTimeout<S>, address: Option<SocketAddr>)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let line = Line::new(inner.runtimes.links.clone());
+    let inline_connection = Line::new(transport.runtimes.links.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
-        let inner = inner.clone();
-        request.extensions_mut().insert(door::From(address));
-        async move { Ok::<_, Infallible>(answer(&inner, request).await) }
+        let transport = transport.clone();
+        request.extensions_mut().insert(admission::RemoteAddr(address));
+        async move { Ok::<_, Infallible>(handle(&transport, request).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     let connection = http.serve_connection(TokioIo::new(stream), service);
-    if let Err(error) = line.run(async { Ok(connection.await?) }).await {
-        told(address, &*error);
+    if let Err(error) = inline_connection.run(async { Ok(connection.await?) }).await {
+        log_closed(address, &*error);
     }
 }
 
-fn told(address: Option<SocketAddr>, error: &dyn std::error::Error) {
+fn log_closed(address: Option<SocketAddr>, error: &dyn std::error::Error) {
     tracing::debug!("remote-addr" = ?address, error = %error, "connection of peer ended");
 }
 
-async fn answer(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
+async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply {
     let path = request.uri().path().to_owned();
-    let (want, answer) = match path.as_str() {
+    let (method, route) = match path.as_str() {
         pipeline::PATH | pipeline::BOUND_PATH => (Method::POST, Path::Pipeline),
         "/raft/snapshot" => (Method::POST, Path::Snapshot),
         "/raft/probing" => (Method::GET, Path::Probing),
@@ -138,28 +137,28 @@ async fn answer(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
         other if other.starts_with(promotion::PREFIX) => (Method::POST, Path::Promotion),
         _ => return text(StatusCode::NOT_FOUND, "404 page not found"),
     };
-    let mut answer = if *request.method() != want {
-        let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
-        set(answer.headers_mut(), "allow", want.as_str());
-        return answer;
+    let mut response = if *request.method() != method {
+        let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+        set(response.headers_mut(), "allow", method.as_str());
+        return response;
     } else {
-        match answer {
-            Path::Pipeline => posted(inner, request).await,
-            Path::Snapshot => snapshot(inner, request).await,
-            Path::Stream => door::stream(inner, &path, &request),
+        match route {
+            Path::Pipeline => pipeline_message(transport, request).await,
+            Path::Snapshot => snapshot(transport, request).await,
+            Path::Stream => admission::stream(transport, &path, &request),
             Path::Probing => probing(),
-            Path::Members => members(inner.local.members()),
-            Path::Promotion => promotion::answer(inner, &path).await,
-            Path::HashKv => hash_kv(inner, request).await,
-            Path::Leases => leases(inner, request).await,
-            Path::LeasesInternal => leases_internal(inner, request).await,
-            Path::Version => json(version::json(inner.local.cluster_version().as_deref())),
-            Path::Downgrade => downgrade_enabled(inner).await,
-            Path::Chain => own_chain(inner, &request),
+            Path::Members => members(transport.local.members()),
+            Path::Promotion => promotion::handle(transport, &path).await,
+            Path::HashKv => hash_kv(transport, request).await,
+            Path::Leases => leases(transport, request).await,
+            Path::LeasesInternal => leases_internal(transport, request).await,
+            Path::Version => json(version::json(transport.local.cluster_version().as_deref())),
+            Path::Downgrade => downgrade_enabled(transport).await,
+            Path::Chain => own_chain(transport, &request),
         }
     };
-    set(answer.headers_mut(), "x-etcd-cluster-id", &hex(inner.identity.cluster_id));
-    answer
+    set(response.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
+    response
 }
 
 enum Path {
@@ -179,12 +178,12 @@ enum Path {
 
 // ── raft ────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/// One message in one request.
-async fn posted(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refusal) = door::greet(inner, &request) {
+/// Handles a pipeline request, which carries one message.
+async fn pipeline_message(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply {
+    if let Some(refusal) = admission::admit(transport, &request) {
         return refusal;
     }
-    let body = match read_body(inner, request.into_body(), FRAME_BYTES_MAX as usize).await {
+    let body = match read_body(transport, request.into_body(), FRAME_BYTES_MAX as usize).await {
         Ok(body) => body,
         Err(error) => {
             tracing::warn!(error = %error, "failed to read Raft message");
@@ -192,7 +191,7 @@ async fn posted(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
         }
     };
     match wire::decode(body) {
-        Ok(message) => delivered(inner, message.from, inner.deliver(message)),
+        Ok(message) => delivery_response(transport, message.from, transport.deliver(message)),
         Err(error) => {
             tracing::warn!(error = %error, "failed to unmarshal Raft message");
             text(StatusCode::BAD_REQUEST, "error unmarshalling raft message")
@@ -200,14 +199,16 @@ async fn posted(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
     }
 }
 
-fn delivered(inner: &Inner, from: u64, outcome: Result<(), Rejected>) -> Answer {
+fn delivery_response(transport: &Transport, from: u64, outcome: Result<(), Rejected>) -> Reply {
     match outcome {
         Ok(()) => empty(StatusCode::NO_CONTENT),
         Err(rejected) => {
-            refusals::say_rejected(inner, from, &rejected);
+            refusals::log_rejected(transport, from, &rejected);
             match rejected {
                 Rejected::Proposal(_) => text(StatusCode::BAD_REQUEST, &rejected.to_string()),
-                Rejected::Local | Rejected::Bare => text(StatusCode::INTERNAL_SERVER_ERROR, &rejected.to_string()),
+                Rejected::Local | Rejected::MissingSnapshotBody => {
+                    text(StatusCode::INTERNAL_SERVER_ERROR, &rejected.to_string())
+                }
                 Rejected::Removed | Rejected::Mismatch(_) => {
                     let message = serde_json::json!({ "message": rejected.to_string() });
                     with_type(StatusCode::FORBIDDEN, "application/json", message.to_string())
@@ -217,9 +218,9 @@ fn delivered(inner: &Inner, from: u64, outcome: Result<(), Rejected>) -> Answer 
     }
 }
 
-/// A message and a state.
-async fn snapshot(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refusal) = door::greet(inner, &request) {
+/// Receives a snapshot: a raft message followed by the database.
+async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply {
+    if let Some(refusal) = admission::admit(transport, &request) {
         return refusal;
     }
     let mut body = request.into_body();
@@ -237,7 +238,7 @@ async fn snapshot(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
                 return text(StatusCode::BAD_REQUEST, &format!("failed to decode raft message ({error})"));
             }
         }
-        match read_chunk(inner.timeouts.read, &mut body).await {
+        match read_chunk(transport.timeouts.read, &mut body).await {
             Ok(Some(chunk)) => decoder.push(chunk),
             Ok(None) => return text(StatusCode::BAD_REQUEST, "failed to decode raft message (unexpected EOF)"),
             Err(error) => return text(StatusCode::BAD_REQUEST, &format!("failed to decode raft message ({error})")),
@@ -247,28 +248,28 @@ async fn snapshot(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
         return text(StatusCode::BAD_REQUEST, "failed to decode raft message (no snapshot)");
     };
     let (from, index) = (hex(message.from), meta.index);
-    // Before its body is stored for nothing.
-    if let Err(rejected) = inner.check(&message) {
-        return delivered(inner, message.from, Err(rejected));
+    // Check the message first, to avoid storing a body that would be discarded.
+    if let Err(rejected) = transport.check(&message) {
+        return delivery_response(transport, message.from, Err(rejected));
     }
-    if !inner.wary.hears(message.from) {
+    if !transport.sender_filter.accepts(message.from) {
         return text(StatusCode::SERVICE_UNAVAILABLE, "this member has just started");
     }
-    let Some(receiving) = Receiving::begin(inner, message.from) else {
+    let Some(receiving) = ReceivePermit::begin(transport, message.from) else {
         tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "refused a database snapshot; one is being received already");
         return text(StatusCode::SERVICE_UNAVAILABLE, "a snapshot is being received already");
     };
     tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "receiving database snapshot");
     let sender = message.from;
-    let beside = message.snapshot.as_ref().map(|snapshot| snapshot.data.clone()).unwrap_or_default();
+    let message_data = message.snapshot.as_ref().map(|snapshot| snapshot.data.clone()).unwrap_or_default();
     let transfer = crate::metrics::network::Transfer::from(message.from);
-    let storing = Storing::start(receiving, index, beside);
-    match store(storing, decoder.rest(), body, inner.timeouts.snapshot).await {
+    let storing = Storing::start(receiving, index, message_data);
+    match store(storing, decoder.rest(), body, transport.timeouts.snapshot).await {
         Ok(stored) => {
             let size = stored.bytes;
             transfer.end();
             tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "incoming-snapshot-size-bytes" = size, "received and saved database snapshot");
-            delivered(inner, sender, stored.hand_on(message))
+            delivery_response(transport, sender, stored.deliver(message))
         }
         Err(error) => {
             tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, error = %error, "failed to save incoming database snapshot");
@@ -277,13 +278,13 @@ async fn snapshot(inner: &Arc<Inner>, request: Request<Incoming>) -> Answer {
     }
 }
 
-/// Stores the body, whose beginning has been read already.
-async fn store(storing: Storing, head: Vec<Bytes>, mut body: Incoming, patience: Duration) -> std::io::Result<Stored> {
+/// Stores the body. `head` holds the chunks that were already read.
+async fn store(storing: Storing, head: Vec<Bytes>, mut body: Incoming, timeout: Duration) -> std::io::Result<Stored> {
     let mut head = head.into_iter();
     loop {
         let chunk = match head.next() {
             Some(chunk) => chunk,
-            None => match read_chunk(patience, &mut body).await? {
+            None => match read_chunk(timeout, &mut body).await? {
                 Some(chunk) => chunk,
                 None => return storing.finish().await,
             },
@@ -294,38 +295,38 @@ async fn store(storing: Storing, head: Vec<Bytes>, mut body: Incoming, patience:
     }
 }
 
-fn probing() -> Answer {
+fn probing() -> Reply {
     let now = crate::logging::timestamp::rfc3339(SystemTime::now(), 9);
     plain(format!("{{\"OK\":true,\"Now\":\"{now}\"}}\n"))
 }
 
-// ── the rest ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+// ── other paths ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-async fn downgrade_enabled(inner: &Inner) -> Answer {
-    match inner.local.downgrade_enabled().await {
+async fn downgrade_enabled(transport: &Transport) -> Reply {
+    match transport.local.downgrade_enabled().await {
         Ok(enabled) => with_type(StatusCode::OK, "text/plain", enabled.to_string()),
         Err(reason) => text(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed linearized read: {reason}")),
     }
 }
 
-async fn hash_kv(inner: &Inner, request: Request<Incoming>) -> Answer {
+async fn hash_kv(transport: &Transport, request: Request<Incoming>) -> Reply {
     #[derive(serde::Deserialize)]
-    struct Asked {
+    struct Query {
         #[serde(default)]
         revision: i64,
     }
     let id = header(request.headers(), "x-etcd-cluster-id").map(str::to_owned);
-    if id.is_some_and(|id| !id.is_empty() && id != hex(inner.identity.cluster_id)) {
+    if id.is_some_and(|id| !id.is_empty() && id != hex(transport.identity.cluster_id)) {
         return text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch");
     }
-    let Ok(body) = read_body(inner, request.into_body(), LEASE_BYTES_MAX).await else {
+    let Ok(body) = read_body(transport, request.into_body(), LEASE_BYTES_MAX).await else {
         return text(StatusCode::BAD_REQUEST, "error reading body");
     };
-    let Ok(asked) = serde_json::from_slice::<Asked>(&body) else {
+    let Ok(query) = serde_json::from_slice::<Query>(&body) else {
         return text(StatusCode::BAD_REQUEST, "error unmarshalling request");
     };
-    let local = inner.local.clone();
-    let hashed = tokio::task::spawn_blocking(move || local.hash_kv(asked.revision)).await;
+    let local = transport.local.clone();
+    let hashed = tokio::task::spawn_blocking(move || local.hash_kv(query.revision)).await;
     match hashed.unwrap_or_else(|error| Err(error.to_string())) {
         Err(reason) => text(StatusCode::BAD_REQUEST, &reason),
         Ok(hash) => {
@@ -345,51 +346,51 @@ async fn hash_kv(inner: &Inner, request: Request<Incoming>) -> Answer {
 }
 
 /// The hash chain, for members of this cluster.
-fn own_chain(inner: &Inner, request: &Request<Incoming>) -> Answer {
-    if let Some(refusal) = door::of_this_cluster(inner, request) {
+fn own_chain(transport: &Transport, request: &Request<Incoming>) -> Reply {
+    if let Some(refusal) = admission::check_cluster(transport, request) {
         return refusal;
     }
-    match inner.local.chain() {
+    match transport.local.chain() {
         Some(chain) => with_type(StatusCode::OK, "application/octet-stream", chain),
         None => text(StatusCode::NOT_FOUND, "404 page not found"),
     }
 }
 
-async fn leases(inner: &Inner, request: Request<Incoming>) -> Answer {
-    let asked: LeaseKeepAliveRequest = match read_message(inner, request).await {
-        Ok(asked) => asked,
+async fn leases(transport: &Transport, request: Request<Incoming>) -> Reply {
+    let query: LeaseKeepAliveRequest = match read_message(transport, request).await {
+        Ok(query) => query,
         Err(refusal) => return *refusal,
     };
-    match inner.local.keep_alive(asked.id).await {
-        Ok(ttl) => protobuf(LeaseKeepAliveResponse { header: None, id: asked.id, ttl }.encode_to_vec()),
+    match transport.local.keep_alive(query.id).await {
+        Ok(ttl) => protobuf(LeaseKeepAliveResponse { header: None, id: query.id, ttl }.encode_to_vec()),
         Err(error) => lease_refusal(error),
     }
 }
 
-async fn leases_internal(inner: &Inner, request: Request<Incoming>) -> Answer {
-    let asked: LeaseInternalRequest = match read_message(inner, request).await {
-        Ok(asked) => asked,
+async fn leases_internal(transport: &Transport, request: Request<Incoming>) -> Reply {
+    let query: LeaseInternalRequest = match read_message(transport, request).await {
+        Ok(query) => query,
         Err(refusal) => return *refusal,
     };
-    let Some(asked) = asked.lease_time_to_live_request else {
+    let Some(query) = query.lease_time_to_live_request else {
         return text(StatusCode::BAD_REQUEST, "error unmarshalling request");
     };
-    match inner.local.time_to_live(asked.id, asked.keys).await {
+    match transport.local.time_to_live(query.id, query.keys).await {
         Ok(found) => {
-            let answer = LeaseTimeToLiveResponse {
+            let response = LeaseTimeToLiveResponse {
                 header: Some(ResponseHeader::default()),
-                id: asked.id,
+                id: query.id,
                 ttl: found.ttl,
                 granted_ttl: found.granted_ttl,
                 keys: found.keys,
             };
-            protobuf(LeaseInternalResponse { lease_time_to_live_response: Some(answer) }.encode_to_vec())
+            protobuf(LeaseInternalResponse { lease_time_to_live_response: Some(response) }.encode_to_vec())
         }
         Err(error) => lease_refusal(error),
     }
 }
 
-fn lease_refusal(error: LeaseError) -> Answer {
+fn lease_refusal(error: LeaseError) -> Reply {
     match error {
         LeaseError::NotFound => text(StatusCode::NOT_FOUND, "lease not found"),
         LeaseError::ApplyTimeout => {
@@ -401,11 +402,11 @@ fn lease_refusal(error: LeaseError) -> Answer {
 }
 
 async fn read_message<M: prost::Message + Default>(
-    inner: &Inner,
+    transport: &Transport,
     request: Request<Incoming>,
-) -> Result<M, Box<Answer>> {
-    let refuse = |status, words: &str| Err(Box::new(text(status, words)));
-    match read_body(inner, request.into_body(), LEASE_BYTES_MAX).await {
+) -> Result<M, Box<Reply>> {
+    let refuse = |status, message: &str| Err(Box::new(text(status, message)));
+    match read_body(transport, request.into_body(), LEASE_BYTES_MAX).await {
         Err(BodyError::TooLarge) => refuse(StatusCode::PAYLOAD_TOO_LARGE, "request body too large"),
         Err(BodyError::Io(_)) => refuse(StatusCode::BAD_REQUEST, "error reading body"),
         Ok(body) => match M::decode(body) {
@@ -425,11 +426,11 @@ enum BodyError {
     Io(#[from] std::io::Error),
 }
 
-/// The next bytes. None: the body ended in good order.
-async fn read_chunk(patience: Duration, body: &mut Incoming) -> std::io::Result<Option<Bytes>> {
+/// Reads the next chunk, or `None` at the end of the body.
+async fn read_chunk(timeout: Duration, body: &mut Incoming) -> std::io::Result<Option<Bytes>> {
     loop {
-        match tokio::time::timeout(patience, body.frame()).await {
-            Err(_) => return Err(std::io::Error::new(std::io::ErrorKind::TimedOut, "peer does not write")),
+        match tokio::time::timeout(timeout, body.frame()).await {
+            Err(_) => return Err(std::io::Error::new(std::io::ErrorKind::TimedOut, "timed out reading from the peer")),
             Ok(None) => return Ok(None),
             Ok(Some(Err(error))) => return Err(std::io::Error::other(error)),
             Ok(Some(Ok(frame))) => {
@@ -442,9 +443,9 @@ async fn read_chunk(patience: Duration, body: &mut Incoming) -> std::io::Result<
 }
 
 /// The whole body. A body in one chunk is not copied.
-async fn read_body(inner: &Inner, mut body: Incoming, limit: usize) -> Result<Bytes, BodyError> {
+async fn read_body(transport: &Transport, mut body: Incoming, limit: usize) -> Result<Bytes, BodyError> {
     let mut chunks = super::chunks::Chunks::default();
-    while let Some(chunk) = read_chunk(inner.timeouts.read, &mut body).await? {
+    while let Some(chunk) = read_chunk(transport.timeouts.read, &mut body).await? {
         chunks.push(chunk);
         if chunks.len() > limit {
             return Err(BodyError::TooLarge);

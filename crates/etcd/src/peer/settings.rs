@@ -2,39 +2,39 @@
 
 use std::time::Duration;
 
-/// Who we are in the cluster.
+/// The identity of this member.
 #[derive(Debug, Clone)]
 pub struct Identity {
-    /// This member.
+    /// The member id.
     pub member_id: u64,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: u64,
-    /// Where others reach it, as `http://host:port`.
+    /// The advertised peer URLs, as `http://host:port`.
     pub peer_urls: Vec<String>,
 }
 
-/// How long things may take.
+/// The timeouts and intervals of the transport.
 #[derive(Debug, Clone, Copy)]
 pub struct Timeouts {
-    /// Until a connection stands.
+    /// The timeout for establishing a connection.
     pub dial: Duration,
-    /// At least this long from one attempt to dial a stream to the next.
+    /// The minimum time between two attempts to open a stream.
     pub redial: Duration,
-    /// A stream that brings nothing for so long is dead.
+    /// A stream is closed if no data arrives for this time.
     pub read: Duration,
-    /// A peer that reads nothing for so long is dead.
+    /// A connection is closed if a write stalls for this time.
     pub write: Duration,
-    /// From one probe to the next.
+    /// The interval between probes.
     pub probe: Duration,
-    /// A snapshot may stand still for so long, and its answer may take so long: both ends wait for disks.
+    /// The timeout for a stalled snapshot transfer, and for its response. It is long because both ends wait for disks.
     pub snapshot: Duration,
 }
 
-/// What `read` and `write` are if nothing else is asked for.
+/// The default of `read` and `write`.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Timeouts {
-    /// etcd's.
+    /// etcd's values for this election timeout.
     pub fn new(election_timeout: Duration) -> Timeouts {
         Timeouts {
             dial: Duration::from_secs(1) + election_timeout,
@@ -46,7 +46,7 @@ impl Timeouts {
         }
     }
 
-    /// How often an idle stream shows that it lives. A longer `read` does not count: the other member may have a shorter one.
+    /// The interval of link heartbeats. It does not grow with `read`, because the peer may have a shorter timeout.
     pub(super) fn heartbeat(&self) -> Duration {
         self.read.min(IO_TIMEOUT) / 3
     }
@@ -58,17 +58,17 @@ impl From<Duration> for Timeouts {
     }
 }
 
-/// Where the links live: two, since who takes in appends may wait for the disk, and nobody else may.
+/// The runtimes of the transport. Receiving appends may block on the disk, which must not delay any other task.
 #[derive(Debug, Clone)]
 pub struct Runtimes {
-    /// Everything but the streams that bring appends.
+    /// Runs all tasks except the readers of append streams.
     pub links: tokio::runtime::Handle,
-    /// Those.
+    /// Runs the readers of append streams.
     pub appends: tokio::runtime::Handle,
 }
 
 impl From<tokio::runtime::Handle> for Runtimes {
-    /// One for both.
+    /// Uses one runtime for all tasks.
     fn from(links: tokio::runtime::Handle) -> Runtimes {
         Runtimes { appends: links.clone(), links }
     }

@@ -1,8 +1,8 @@
-//! A whole state to a member that is too far behind, and one from a leader.
+//! Sends snapshots to members that are too far behind, and receives them from the leader.
 //!
-//! Sending: the framed message, then the body as it is produced, through a short queue, so that memory stays bounded
-//! however large the state and however slow the peer. Receiving is the mirror image: the body goes into a sink, and only
-//! when the sink holds all of it durably does raft hear of the message.
+//! The sender writes the framed message and then streams the body through a short queue. Memory is therefore bounded
+//! for any size of the state and any speed of the peer. The receiver writes the body to a sink, and delivers the
+//! message to raft only when the whole body is durable.
 
 use std::io;
 use std::pin::Pin;
@@ -23,26 +23,26 @@ use super::headers::{hex, set};
 use super::local::{SnapshotSink, SnapshotWriter};
 use super::pipeline::{self, PostError};
 use super::remote::{Remote, count, lock};
-use super::transport::{Inner, Rejected, Sender};
-use crate::http_client::{self, Lane};
+use super::transport::{Rejected, Sender, Transport};
+use crate::http_client::{self, Connection};
 
-/// Pieces of a body between the thread that makes or stores them and the network.
+/// The capacity of the queue between the network and the thread that produces or stores a body.
 const PIECES_MAX: usize = 8;
-/// Size of one such piece.
+/// The largest piece that the sender puts into that queue.
 const PIECE_BYTES: usize = 128 * 1024;
 
-/// Sends a snapshot of now in answer to raft's wish, unless one is on its way already. Returns at once.
-pub(super) fn start(inner: &Arc<Inner>, remote: Arc<Remote>, message: Message) {
-    if remote.snapshot_under_way.swap(true, Ordering::Relaxed) {
-        inner.local.snapshot_sent(remote.id, false);
+/// Sends a snapshot of the current state in the background, unless one is already being sent to this peer.
+pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Message) {
+    if remote.is_sending_snapshot.swap(true, Ordering::Relaxed) {
+        transport.local.snapshot_sent(remote.id, false);
         return;
     }
-    let task_inner = inner.clone();
-    // Not one of the remote's own tasks: however it ends, raft must hear of it.
-    inner.runtimes.links.spawn(async move {
+    let task_transport = transport.clone();
+    // The task is not aborted with the peer's other tasks, because raft must always get the result.
+    transport.runtimes.links.spawn(async move {
         let transfer = crate::metrics::network::Transfer::to(remote.id);
-        let sent = send(&task_inner, &remote, message).await;
-        remote.snapshot_under_way.store(false, Ordering::Relaxed);
+        let sent = send(&task_transport, &remote, message).await;
+        remote.is_sending_snapshot.store(false, Ordering::Relaxed);
         let id = hex(remote.id);
         match &sent {
             Ok((index, bytes)) => {
@@ -55,86 +55,87 @@ pub(super) fn start(inner: &Arc<Inner>, remote: Arc<Remote>, message: Message) {
                 remote.deactivate("post", &error.to_string());
                 count(&remote.counters.sent_failures, 1);
                 if matches!(error, SendError::Post(PostError::Removed)) {
-                    task_inner.told_removed(remote.id);
+                    task_transport.on_removed(remote.id);
                 }
-                task_inner.local.unreachable(remote.id);
+                task_transport.local.unreachable(remote.id);
             }
         }
-        task_inner.local.snapshot_sent(remote.id, sent.is_ok());
+        task_transport.local.snapshot_sent(remote.id, sent.is_ok());
     });
 }
 
 #[derive(Debug, thiserror::Error)]
 enum SendError {
-    #[error("cannot make a snapshot: {0}")]
-    Make(io::Error),
+    #[error("cannot create a snapshot: {0}")]
+    Create(io::Error),
     #[error(transparent)]
     Post(#[from] PostError),
 }
 
-async fn send(inner: &Arc<Inner>, remote: &Remote, mut message: Message) -> Result<(u64, u64), SendError> {
-    let local = inner.local.clone();
-    let made = tokio::task::spawn_blocking(move || local.snapshot()).await;
-    let snapshot = made.map_err(io::Error::other).and_then(|made| made).map_err(SendError::Make)?;
+async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message) -> Result<(u64, u64), SendError> {
+    let local = transport.local.clone();
+    let created = tokio::task::spawn_blocking(move || local.snapshot()).await;
+    let snapshot = created.map_err(io::Error::other).and_then(|created| created).map_err(SendError::Create)?;
     let (index, size_bytes) = (snapshot.meta.index, snapshot.size_bytes);
     message.snapshot = Some(Snapshot { meta: snapshot.meta, data: snapshot.data });
 
     let (id, url) = (hex(remote.id), remote.url().ok_or(PostError::NoUrl)?);
     tracing::info!("remote-peer-id" = %id, "snapshot-index" = index, bytes = size_bytes, "sending database snapshot");
     let (pieces, receiver) = mpsc::channel(PIECES_MAX);
-    let (all_out, mut done) = oneshot::channel();
-    let body = PiecesBody { head: Some(frame::framed(&message)), receiver, all_out: Some(all_out) };
+    let (body_sent, mut done) = oneshot::channel();
+    let body = PiecesBody { head: Some(frame::framed(&message)), receiver, body_sent: Some(body_sent) };
     let write = snapshot.write;
     let writer = tokio::task::spawn_blocking(move || produce(write, &pieces));
 
     let posted = async {
-        let mut lane = Lane::open(&inner.dialer, &url, inner.timeouts.dial, inner.timeouts.snapshot)
-            .await
-            .inspect_err(|_| remote.avoid(&url))?;
+        let mut connection =
+            Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.snapshot)
+                .await
+                .inspect_err(|_| remote.mark_url_failed(&url))?;
         let mut request = http_client::request(Method::POST, &url, "/raft/snapshot", body.boxed());
         set(request.headers_mut(), "content-type", "application/octet-stream");
-        inner.introduce(request.headers_mut(), Some(remote.id));
-        let mut answer = std::pin::pin!(async {
-            let answer = lane.request(request).await?;
-            http_client::read_answer(&url, answer).await
+        transport.add_identity(request.headers_mut(), Some(remote.id));
+        let mut response = std::pin::pin!(async {
+            let response = connection.request(request).await?;
+            http_client::read_response(&url, response).await
         });
-        // While the body goes out the lane's timeout watches; afterwards the answer has its own time.
+        // The connection's write timeout applies while the body is sent. The response timeout starts afterwards.
         let (status, _, text) = tokio::select! {
-            answer = &mut answer => answer?,
-            _ = &mut done => match tokio::time::timeout(inner.timeouts.snapshot, answer).await {
-                Ok(answer) => answer?,
-                Err(_) => return Err(PostError::Silent),
+            response = &mut response => response?,
+            _ = &mut done => match tokio::time::timeout(transport.timeouts.snapshot, response).await {
+                Ok(response) => response?,
+                Err(_) => return Err(PostError::Timeout),
             },
         };
         pipeline::check(status, &text)
     };
     posted.await?;
     count(&remote.counters.sent_bytes, usize::try_from(size_bytes).unwrap_or(usize::MAX));
-    writer.await.map_err(|error| SendError::Make(io::Error::other(error)))?;
+    writer.await.map_err(|error| SendError::Create(io::Error::other(error)))?;
     Ok((index, size_bytes))
 }
 
-/// Runs on a thread that may block. An error goes down the queue too, and breaks the request off.
+/// Produces the body on a thread that may block. An error is sent through the queue and aborts the request.
 fn produce(write: SnapshotWriter, pieces: &mpsc::Sender<io::Result<Option<Bytes>>>) {
-    let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the request has ended");
+    let closed = || io::Error::new(io::ErrorKind::BrokenPipe, "the request has ended");
     let mut push = |bytes: &[u8]| -> io::Result<()> {
         for piece in bytes.chunks(PIECE_BYTES) {
-            pieces.blocking_send(Ok(Some(Bytes::copy_from_slice(piece)))).map_err(|_| gone())?;
+            pieces.blocking_send(Ok(Some(Bytes::copy_from_slice(piece)))).map_err(|_| closed())?;
         }
         Ok(())
     };
     let started = Instant::now();
     let end = write(&mut push).map(|()| None);
     crate::metrics::disk::sent(started);
-    // Nobody listens when the request has failed already.
+    // The receiver is dropped if the request has already failed.
     let _ = pieces.blocking_send(end);
 }
 
-/// The body of the request: the message, then the pieces. Only an explicit end ends it in good order.
+/// The request body: the message, then the pieces. It fails unless the queue ends with an explicit `Ok(None)`.
 struct PiecesBody {
     head: Option<Bytes>,
     receiver: mpsc::Receiver<io::Result<Option<Bytes>>>,
-    all_out: Option<oneshot::Sender<()>>,
+    body_sent: Option<oneshot::Sender<()>>,
 }
 
 impl Body for PiecesBody {
@@ -146,13 +147,13 @@ impl Body for PiecesBody {
         if let Some(head) = this.head.take() {
             return Poll::Ready(Some(Ok(Frame::data(head))));
         }
-        if this.all_out.is_none() {
+        if this.body_sent.is_none() {
             return Poll::Ready(None);
         }
         match std::task::ready!(this.receiver.poll_recv(cx)) {
             Some(Ok(Some(piece))) => Poll::Ready(Some(Ok(Frame::data(piece)))),
             Some(Ok(None)) => {
-                this.all_out.take().map(|all_out| all_out.send(()));
+                this.body_sent.take().map(|body_sent| body_sent.send(()));
                 Poll::Ready(None)
             }
             Some(Err(error)) => Poll::Ready(Some(Err(error))),
@@ -161,63 +162,63 @@ impl Body for PiecesBody {
     }
 }
 
-/// The right to send one. The thread that stores has it, whatever becomes of the request, and gives it back when it has
-/// done with the file.
-pub(super) struct Receiving {
-    inner: Arc<Inner>,
+/// A permit to receive one snapshot from a sender. The storing thread holds it until it has finished with the file,
+/// even if the request is cancelled.
+pub(super) struct ReceivePermit {
+    transport: Arc<Transport>,
     sender: Sender,
 }
 
-impl Receiving {
-    /// None while another one of the same sender is on its way: whoever knows
-    /// the cluster's id could fill the disk with them.
-    pub fn begin(inner: &Arc<Inner>, from: u64) -> Option<Receiving> {
-        let sender = inner.member(from).map_or(Sender::Stranger, |remote| Sender::Member(remote.id));
-        let is_first = lock(&inner.receiving).insert(sender);
-        is_first.then(|| Receiving { inner: inner.clone(), sender })
+impl ReceivePermit {
+    /// Returns `None` while another snapshot from this sender is being received. Without this limit, any client that
+    /// knows the cluster id could fill the disk.
+    pub fn begin(transport: &Arc<Transport>, from: u64) -> Option<ReceivePermit> {
+        let sender = transport.member(from).map_or(Sender::Unlisted, |remote| Sender::Member(remote.id));
+        let is_first = lock(&transport.receiving).insert(sender);
+        is_first.then(|| ReceivePermit { transport: transport.clone(), sender })
     }
 }
 
-impl Drop for Receiving {
+impl Drop for ReceivePermit {
     fn drop(&mut self) {
-        lock(&self.inner.receiving).remove(&self.sender);
+        lock(&self.transport.receiving).remove(&self.sender);
     }
 }
 
-/// A snapshot whose file is whole and durable. Unless it is handed on, its files go: nobody else knows of them.
+/// A complete and durable snapshot. If it is dropped before delivery, its files are deleted, since they have no other
+/// owner.
 pub(super) struct Stored {
-    inner: Arc<Inner>,
+    transport: Arc<Transport>,
     index: u64,
     /// Length of the body.
     pub bytes: u64,
-    handed_on: bool,
+    is_delivered: bool,
 }
 
 impl Stored {
-    /// Tells raft, which from then on answers for the files.
-    pub fn hand_on(mut self, message: Message) -> Result<(), Rejected> {
-        let delivered = self.inner.deliver_snapshot(message);
-        self.handed_on = delivered.is_ok();
+    /// Delivers the message to raft, which becomes responsible for the files.
+    pub fn deliver(mut self, message: Message) -> Result<(), Rejected> {
+        let delivered = self.transport.deliver_snapshot(message);
+        self.is_delivered = delivered.is_ok();
         delivered
     }
 }
 
 impl Drop for Stored {
     fn drop(&mut self) {
-        if !self.handed_on {
-            self.inner.discard_snapshot(self.index);
+        if !self.is_delivered {
+            self.transport.discard_snapshot(self.index);
         }
     }
 }
 
-/// What the network hands to the thread that stores.
+/// The input of the storing thread.
 enum Part {
     Bytes(Bytes),
     End,
 }
 
-/// The storing end of a snapshot that is being received. Dropped before the end, with the request, it takes the snapshot
-/// back.
+/// A handle to the thread that stores an incoming snapshot. Dropping it early discards the snapshot.
 pub(super) struct Storing {
     parts: mpsc::Sender<Part>,
     result: oneshot::Receiver<io::Result<Stored>>,
@@ -225,34 +226,34 @@ pub(super) struct Storing {
 
 impl Storing {
     /// Opens the sink on a thread that may block.
-    pub fn start(receiving: Receiving, index: u64, beside: Bytes) -> Storing {
+    pub fn start(receiving: ReceivePermit, index: u64, message_data: Bytes) -> Storing {
         let (parts, receiver) = mpsc::channel(PIECES_MAX);
         let (sender, result) = oneshot::channel();
-        let inner = receiving.inner.clone();
-        inner.runtimes.links.clone().spawn_blocking(move || {
-            let stored = inner.local.receive_snapshot(index, beside).and_then(|sink| store(sink, receiver));
+        let transport = receiving.transport.clone();
+        transport.runtimes.links.clone().spawn_blocking(move || {
+            let stored = transport.local.receive_snapshot(index, message_data).and_then(|sink| store(sink, receiver));
             drop(receiving);
-            // The request may be gone; then what comes back is dropped, now or with the other end.
-            let _ = sender.send(stored.map(|bytes| Stored { inner, index, bytes, handed_on: false }));
+            // If the request was cancelled, the result is dropped, here or with the receiver, which deletes the files.
+            let _ = sender.send(stored.map(|bytes| Stored { transport, index, bytes, is_delivered: false }));
         });
         Storing { parts, result }
     }
 
-    /// The next bytes. False: the sink has failed, [`Storing::finish`] says why.
+    /// Queues the next bytes. Returns false if the sink has failed; [`Storing::finish`] then returns the error.
     pub async fn push(&self, bytes: Bytes) -> bool {
         self.parts.send(Part::Bytes(bytes)).await.is_ok()
     }
 
-    /// All bytes were there. Returns once they are durable.
+    /// Ends the body and waits until it is durable.
     pub async fn finish(self) -> io::Result<Stored> {
-        // If the sink failed before, the result says so.
+        // If the sink has already failed, the result holds the error.
         let _ = self.parts.send(Part::End).await;
         drop(self.parts);
         self.result.await.unwrap_or_else(|_| Err(io::Error::other("the thread that stored the snapshot has stopped")))
     }
 }
 
-/// Writes until the end is announced. A queue that just ends is a body that broke off: the sink is dropped unfinished.
+/// Writes until `Part::End`. If the queue closes earlier, the body is truncated and the sink is dropped unfinished.
 fn store(mut sink: Box<dyn SnapshotSink>, mut parts: mpsc::Receiver<Part>) -> io::Result<u64> {
     let (mut total, started) = (0, Instant::now());
     while let Some(part) = parts.blocking_recv() {
@@ -269,5 +270,5 @@ fn store(mut sink: Box<dyn SnapshotSink>, mut parts: mpsc::Receiver<Part>) -> io
             }
         }
     }
-    Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot's body broke off"))
+    Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot's body is truncated"))
 }

@@ -8,15 +8,16 @@ use http::HeaderMap;
 use raft::{Message, MessageKind};
 
 use super::frame::SharedAppends;
-use super::headers::{BINDS, hex, set};
+use super::headers::{BOUND_TERM_HEADER, hex, set};
 use super::local::Local;
 use super::remote::Remote;
-use super::sender_filter::Wary;
+use super::sender_filter::SenderFilter;
 use super::settings::{Identity, Runtimes, Timeouts};
 use crate::dial::Dialer;
 use crate::logging::throttle::Throttle;
 
-pub(super) struct Inner {
+/// The state behind `Peers`.
+pub(super) struct Transport {
     pub identity: Identity,
     pub timeouts: Timeouts,
     pub local: Arc<dyn Local>,
@@ -26,79 +27,78 @@ pub(super) struct Inner {
     pub remotes: ArcSwap<Remotes>,
     /// Held while `remotes` is replaced.
     pub changing: Mutex<()>,
-    /// Who is not heard yet.
-    pub wary: Wary,
-    /// What has been said lately of those who were turned away.
+    /// Drops the messages of unchecked peers during a first start.
+    pub sender_filter: SenderFilter,
+    /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
-    /// Whose snapshots are being received.
+    /// The senders of the snapshots that are being received.
     pub receiving: Mutex<BTreeSet<Sender>>,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Remotes {
-    /// Members of the roster.
+    /// The peers in the member list.
     pub members: BTreeMap<u64, Arc<Remote>>,
-    /// Senders that are in no roster we know: we lag behind, or they are new. Only the pipeline goes to them.
-    /// The first is the one that was met first.
-    pub strangers: Vec<Arc<Remote>>,
+    /// Senders that are not in the member list, because they are new or this member lags. Messages to them use only the
+    /// pipeline. The oldest comes first.
+    pub unlisted: Vec<Arc<Remote>>,
 }
 
 impl Remotes {
     pub fn get(&self, id: u64) -> Option<&Arc<Remote>> {
-        self.members.get(&id).or_else(|| self.strangers.iter().find(|stranger| stranger.id == id))
+        self.members.get(&id).or_else(|| self.unlisted.iter().find(|sender| sender.id == id))
     }
 }
 
-/// Who sends a snapshot, as far as that can be known: all that are in no roster
-/// of ours count as one.
+/// The sender of a snapshot. All senders outside the member list count as one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Sender {
     Member(u64),
-    Stranger,
+    Unlisted,
 }
 
-impl Inner {
+impl Transport {
     pub fn member(&self, id: u64) -> Option<Arc<Remote>> {
         self.remotes.load().members.get(&id).cloned()
     }
 
-    /// Runs for as long as the remote is ours.
+    /// Spawns a task that is aborted when `remote` is stopped.
     pub fn spawn(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
-        remote.adopt(self.runtimes.links.spawn(task).abort_handle());
+        remote.add_task(self.runtimes.links.spawn(task).abort_handle());
     }
 
-    /// The same, where the disk may be waited for.
+    /// The same, on the runtime that may block on the disk.
     pub fn spawn_appends(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
-        remote.adopt(self.runtimes.appends.spawn(task).abort_handle());
+        remote.add_task(self.runtimes.appends.spawn(task).abort_handle());
     }
 
-    /// Who we are, on every request between members.
-    pub fn introduce(&self, headers: &mut HeaderMap, to: Option<u64>) {
+    /// Adds the headers that identify this member to a request.
+    pub fn add_identity(&self, headers: &mut HeaderMap, to: Option<u64>) {
         set(headers, "x-server-from", &hex(self.identity.member_id));
         set(headers, "x-server-version", crate::version::SERVER);
         set(headers, "x-min-cluster-version", crate::version::MIN_CLUSTER);
         set(headers, "x-etcd-cluster-id", &hex(self.identity.cluster_id));
         set(headers, "x-peerurls", &self.identity.peer_urls.join(","));
-        set(headers, BINDS, "1");
+        set(headers, BOUND_TERM_HEADER, "1");
         if let Some(to) = to {
             set(headers, "x-raft-to", &hex(to));
         }
     }
 
-    /// Hands a received message to raft, unless it is none of our business.
+    /// Validates a received message and delivers it to raft.
     pub fn deliver(&self, message: Message) -> Result<(), Rejected> {
         if message.kind.is_local() {
             return Err(Rejected::Local);
         }
-        // A snapshot counts only when its file has been received: raft would
-        // stand on a position that Store can never reach.
+        // A snapshot message is valid only with its body. Otherwise raft would advance to a position that Store can
+        // never reach.
         if message.kind == MessageKind::Snap {
-            return Err(Rejected::Bare);
+            return Err(Rejected::MissingSnapshotBody);
         }
         self.deliver_checked(message)
     }
 
-    /// Delivers a snapshot's message whose file is there, durable.
+    /// Delivers the message of a snapshot whose file is durable.
     pub fn deliver_snapshot(&self, message: Message) -> Result<(), Rejected> {
         assert!(message.kind == MessageKind::Snap, "only a snapshot comes with a file");
         self.deliver_checked(message)
@@ -106,12 +106,12 @@ impl Inner {
 
     fn deliver_checked(&self, mut message: Message) -> Result<(), Rejected> {
         self.check(&message)?;
-        if !self.wary.hears(message.from) {
-            // As if the network had lost it.
+        if !self.sender_filter.accepts(message.from) {
+            // Raft tolerates lost messages.
             return Ok(());
         }
-        // What another member appends is decided; what it only proposes can still be kept out of the log. Others of the
-        // same message are of other clients.
+        // Appended entries must be accepted, but unsupported proposals can still be kept out of the log. The other
+        // entries of the message come from other clients and are kept.
         if message.kind == MessageKind::Prop {
             let mut refused = None;
             let mut is_understood =
@@ -127,7 +127,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Whether a message is from and to somebody who may be heard.
+    /// Checks that the sender has not been removed and that this member is the recipient.
     pub fn check(&self, message: &Message) -> Result<(), Rejected> {
         if self.local.is_removed(message.from) {
             return Err(Rejected::Removed);
@@ -138,38 +138,38 @@ impl Inner {
         Ok(())
     }
 
-    /// As [`Peers::discard_snapshot`].
+    /// Deletes the files of a received snapshot in the background.
     pub fn discard_snapshot(&self, index: u64) {
         let local = self.local.clone();
         self.runtimes.links.spawn_blocking(move || local.discard_snapshot(index));
     }
 
-    /// Another member says that we are no longer one.
-    pub fn told_removed(&self, by: u64) {
+    /// Handles a peer's report that this member was removed.
+    pub fn on_removed(&self, by: u64) {
         tracing::error!("remote-peer-id" = %hex(by), "the member has been permanently removed from the cluster");
         self.local.removed();
     }
 }
 
-/// Why a received message does not reach raft.
+/// Why a received message is not delivered to raft.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Rejected {
     #[error("cannot process a snapshot without its body")]
-    Bare,
+    MissingSnapshotBody,
     #[error("cannot process message from removed member")]
     Removed,
-    /// For the member with this id.
+    /// The message is addressed to the member with this id.
     #[error("cannot process message to mismatch member")]
     Mismatch(u64),
     #[error("error processing raft message")]
     Local,
-    #[error("refused a proposal that this version cannot carry out, so that it does not get into the log: {0}")]
+    #[error("refused a proposal that this version cannot apply: {0}")]
     Proposal(String),
 }
 
-impl Drop for Inner {
+impl Drop for Transport {
     fn drop(&mut self) {
         let remotes = self.remotes.load();
-        remotes.members.values().chain(&remotes.strangers).for_each(|remote| remote.stop());
+        remotes.members.values().chain(&remotes.unlisted).for_each(|remote| remote.stop());
     }
 }

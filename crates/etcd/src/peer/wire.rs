@@ -1,58 +1,58 @@
-//! Raft's messages as bytes: `raftpb`, by way of crate `proto`.
+//! Converts raft messages to and from the `raftpb` encoding.
 //!
-//! Large entries' data is shared with the received buffer on the way in, and all is copied once, into the buffer that is sent, on the way
-//! out. What a message must be for raft to take it without surprise (known kinds, contiguous appends) is checked here.
+//! Decoding shares the data of large entries with the receive buffer. Encoding copies all data once, into the send
+//! buffer. Decoding also checks raft's preconditions: known types and contiguous appends.
 
 use bytes::Bytes;
 use prost::Message as _;
 use proto::raftpb;
 use raft::{ConfState, Entry, EntryKind, Message, MessageKind, Snapshot, SnapshotMeta};
 
-/// An entry of at most this many bytes is copied out of what was received: raft keeps entries for a while, and a small
-/// one must not keep a whole read buffer with it.
+/// Entries up to this size are copied out of the receive buffer. Raft keeps entries for a while, and a small entry must
+/// not keep a whole buffer alive.
 const COPIED_BYTES_MAX: usize = 2048;
 
-/// How long the context of a message may be, and the entry that is a read's. Members of etcd and ours use 8 to 16 bytes.
+/// The size limit of a message's context, and of the entry of a read request. etcd and Quorate use 8 to 16 bytes.
 const CONTEXT_BYTES_MAX: usize = 1024;
 
-/// Why received bytes are no message.
+/// Why received bytes are not a valid message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// Not protobuf, or not this message.
+    /// Protobuf decoding failed.
     #[error("cannot decode {what}: {reason}")]
     Malformed {
         /// Entry or message.
         what: &'static str,
-        /// The decoder's words.
+        /// The decoder's error.
         reason: String,
     },
     /// A kind that no version of etcd sends.
     #[error("unknown {what} {number}")]
     Unknown {
-        /// Kind of what.
+        /// Entry type or message type.
         what: &'static str,
-        /// Its number.
+        /// The received value.
         number: i32,
     },
-    /// Entries of an append must follow its index one by one.
-    #[error("append after index {index} carries entry {found} where {expected} belongs")]
+    /// The entries of an append are not consecutive from its index.
+    #[error("append after index {index} has entry {found}, expected {expected}")]
     Gap {
         /// The message's index.
         index: u64,
-        /// The index that belongs there.
+        /// The expected index.
         expected: u64,
         /// The index found.
         found: u64,
     },
-    /// A message of a kind whose messages are all small, and this one is not: it may not take the room of what is counted.
-    #[error("{what} of {bytes} bytes, where at most {most} belong")]
-    Bulky {
-        /// Which part of which message.
+    /// A part that is always small exceeds its limit. It would otherwise bypass the size limits of queues.
+    #[error("{what} has {bytes} bytes, above the limit of {limit}")]
+    TooLarge {
+        /// The part and the message type.
         what: String,
         /// Its length.
         bytes: usize,
-        /// The most that is taken.
-        most: usize,
+        /// The limit.
+        limit: usize,
     },
 }
 
@@ -129,30 +129,30 @@ pub(super) fn decode(bytes: Bytes) -> Result<Message, WireError> {
     Ok(message)
 }
 
-/// Whether a message has the form its kind has.
+/// Checks that a message is well-formed for its type.
 pub(super) fn check(message: &Message) -> Result<(), WireError> {
     check_size(message)?;
     if message.kind == MessageKind::App { check_append(message) } else { Ok(()) }
 }
 
-/// Only appends and proposals carry what is large, and how much of these waits is counted. Reads carry the number of a
-/// request, which comes back in heartbeats, and votes a word.
+/// Only appends and proposals may be large, and queues account for their size. Reads carry a request number, which
+/// heartbeats repeat, and votes carry a short tag.
 fn check_size(message: &Message) -> Result<(), WireError> {
-    let bulky = |what, bytes, most| match bytes <= most {
+    let check_limit = |what, bytes, limit| match bytes <= limit {
         true => Ok(()),
-        false => Err(WireError::Bulky { what: format!("{what} of {:?}", message.kind), bytes, most }),
+        false => Err(WireError::TooLarge { what: format!("{what} of {:?}", message.kind), bytes, limit }),
     };
-    bulky("a context", message.context.len(), CONTEXT_BYTES_MAX)?;
-    // An entry is more than its data.
+    check_limit("a context", message.context.len(), CONTEXT_BYTES_MAX)?;
+    // Count one extra byte per entry, so that empty entries are limited too.
     let bytes = message.entries.iter().map(|entry| 1 + entry.data.len()).sum();
     match message.kind {
         MessageKind::App | MessageKind::Prop => Ok(()),
-        MessageKind::ReadIndex | MessageKind::ReadIndexResp => bulky("an entry", bytes, CONTEXT_BYTES_MAX),
-        _ => bulky("entries", bytes, 0),
+        MessageKind::ReadIndex | MessageKind::ReadIndexResp => check_limit("an entry", bytes, CONTEXT_BYTES_MAX),
+        _ => check_limit("the entry list", bytes, 0),
     }
 }
 
-/// An append's entries follow its index.
+/// Checks that an append's entries are consecutive from its index.
 fn check_append(message: &Message) -> Result<(), WireError> {
     let mut expected = message.index;
     for entry in &message.entries {
@@ -206,25 +206,25 @@ mod tests {
 
     #[test]
     fn only_appends_and_proposals_are_large() {
-        let taken = |kind: MessageKind, context: usize, entries: Vec<Entry>| {
+        let round_trip = |kind: MessageKind, context: usize, entries: Vec<Entry>| {
             let message = Message { context: vec![7; context].into(), entries, ..Message::new(kind, 2) };
             decode(encode(&message)).map(|_| ())
         };
         for kind in [MessageKind::App, MessageKind::Prop] {
-            assert_eq!(taken(kind, 0, vec![entry(1 << 20)]), Ok(()), "{kind:?}");
+            assert_eq!(round_trip(kind, 0, vec![entry(1 << 20)]), Ok(()), "{kind:?}");
         }
         for kind in [MessageKind::ReadIndex, MessageKind::ReadIndexResp] {
-            assert_eq!(taken(kind, 0, vec![entry(16)]), Ok(()), "{kind:?}");
-            assert!(taken(kind, 0, vec![entry(1024)]).is_err(), "{kind:?}");
-            assert!(taken(kind, 0, vec![entry(0); 1025]).is_err(), "{kind:?}");
+            assert_eq!(round_trip(kind, 0, vec![entry(16)]), Ok(()), "{kind:?}");
+            assert!(round_trip(kind, 0, vec![entry(1024)]).is_err(), "{kind:?}");
+            assert!(round_trip(kind, 0, vec![entry(0); 1025]).is_err(), "{kind:?}");
         }
         for kind in [MessageKind::Heartbeat, MessageKind::HeartbeatResp, MessageKind::Vote, MessageKind::App] {
-            assert_eq!(taken(kind, 1024, Vec::new()), Ok(()), "{kind:?}");
-            let words = taken(kind, 1025, Vec::new()).expect_err("too long").to_string();
-            assert_eq!(words, format!("a context of {kind:?} of 1025 bytes, where at most 1024 belong"));
+            assert_eq!(round_trip(kind, 1024, Vec::new()), Ok(()), "{kind:?}");
+            let error = round_trip(kind, 1025, Vec::new()).expect_err("too long").to_string();
+            assert_eq!(error, format!("a context of {kind:?} has 1025 bytes, above the limit of 1024"));
         }
         for kind in [MessageKind::Heartbeat, MessageKind::Vote, MessageKind::AppResp] {
-            assert!(taken(kind, 0, vec![entry(0)]).is_err(), "{kind:?}");
+            assert!(round_trip(kind, 0, vec![entry(0)]).is_err(), "{kind:?}");
         }
     }
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use tls::Authority;
 
 fn config(line: &str) -> Config {
-    let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    match parse(&words, &[]) {
+    let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    match parse(&arguments, &[]) {
         Ok(Action::Run(config, _)) => *config,
         other => panic!("{line:?} should run, but: {other:?}"),
     }
@@ -35,25 +35,25 @@ fn a_url_with_tls_needs_a_certificate() {
 }
 
 #[test]
-fn files_that_cannot_be_used_are_named() {
+fn errors_name_the_unusable_file() {
     let directory = tempfile::tempdir().unwrap();
-    let place = |name: &str| directory.path().join(name).display().to_string();
+    let path_of = |name: &str| directory.path().join(name).display().to_string();
     let authority = Authority::new(directory.path(), "test authority").unwrap();
     authority.sign("one", &[]).unwrap();
     authority.sign("two", &[]).unwrap();
     fs::write(directory.path().join("text"), "no certificate").unwrap();
-    let (one, key, other) = (place("one.pem"), place("one-key.pem"), place("two-key.pem"));
+    let (one, key, other) = (path_of("one.pem"), path_of("one-key.pem"), path_of("two-key.pem"));
     let good = format!("{CLIENTS} --cert-file={one} --key-file={key}");
     assert!(open(&good).is_ok_and(|secure| secure.clients.is_some() && secure.expiries().len() == 1));
-    for (line, words) in [
+    for (line, expected) in [
         (format!("{CLIENTS} --cert-file={one}"), "--cert-file is given without --key-file"),
         (format!("{PEERS} --peer-key-file={key}"), "--peer-key-file is given without --peer-cert-file"),
         (format!("{CLIENTS} --cert-file=/none --key-file={key}"), "cannot read /none: "),
         (format!("{CLIENTS} --cert-file={one} --key-file={other}"), "the key does not belong to the certificate"),
-        (format!("{CLIENTS} --cert-file={} --key-file={key}", place("text")), "it holds no certificate"),
+        (format!("{CLIENTS} --cert-file={} --key-file={key}", path_of("text")), "it holds no certificate"),
         (format!("{CLIENTS} --cert-file={one} --key-file={one}"), "it holds no private key"),
-        (format!("{good} --trusted-ca-file={}", place("text")), "text"),
-        (format!("{good} --trusted-ca-file={} --client-crl-file=/none", place("ca.pem")), "cannot read /none: "),
+        (format!("{good} --trusted-ca-file={}", path_of("text")), "text"),
+        (format!("{good} --trusted-ca-file={} --client-crl-file=/none", path_of("ca.pem")), "cannot read /none: "),
         (format!("{good} --cipher-suites=TLS_RSA_WITH_RC4_128_SHA"), "--cipher-suites: none of the cipher suites"),
         (
             format!(
@@ -64,7 +64,7 @@ fn files_that_cannot_be_used_are_named() {
         ),
     ] {
         let error = open(&line).err().unwrap_or_else(|| panic!("{line} is accepted"));
-        assert!(error.contains(words), "{line}\n{error}");
+        assert!(error.contains(expected), "{line}\n{error}");
     }
 }
 
@@ -77,7 +77,7 @@ fn certificates_are_generated_once() {
     let (client, peer) = (data.join("fixtures/client"), data.join("fixtures/peer"));
     let expiries = open(&line).unwrap().expiries();
     assert_eq!(expiries.len(), 2, "{expiries:?}");
-    let made = (read(&client), read(&peer));
+    let generated = (read(&client), read(&peer));
     open(&line).unwrap();
-    assert_eq!((read(&client), read(&peer)), made);
+    assert_eq!((read(&client), read(&peer)), generated);
 }

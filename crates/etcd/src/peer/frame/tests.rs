@@ -29,7 +29,7 @@ fn collect(mut out: Pieces) -> Vec<u8> {
     bytes
 }
 
-/// Feeds the bytes in parts of `step` and collects what comes out.
+/// Decodes the bytes in chunks of `step`.
 fn decode_all(kind: StreamKind, bytes: &[u8], step: usize) -> Result<Vec<Received>, FrameError> {
     let mut decoder = Decoder::new(kind, 2, 1);
     let mut received = Vec::new();
@@ -43,7 +43,7 @@ fn decode_all(kind: StreamKind, bytes: &[u8], step: usize) -> Result<Vec<Receive
 }
 
 #[test]
-fn appends_survive_any_cut() {
+fn appends_round_trip_at_any_chunk_size() {
     let large = vec![9u8; 40_000];
     let messages = [
         append(5, 3, 2, &[b"first"]),
@@ -62,11 +62,11 @@ fn appends_survive_any_cut() {
 }
 
 #[test]
-fn an_append_where_it_is_expected_is_the_short_frame() {
+fn a_consecutive_append_uses_the_short_frame() {
     let bytes = encode_all(StreamKind::MsgApp, &[append(5, 3, 2, &[b"x"]), append(6, 3, 3, &[b"y"])]);
     let first = 9 + wire::encode(&append(5, 3, 2, &[b"x"])).len();
     assert_eq!(bytes[0], 2);
-    // Type 0 is left out as a zero: term 3, index 7, data "y".
+    // Term 3, index 7, data "y". The entry type is 0 and therefore omitted.
     let entry = [0x10, 3, 0x18, 7, 0x22, 1, b'y'];
     let mut expected = vec![1];
     expected.extend(1u64.to_be_bytes());
@@ -77,7 +77,7 @@ fn an_append_where_it_is_expected_is_the_short_frame() {
 }
 
 #[test]
-fn every_field_survives_the_message_stream() {
+fn every_field_round_trips_on_the_message_stream() {
     let mut snap = Message::new(MessageKind::Snap, 2);
     (snap.from, snap.term) = (1, 7);
     let conf_state = ConfState {
@@ -89,15 +89,15 @@ fn every_field_survives_the_message_stream() {
     };
     let meta = SnapshotMeta { index: 10, term: 6, conf_state };
     snap.snapshot = Some(Snapshot { meta, data: Bytes::from_static(b"v2") });
-    let mut answer = Message::new(MessageKind::AppResp, 2);
-    (answer.from, answer.term, answer.log_term, answer.index) = (1, u64::MAX, 3, 4);
-    (answer.reject, answer.reject_hint, answer.commit, answer.vote) = (true, 5, 6, 8);
-    answer.context = Bytes::from_static(b"context");
+    let mut response = Message::new(MessageKind::AppResp, 2);
+    (response.from, response.term, response.log_term, response.index) = (1, u64::MAX, 3, 4);
+    (response.reject, response.reject_hint, response.commit, response.vote) = (true, 5, 6, 8);
+    response.context = Bytes::from_static(b"context");
     let mut prop = Message::new(MessageKind::Prop, 2);
     prop.from = 1;
     prop.entries = vec![Entry { kind: EntryKind::ConfChange, ..Entry::default() }];
 
-    let messages = [snap, answer, prop];
+    let messages = [snap, response, prop];
     let bytes = encode_all(StreamKind::Message, &messages);
     for step in [1, 5, bytes.len()] {
         let received = decode_all(StreamKind::Message, &bytes, step).unwrap();
@@ -106,7 +106,7 @@ fn every_field_survives_the_message_stream() {
 }
 
 #[test]
-fn heartbeats_of_the_link_are_not_for_raft() {
+fn link_heartbeats_are_not_raft_messages() {
     for kind in StreamKind::ALL {
         let mut out = Pieces::default();
         Encoder::new(kind).heartbeat(&mut out);
@@ -128,7 +128,7 @@ fn an_empty_snapshot_of_an_older_member_is_none() {
 }
 
 #[test]
-fn announcements_above_the_limit_are_refused_before_anything_arrives() {
+fn a_declared_length_above_the_limit_is_refused_at_once() {
     let huge = (FRAME_BYTES_MAX + 1).to_be_bytes();
     let too_large = FrameError::TooLarge { announced: FRAME_BYTES_MAX + 1, limit: FRAME_BYTES_MAX };
     assert_eq!(decode_all(StreamKind::Message, &huge, 8).unwrap_err(), too_large);
@@ -145,16 +145,18 @@ fn announcements_above_the_limit_are_refused_before_anything_arrives() {
 }
 
 #[test]
-fn an_announcement_within_the_limit_allocates_nothing() {
+fn a_declared_length_within_the_limit_allocates_nothing() {
     let mut decoder = Decoder::new(StreamKind::MsgApp, 2, 1);
     decoder.push(Bytes::copy_from_slice(&[&[1][..], &FRAME_BYTES_MAX.to_be_bytes()].concat()));
     assert_eq!(decoder.next(), Ok(None));
-    let State::Entries { message, left, .. } = &decoder.state else { panic!("entries are awaited") };
+    let State::Entries { message, left, .. } = &decoder.state else {
+        panic!("the decoder should be waiting for entries")
+    };
     assert_eq!((*left, message.entries.capacity()), (FRAME_BYTES_MAX, 0));
 }
 
 #[test]
-fn nonsense_is_an_error_and_never_a_panic() {
+fn invalid_input_is_an_error() {
     assert_eq!(decode_all(StreamKind::MsgApp, &[7], 1).unwrap_err(), FrameError::UnknownType(7));
     let garbage = [&8u64.to_be_bytes()[..], &[0xff; 8]].concat();
     assert!(matches!(decode_all(StreamKind::Message, &garbage, 3), Err(FrameError::Wire(_))));
@@ -165,16 +167,16 @@ fn nonsense_is_an_error_and_never_a_panic() {
     let mut gap = append(5, 3, 2, &[b"a", b"b"]);
     gap.entries[1].index = 9;
     let error = decode_all(StreamKind::Message, &encode_all(StreamKind::Message, &[gap]), 9).unwrap_err();
-    assert_eq!(error.to_string(), "append after index 5 carries entry 9 where 7 belongs");
+    assert_eq!(error.to_string(), "append after index 5 has entry 9, expected 7");
 
-    // An entry that is not the expected one, in the short frame: nothing came before, so index 1 is expected.
+    // A short frame with the wrong index. It is the first frame, so index 1 is expected.
     let entry = [0x10, 3, 0x18, 7];
     let bytes = [&[1][..], &1u64.to_be_bytes(), &4u64.to_be_bytes(), &entry, &0u64.to_be_bytes()].concat();
     assert!(matches!(decode_all(StreamKind::MsgApp, &bytes, 2), Err(FrameError::Wire(WireError::Gap { .. }))));
 }
 
 #[test]
-fn cut_streams_wait_and_random_bytes_never_panic() {
+fn truncated_and_corrupt_streams_do_not_panic() {
     let messages = [append(5, 3, 2, &[b"first"]), append(6, 3, 3, &[b"a", b"b"])];
     let bytes = encode_all(StreamKind::MsgApp, &messages);
     for end in 0..bytes.len() {
@@ -182,9 +184,9 @@ fn cut_streams_wait_and_random_bytes_never_panic() {
     }
     // Flip every byte once: an error, or another message, but never a panic.
     for at in 0..bytes.len() {
-        let mut bent = bytes.clone();
-        bent[at] ^= 0x55;
-        let outcome = decode_all(StreamKind::MsgApp, &bent, 11);
+        let mut corrupt = bytes.clone();
+        corrupt[at] ^= 0x55;
+        let outcome = decode_all(StreamKind::MsgApp, &corrupt, 11);
         assert!(outcome.is_err() || outcome.is_ok_and(|received| received.len() <= bytes.len()));
     }
 }
@@ -204,7 +206,7 @@ fn a_large_append_is_encoded_once_for_all_followers() {
 }
 
 #[test]
-fn what_follows_the_message_of_a_snapshot_is_its_body() {
+fn the_bytes_after_a_snapshot_message_are_its_body() {
     let mut snap = Message::new(MessageKind::Snap, 2);
     snap.from = 1;
     snap.snapshot = Some(Snapshot::default());

@@ -1,4 +1,4 @@
-//! Streams and posts between members: order, loss and coming back.
+//! Streams and the pipeline: ordering, message loss and reconnection.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use super::*;
 
 #[tokio::test]
-async fn two_members_talk_both_ways() {
-    let (mut one, mut two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
-    two.knows(&[&one]);
-    one.linked(&two).await;
-    two.linked(&one).await;
+async fn two_members_exchange_messages() {
+    let (mut one, mut two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
+    two.set_peers(&[&one]);
+    one.wait_for_streams(&two).await;
+    two.wait_for_streams(&one).await;
     assert!(one.peers.active_since(2).is_some() && one.peers.active_since(3).is_none());
 
     // Appends keep their order, whatever their size; so do other messages.
@@ -35,10 +35,10 @@ async fn two_members_talk_both_ways() {
 }
 
 #[tokio::test]
-async fn without_a_stream_a_message_goes_by_post() {
-    let (one, mut two) = (site(1).await, site(2).await);
+async fn without_a_stream_a_message_uses_the_pipeline() {
+    let (one, mut two) = (node(1).await, node(2).await);
     // The second does not know the first, so it dials no streams.
-    one.knows(&[&two]);
+    one.set_peers(&[&two]);
     for index in 0..20 {
         one.send(append(1, 2, index, 70_000));
     }
@@ -47,7 +47,7 @@ async fn without_a_stream_a_message_goes_by_post() {
         seen.insert(two.delivered().await.index);
     }
     assert_eq!(seen, (0..20).collect());
-    // It has learned where its visitor lives, and can answer.
+    // The second member has learned the sender's URL and can respond.
     let mut one = one;
     two.send(message(MessageKind::AppResp, 2, 1, 9));
     assert_eq!(one.delivered().await.index, 9);
@@ -61,18 +61,18 @@ fn bound(from: u64, to: u64, index: u64) -> Message {
 }
 
 #[tokio::test]
-async fn a_bound_proposal_goes_only_to_a_process_that_keeps_to_its_term() {
-    let (mut one, mut two) = (site(1).await, site(2).await);
-    // Without a stream it goes by a path of its own.
-    one.knows(&[&two]);
+async fn a_bound_proposal_is_sent_only_to_a_peer_that_respects_its_term() {
+    let (mut one, mut two) = (node(1).await, node(2).await);
+    // Without a stream, the proposal is posted to a separate path.
+    one.set_peers(&[&two]);
     one.send(bound(1, 2, 1));
     assert_eq!(two.delivered().await, bound(1, 2, 1));
-    two.knows(&[&one]);
-    one.linked(&two).await;
+    two.set_peers(&[&one]);
+    one.wait_for_streams(&two).await;
     one.send(bound(1, 2, 2));
     assert_eq!(two.delivered().await, bound(1, 2, 2));
     // A stream that was dialled without the header, as etcd does.
-    let remote = one.peers.inner.member(2).unwrap();
+    let remote = one.peers.transport.member(2).unwrap();
     let (_outbox, mut inbox) = remote.attach(StreamKind::Message, false);
     one.send(bound(1, 2, 3));
     one.expect(Event::Unreachable(2)).await;
@@ -82,20 +82,20 @@ async fn a_bound_proposal_goes_only_to_a_process_that_keeps_to_its_term() {
 }
 
 #[tokio::test]
-async fn a_member_that_comes_back_is_found_again() {
-    let (mut one, two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
-    two.knows(&[&one]);
-    one.linked(&two).await;
+async fn a_restarted_member_is_reconnected() {
+    let (mut one, two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
+    two.set_peers(&[&one]);
+    one.wait_for_streams(&two).await;
     let address = two.url.strip_prefix("http://").unwrap().to_owned();
     two.stop().await;
-    // Its streams ended: what was under way may be lost, and raft hears so.
+    // Its streams have ended, so raft is notified that messages may be lost.
     one.expect(Event::Unreachable(2)).await;
 
-    let mut two = site_at(2, &address, None, patient()).await;
-    two.knows(&[&one]);
-    one.linked(&two).await;
-    two.linked(&one).await;
+    let mut two = node_at(2, &address, None, test_timeouts()).await;
+    two.set_peers(&[&one]);
+    one.wait_for_streams(&two).await;
+    two.wait_for_streams(&one).await;
     one.send(append(1, 2, 7, 10));
     assert_eq!(two.delivered().await.index, 7);
     two.send(message(MessageKind::AppResp, 2, 1, 8));
@@ -104,10 +104,10 @@ async fn a_member_that_comes_back_is_found_again() {
 
 #[tokio::test]
 async fn a_full_queue_drops_and_reports() {
-    let (mut one, two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
-    let remote = one.peers.inner.member(2).unwrap();
-    // A stream nobody empties.
+    let (mut one, two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
+    let remote = one.peers.transport.member(2).unwrap();
+    // A stream whose queue is never drained.
     let (_outbox, _inbox) = remote.attach(StreamKind::Message, false);
     let mut burst: Vec<Message> =
         (0..=STREAM_QUEUE_MAX as u64).map(|index| message(MessageKind::AppResp, 1, 2, index)).collect();
@@ -115,30 +115,30 @@ async fn a_full_queue_drops_and_reports() {
     assert!(burst.is_empty());
     assert_eq!(one.next().await, Event::Unreachable(2));
     assert_eq!(remote.counters.sent_failures.load(Ordering::Relaxed), 1);
-    // Nobody there at all: the pipeline tries, and reports.
+    // The port is closed: the pipeline fails and reports it.
     drop(two);
     let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     one.peers.set_remotes(vec![(3, vec![format!("http://{gone}")])]);
     one.send(message(MessageKind::Heartbeat, 1, 3, 0));
     one.expect(Event::Unreachable(3)).await;
-    // To a stranger: nothing happens, but raft must not wait for the end of a snapshot that never sets out.
+    // Messages to an unknown member are dropped. A snapshot must be reported as failed, or raft would wait for it.
     one.send(message(MessageKind::Heartbeat, 1, 99, 0));
     one.send(message(MessageKind::Snap, 1, 99, 0));
     one.expect(Event::SnapshotSent(99, false)).await;
 }
 
 #[tokio::test]
-async fn a_stream_that_says_nothing_is_dialled_again() {
-    let timeouts = Timeouts { read: Duration::from_millis(60), ..patient() };
+async fn a_silent_stream_is_dialled_again() {
+    let timeouts = Timeouts { read: Duration::from_millis(60), ..test_timeouts() };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let one = site_at(1, "127.0.0.1:0", None, timeouts).await;
+    let one = node_at(1, "127.0.0.1:0", None, timeouts).await;
     one.peers.set_remotes(vec![(2, vec![url])]);
-    // Each connection gets an answer and then silence; it must come back, for both streams.
+    // Each connection gets response headers and no data. The member must reconnect.
     let mut paths = Vec::new();
     let mut open = Vec::new();
     while paths.iter().filter(|path: &&String| path.contains("msgapp")).count() < 2 {
-        let (mut stream, _) = tokio::time::timeout(PATIENCE, listener.accept()).await.expect("redialled").unwrap();
+        let (mut stream, _) = tokio::time::timeout(TIMEOUT, listener.accept()).await.expect("redialled").unwrap();
         let mut head = vec![0; 2048];
         let read = stream.read(&mut head).await.unwrap();
         let head = String::from_utf8_lossy(&head[..read]).to_lowercase();
@@ -162,41 +162,41 @@ async fn a_stream_that_says_nothing_is_dialled_again() {
 }
 
 #[tokio::test]
-async fn a_stream_of_nonsense_ends_and_is_counted() {
+async fn a_corrupt_stream_is_closed_and_counted() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let one = site(1).await;
+    let one = node(1).await;
     one.peers.set_remotes(vec![(2, vec![format!("http://{}", listener.local_addr().unwrap())])]);
-    let remote = one.peers.inner.member(2).unwrap();
+    let remote = one.peers.transport.member(2).unwrap();
     let failures = || remote.counters.received_failures.load(Ordering::Relaxed);
     while failures() < 2 {
-        let (mut stream, _) = tokio::time::timeout(PATIENCE, listener.accept()).await.expect("redialled").unwrap();
+        let (mut stream, _) = tokio::time::timeout(TIMEOUT, listener.accept()).await.expect("redialled").unwrap();
         let mut head = vec![0; 2048];
         assert!(stream.read(&mut head).await.unwrap() > 0);
         stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff").await.unwrap();
-        // It hangs up on us.
+        // The member closes the connection.
         let mut rest = Vec::new();
-        let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("hung up");
+        let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.expect("closed in time");
     }
     assert!(failures() >= 2);
 }
 
 #[tokio::test]
-async fn a_removed_member_is_told() {
-    let (mut one, two) = (site(1).await, site(2).await);
-    two.knows(&[&one]);
+async fn a_removed_member_is_notified() {
+    let (mut one, two) = (node(1).await, node(2).await);
+    two.set_peers(&[&one]);
     two.local.removed.lock().unwrap().insert(1);
-    one.knows(&[&two]);
+    one.set_peers(&[&two]);
     one.expect(Event::Removed).await;
 }
 
 #[tokio::test]
-async fn a_member_off_the_roster_is_let_go() {
-    let (one, mut two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
-    two.knows(&[&one]);
-    one.linked(&two).await;
+async fn the_link_to_a_removed_member_is_stopped() {
+    let (one, mut two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
+    two.set_peers(&[&one]);
+    one.wait_for_streams(&two).await;
     one.peers.set_remotes(Vec::new());
     two.expect(Event::Unreachable(1)).await;
-    assert!(one.peers.inner.member(2).is_none());
+    assert!(one.peers.transport.member(2).is_none());
     assert!(one.peers.active_since(2).is_none());
 }

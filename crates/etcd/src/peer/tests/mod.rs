@@ -1,4 +1,4 @@
-//! Links between members of one process, over loopback, and what they answer to strangers.
+//! Tests of the transport, with several members in one process that connect over loopback.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -14,15 +14,15 @@ use tokio::sync::mpsc;
 use super::*;
 use frame::StreamKind;
 
-mod acquaintances;
+mod duplicates;
+mod endpoints;
+mod first_start;
+mod invalid_requests;
 mod links;
-mod once;
-mod questions;
 mod snapshots;
-mod strangers;
-mod stuck;
+mod stalled_disk;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER: u64 = 0xc1;
 
 #[derive(Debug, PartialEq)]
@@ -31,36 +31,36 @@ enum Event {
     Delivered(Message),
     Unreachable(u64),
     SnapshotSent(u64, bool),
-    /// All of it is there; it is being made durable.
-    SnapshotWhole(u64),
+    /// The body is complete and is being made durable.
+    SnapshotComplete(u64),
     SnapshotStored(u64, Vec<u8>),
     SnapshotAbandoned(u64),
     SnapshotDiscarded(u64),
-    /// The thread that takes in appends waits for its disk.
+    /// The thread that receives appends is blocked on the disk.
     Stuck,
     Removed,
     HasRun(String),
 }
 
 thread_local! {
-    /// This thread brings what the leader appends.
-    static TAKES_IN: Cell<bool> = const { Cell::new(false) };
+    /// Whether this thread is delivering messages from an append stream.
+    static IS_APPENDING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A member that remembers what it was told.
+/// A mock member that records the calls from the transport.
 struct Recorder {
     events: mpsc::UnboundedSender<Event>,
     removed: Mutex<BTreeSet<u64>>,
-    /// What a snapshot is made of. None: it cannot be made to its end.
+    /// The body of a snapshot. With `None`, producing it fails midway.
     state: Option<Vec<u8>>,
-    /// The disk under the next snapshot stands still until it is told to go on.
+    /// Blocks the sync of the next snapshot until the test sends a signal.
     slow_disk: Mutex<Option<std::sync::mpsc::Receiver<()>>>,
-    /// The disk under the next append does.
+    /// Blocks the write of the next append in the same way.
     stuck: Mutex<Option<std::sync::mpsc::Receiver<()>>>,
 }
 
 impl Recorder {
-    fn tell(&self, event: Event) {
+    fn record(&self, event: Event) {
         self.events.send(event).unwrap();
     }
 }
@@ -82,8 +82,8 @@ impl SnapshotSink for Sink {
     fn finish(mut self: Box<Self>) -> std::io::Result<()> {
         self.finished = true;
         if let Some(slow_disk) = self.slow_disk.take() {
-            self.events.send(Event::SnapshotWhole(self.index)).map_err(std::io::Error::other)?;
-            slow_disk.recv_timeout(PATIENCE).map_err(std::io::Error::other)?;
+            self.events.send(Event::SnapshotComplete(self.index)).map_err(std::io::Error::other)?;
+            slow_disk.recv_timeout(TIMEOUT).map_err(std::io::Error::other)?;
         }
         let bytes = std::mem::take(&mut self.bytes);
         self.events.send(Event::SnapshotStored(self.index, bytes)).map_err(std::io::Error::other)
@@ -100,30 +100,34 @@ impl Drop for Sink {
 
 impl Local for Recorder {
     fn deliver(&self, message: Message) {
-        assert!(!TAKES_IN.get() || message.kind == MessageKind::App, "{:?} waits for a disk", message.kind);
-        self.tell(Event::Delivered(message));
+        assert!(
+            !IS_APPENDING.get() || message.kind == MessageKind::App,
+            "{:?} was delivered on the thread for appends",
+            message.kind
+        );
+        self.record(Event::Delivered(message));
     }
     fn gather_appends(&self, work: &mut dyn FnMut()) {
-        TAKES_IN.set(true);
+        IS_APPENDING.set(true);
         work();
-        TAKES_IN.set(false);
+        IS_APPENDING.set(false);
         let stuck = self.stuck.lock().unwrap().take();
         if let Some(stuck) = stuck {
-            self.tell(Event::Stuck);
-            stuck.recv_timeout(PATIENCE).unwrap();
+            self.record(Event::Stuck);
+            stuck.recv_timeout(TIMEOUT).unwrap();
         }
     }
     fn unreachable(&self, id: u64) {
         let _ = self.events.send(Event::Unreachable(id));
     }
     fn snapshot_sent(&self, id: u64, ok: bool) {
-        self.tell(Event::SnapshotSent(id, ok));
+        self.record(Event::SnapshotSent(id, ok));
     }
     fn has_run(&self, url: &str, _: store::roster::Member) {
-        self.tell(Event::HasRun(url.to_owned()));
+        self.record(Event::HasRun(url.to_owned()));
     }
     fn removed(&self) {
-        self.tell(Event::Removed);
+        self.record(Event::Removed);
     }
     fn snapshot(&self) -> std::io::Result<SnapshotBody> {
         let state = self.state.clone();
@@ -134,20 +138,20 @@ impl Local for Recorder {
             write: Box::new(move |sink| match state {
                 Some(state) => state.chunks(300_000).try_for_each(sink),
                 None => {
-                    // More than fits between the two ends, so that some of it has arrived.
+                    // More than the buffers hold, so that the receiver has read part of it.
                     sink(&[5; 4_000_000])?;
-                    Err(std::io::Error::other("disk is gone"))
+                    Err(std::io::Error::other("disk failure"))
                 }
             }),
         })
     }
-    fn receive_snapshot(&self, index: u64, beside: Bytes) -> std::io::Result<Box<dyn SnapshotSink>> {
-        assert_eq!(beside, "v2", "what the sender put beside it arrives with it");
+    fn receive_snapshot(&self, index: u64, message_data: Bytes) -> std::io::Result<Box<dyn SnapshotSink>> {
+        assert_eq!(message_data, "v2", "the message's data arrives with the snapshot");
         let slow_disk = self.slow_disk.lock().unwrap().take();
         Ok(Box::new(Sink { index, bytes: Vec::new(), finished: false, slow_disk, events: self.events.clone() }))
     }
     fn discard_snapshot(&self, index: u64) {
-        self.tell(Event::SnapshotDiscarded(index));
+        self.record(Event::SnapshotDiscarded(index));
     }
     fn members(&self) -> Vec<Member> {
         let named = Member {
@@ -203,7 +207,7 @@ impl Local for Recorder {
 }
 
 /// A member with its listener.
-struct Site {
+struct Node {
     id: u64,
     url: String,
     local: Arc<Recorder>,
@@ -212,20 +216,20 @@ struct Site {
     serving: tokio::task::JoinHandle<()>,
 }
 
-fn patient() -> Timeouts {
+fn test_timeouts() -> Timeouts {
     Timeouts { redial: Duration::from_millis(10), ..Timeouts::new(Duration::from_secs(1)) }
 }
 
-async fn site(id: u64) -> Site {
-    site_at(id, "127.0.0.1:0", Some(vec![5; 1_000_000]), patient()).await
+async fn node(id: u64) -> Node {
+    node_at(id, "127.0.0.1:0", Some(vec![5; 1_000_000]), test_timeouts()).await
 }
 
-async fn site_at(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeouts) -> Site {
+async fn node_at(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeouts) -> Node {
     let runtime = tokio::runtime::Handle::current();
-    site_on(id, address, state, timeouts, runtime.into()).await
+    node_on(id, address, state, timeouts, runtime.into()).await
 }
 
-async fn site_on(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeouts, runtimes: Runtimes) -> Site {
+async fn node_on(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeouts, runtimes: Runtimes) -> Node {
     let listener = TcpListener::bind(address).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (sender, events) = mpsc::unbounded_channel();
@@ -239,12 +243,12 @@ async fn site_on(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeo
     let identity = Identity { member_id: id, cluster_id: CLUSTER, peer_urls: vec![url.clone()] };
     let peers = Peers::new(identity, timeouts, local.clone(), runtimes, Dialer::default());
     let serving = tokio::spawn(peers.clone().serve(tls::Listener::Tcp(listener), None));
-    Site { id, url, local, peers, events, serving }
+    Node { id, url, local, peers, events, serving }
 }
 
-impl Site {
-    fn knows(&self, others: &[&Site]) {
-        self.peers.set_remotes(others.iter().map(|site| (site.id, vec![site.url.clone()])).collect());
+impl Node {
+    fn set_peers(&self, others: &[&Node]) {
+        self.peers.set_remotes(others.iter().map(|node| (node.id, vec![node.url.clone()])).collect());
     }
 
     fn send(&self, message: Message) {
@@ -252,7 +256,7 @@ impl Site {
     }
 
     async fn next(&mut self) -> Event {
-        tokio::time::timeout(PATIENCE, self.events.recv()).await.expect("an event in time").unwrap()
+        tokio::time::timeout(TIMEOUT, self.events.recv()).await.expect("an event in time").unwrap()
     }
 
     /// The next message for raft; reports about reachability in between are skipped.
@@ -261,7 +265,7 @@ impl Site {
             match self.next().await {
                 Event::Delivered(message) => return message,
                 Event::Unreachable(_) => {}
-                other => panic!("a message was awaited, but: {other:?}"),
+                other => panic!("expected a message, got {other:?}"),
             }
         }
     }
@@ -275,22 +279,22 @@ impl Site {
         }
     }
 
-    /// Ends the member and everything it holds open.
+    /// Stops the member and closes its connections.
     async fn stop(self) {
         self.serving.abort();
         self.peers.stop();
         let _ = self.serving.await;
     }
 
-    /// Waits until both streams to the other member stand.
-    async fn linked(&self, to: &Site) {
-        let remote = self.peers.inner.member(to.id).unwrap();
+    /// Waits until both streams to the other member are open.
+    async fn wait_for_streams(&self, to: &Node) {
+        let remote = self.peers.transport.member(to.id).unwrap();
         let wait = async {
             while !StreamKind::ALL.into_iter().all(|kind| remote.has_stream(kind)) {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, wait).await.expect("streams in time");
+        tokio::time::timeout(TIMEOUT, wait).await.expect("streams in time");
     }
 }
 
@@ -307,21 +311,21 @@ fn append(from: u64, to: u64, index: u64, data: usize) -> Message {
     message
 }
 
-/// Writes a request by hand and reads the answer to its end.
-async fn raw(site: &Site, request: &[u8]) -> String {
-    let mut stream = TcpStream::connect(site.url.strip_prefix("http://").unwrap()).await.unwrap();
+/// Sends raw request bytes and reads the whole response.
+async fn raw(node: &Node, request: &[u8]) -> String {
+    let mut stream = TcpStream::connect(node.url.strip_prefix("http://").unwrap()).await.unwrap();
     stream.write_all(request).await.unwrap();
-    let mut answer = Vec::new();
-    tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await.expect("an answer in time").unwrap();
-    String::from_utf8_lossy(&answer).into_owned()
+    let mut response = Vec::new();
+    tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut response)).await.expect("a response in time").unwrap();
+    String::from_utf8_lossy(&response).into_owned()
 }
 
-async fn ask(site: &Site, line: &str, headers: &str, body: impl AsRef<[u8]>) -> (u16, String) {
+async fn send_request(node: &Node, line: &str, headers: &str, body: impl AsRef<[u8]>) -> (u16, String) {
     let (body, length) = (body.as_ref(), body.as_ref().len());
     let head = format!("{line} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n{headers}\r\n");
-    let answer = raw(site, &[head.as_bytes(), body].concat()).await;
-    let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    assert!(status == 404 || status == 405 || answer.contains("x-etcd-cluster-id: c1\r\n"), "{answer}");
+    let response = raw(node, &[head.as_bytes(), body].concat()).await;
+    let status = response.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
+    let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    assert!(status == 404 || status == 405 || response.contains("x-etcd-cluster-id: c1\r\n"), "{response}");
     (status, body.to_owned())
 }

@@ -1,41 +1,43 @@
-//! Snapshots on their way, whole and broken off.
+//! Complete and interrupted snapshot transfers.
 
 use super::*;
 
 #[tokio::test]
-async fn a_snapshot_travels_with_its_state() {
-    let (mut one, mut two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
+async fn a_snapshot_is_stored_before_its_message_is_delivered() {
+    let (mut one, mut two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
     let mut wanted = message(MessageKind::Snap, 1, 2, 0);
     wanted.snapshot =
         Some(Snapshot { meta: SnapshotMeta { index: 40, term: 3, ..Default::default() }, ..Default::default() });
     one.send(wanted.clone());
     assert_eq!(two.next().await, Event::SnapshotStored(42, vec![5; 1_000_000]));
-    let Event::Delivered(delivered) = two.next().await else { panic!("the message follows its state") };
+    let Event::Delivered(delivered) = two.next().await else {
+        panic!("the message is delivered after the body is stored")
+    };
     let snapshot = delivered.snapshot.unwrap();
     assert_eq!(
         (snapshot.meta.index, &snapshot.data[..]),
         (42, &b"v2"[..]),
-        "it is of now, not of when it was asked for"
+        "the snapshot has the current index, not the requested one"
     );
     assert_eq!(one.next().await, Event::SnapshotSent(2, true));
 }
 
 #[tokio::test]
-async fn a_snapshot_that_breaks_off_is_never_delivered() {
-    let (mut one, mut two) = (site_at(1, "127.0.0.1:0", None, patient()).await, site(2).await);
-    one.knows(&[&two]);
+async fn a_truncated_snapshot_is_never_delivered() {
+    let (mut one, mut two) = (node_at(1, "127.0.0.1:0", None, test_timeouts()).await, node(2).await);
+    one.set_peers(&[&two]);
     one.send(message(MessageKind::Snap, 1, 2, 0));
     one.expect(Event::SnapshotSent(2, false)).await;
     assert_eq!(two.next().await, Event::SnapshotAbandoned(42));
-    // Nobody there: reported as well.
+    // An unreachable peer is also reported as a failure.
     two.stop().await;
     one.send(message(MessageKind::Snap, 1, 2, 0));
     one.expect(Event::SnapshotSent(2, false)).await;
 }
 
-/// Sends a whole snapshot of index 42 by hand.
-async fn send_snapshot(to: &Site) -> TcpStream {
+/// Sends a complete snapshot with index 42 as a raw request.
+async fn send_snapshot(to: &Node) -> TcpStream {
     let mut snap = message(MessageKind::Snap, 1, to.id, 0);
     let meta = SnapshotMeta { index: 42, term: 3, ..SnapshotMeta::default() };
     snap.snapshot = Some(Snapshot { meta, data: Bytes::from_static(b"v2") });
@@ -50,30 +52,30 @@ async fn send_snapshot(to: &Site) -> TcpStream {
     stream
 }
 
-async fn answer_of(mut stream: TcpStream) -> String {
-    let mut answer = String::new();
-    tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await.expect("an answer in time").unwrap();
-    answer.lines().next().unwrap_or_default().to_owned()
+async fn status_line(mut stream: TcpStream) -> String {
+    let mut response = String::new();
+    tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut response)).await.expect("a response in time").unwrap();
+    response.lines().next().unwrap_or_default().to_owned()
 }
 
-/// The sender has gone while the disk was at work: nobody has the snapshot, so its files go; and as long as they are being
-/// written the same sender fills the disk with no other.
+/// The sender disconnects while the snapshot is synced. The snapshot is never delivered, so its files are deleted.
+/// Until the sync ends, further snapshots from the same sender are refused.
 #[tokio::test]
-async fn a_snapshot_whose_sender_has_gone_is_taken_back() {
-    let mut site = site(2).await;
-    let (go_on, slow_disk) = std::sync::mpsc::channel();
-    *site.local.slow_disk.lock().unwrap() = Some(slow_disk);
-    let mut first = send_snapshot(&site).await;
-    assert_eq!(site.next().await, Event::SnapshotWhole(42));
+async fn a_snapshot_is_discarded_if_its_sender_disconnects() {
+    let mut node = node(2).await;
+    let (resume, slow_disk) = std::sync::mpsc::channel();
+    *node.local.slow_disk.lock().unwrap() = Some(slow_disk);
+    let mut first = send_snapshot(&node).await;
+    assert_eq!(node.next().await, Event::SnapshotComplete(42));
     first.shutdown().await.unwrap();
-    assert_eq!(answer_of(first).await, "", "the connection is closed, and the request with it");
-    let refused = answer_of(send_snapshot(&site).await).await;
-    assert_eq!(refused, "HTTP/1.1 503 Service Unavailable", "the first one is being stored still");
-    go_on.send(()).unwrap();
-    assert_eq!(site.next().await, Event::SnapshotStored(42, b"state".to_vec()));
-    assert_eq!(site.next().await, Event::SnapshotDiscarded(42));
-    assert_eq!(answer_of(send_snapshot(&site).await).await, "HTTP/1.1 204 No Content");
-    assert_eq!(site.next().await, Event::SnapshotStored(42, b"state".to_vec()));
-    let delivered = site.next().await;
+    assert_eq!(status_line(first).await, "", "the connection is closed, and the request with it");
+    let refused = status_line(send_snapshot(&node).await).await;
+    assert_eq!(refused, "HTTP/1.1 503 Service Unavailable", "the first snapshot is still being stored");
+    resume.send(()).unwrap();
+    assert_eq!(node.next().await, Event::SnapshotStored(42, b"state".to_vec()));
+    assert_eq!(node.next().await, Event::SnapshotDiscarded(42));
+    assert_eq!(status_line(send_snapshot(&node).await).await, "HTTP/1.1 204 No Content");
+    assert_eq!(node.next().await, Event::SnapshotStored(42, b"state".to_vec()));
+    let delivered = node.next().await;
     assert!(matches!(&delivered, Event::Delivered(message) if message.kind == MessageKind::Snap), "{delivered:?}");
 }

@@ -1,57 +1,57 @@
-//! What is answered to who does not belong here, or says nonsense.
+//! Responses to unknown senders and malformed requests.
 
 use super::*;
-use crate::peer::links::STRANGERS_MAX;
+use crate::peer::links::UNLISTED_MAX;
 
-const GOOD: &str =
+const VALID_HEADERS: &str =
     "x-server-from: 1\r\nx-server-version: 3.5.1\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: c1\r\n";
 
 #[tokio::test]
-async fn strangers_get_etcds_answers() {
-    let (one, two) = (site(1).await, site(2).await);
-    two.knows(&[&one]);
+async fn refused_peers_get_etcds_responses() {
+    let (one, two) = (node(1).await, node(2).await);
+    two.set_peers(&[&one]);
     two.local.removed.lock().unwrap().insert(9);
-    let other_cluster = GOOD.replace("c1", "c2");
-    let too_new = GOOD.replace("3.0.0", "3.8.0");
-    let to_me = format!("{GOOD}x-raft-to: 2\r\n");
-    let stranger = format!("{to_me}x-peerurls: http://127.0.0.1:1\r\n");
+    let other_cluster = VALID_HEADERS.replace("c1", "c2");
+    let too_new = VALID_HEADERS.replace("3.0.0", "3.8.0");
+    let to_me = format!("{VALID_HEADERS}x-raft-to: 2\r\n");
+    let sender = format!("{to_me}x-peerurls: http://127.0.0.1:1\r\n");
     let cases: [(&str, &str, u16, &str); 12] = [
         ("GET /raft/stream/message/1", &other_cluster, 412, "cluster ID mismatch\n"),
         ("GET /raft/stream/message/1", &too_new, 412, "incompatible version\n"),
         ("GET /raft/stream/message/1", "", 412, "incompatible version\n"),
-        ("GET /raft/stream/message/1", GOOD, 412, "to field mismatch\n"),
+        ("GET /raft/stream/message/1", VALID_HEADERS, 412, "to field mismatch\n"),
         ("GET /raft/stream/other/1", &to_me, 404, "invalid path\n"),
         ("GET /raft/stream/message/xyz", &to_me, 404, "invalid from\n"),
         ("GET /raft/stream/message/9", &to_me, 410, "removed member\n"),
-        ("GET /raft/stream/message/77", &stranger, 404, "error sender not found\n"),
+        ("GET /raft/stream/message/77", &sender, 404, "error sender not found\n"),
         ("POST /raft", &other_cluster, 412, "cluster ID mismatch\n"),
         ("POST /raft/snapshot", &other_cluster, 412, "cluster ID mismatch\n"),
-        ("GET /raft", GOOD, 405, "Method Not Allowed\n"),
-        ("GET /nothing", GOOD, 404, "404 page not found\n"),
+        ("GET /raft", VALID_HEADERS, 405, "Method Not Allowed\n"),
+        ("GET /nothing", VALID_HEADERS, 404, "404 page not found\n"),
     ];
     for (line, headers, status, body) in cases {
-        assert_eq!(ask(&two, line, headers, "").await, (status, body.to_owned()), "{line}");
+        assert_eq!(send_request(&two, line, headers, "").await, (status, body.to_owned()), "{line}");
     }
-    let knows = |id| two.peers.inner.remotes.load().strangers.iter().any(|stranger| stranger.id == id);
-    assert!(knows(0x77), "it can be answered now");
-    assert!(!knows(1));
-    // Names that somebody makes up keep nobody out.
-    for id in 0x1000..0x1000 + STRANGERS_MAX {
+    let has_link = |id| two.peers.transport.remotes.load().unlisted.iter().any(|sender| sender.id == id);
+    assert!(has_link(0x77), "the sender has a link now");
+    assert!(!has_link(1));
+    // Invented ids cannot lock out a real sender.
+    for id in 0x1000..0x1000 + UNLISTED_MAX {
         let line = format!("GET /raft/stream/message/{id:x}");
-        assert_eq!(ask(&two, &line, &stranger, "").await.0, 404);
+        assert_eq!(send_request(&two, &line, &sender, "").await.0, 404);
     }
-    assert_eq!(two.peers.inner.remotes.load().strangers.len(), STRANGERS_MAX);
-    assert!(!knows(0x77), "the first goes");
-    assert_eq!(ask(&two, "GET /raft/stream/message/77", &stranger, "").await.0, 404);
-    assert!(knows(0x77), "and is met again");
+    assert_eq!(two.peers.transport.remotes.load().unlisted.len(), UNLISTED_MAX);
+    assert!(!has_link(0x77), "the oldest sender is evicted");
+    assert_eq!(send_request(&two, "GET /raft/stream/message/77", &sender, "").await.0, 404);
+    assert!(has_link(0x77), "the sender is added again");
 }
 
 #[tokio::test]
 async fn malformed_bodies_are_refused() {
-    let two = site(2).await;
-    let post = |path: &'static str, body: &'static str| ask(&two, path, GOOD, body);
+    let two = node(2).await;
+    let post = |path: &'static str, body: &'static str| send_request(&two, path, VALID_HEADERS, body);
     assert_eq!(post("POST /raft", "\x7f\x7f").await, (400, "error unmarshalling raft message\n".to_owned()));
-    assert_eq!(post("POST /raft", "").await.0, 500, "an empty message is one that members say to themselves");
+    assert_eq!(post("POST /raft", "").await.0, 500, "an empty message decodes as a local message type");
     let (status, body) = post("POST /raft/snapshot", "abc").await;
     assert_eq!((status, body.as_str()), (400, "failed to decode raft message (unexpected EOF)\n"));
     let (status, body) = post("POST /raft/snapshot", "\x7f\x7f\x7f\x7f\x7f\x7f\x7f\x7f").await;

@@ -1,24 +1,24 @@
-//! A disk that stands still under what the leader appends.
+//! A follower whose disk stalls while it writes appends.
 
 use super::*;
 
 #[test]
-fn appends_wait_for_their_disk_and_nothing_else_does() {
+fn a_stalled_disk_delays_only_appends() {
     let appends = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let links = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    links.block_on(story(appends.handle().clone()));
+    links.block_on(scenario(appends.handle().clone()));
 }
 
-async fn story(appends: tokio::runtime::Handle) {
-    let leader = site(1).await;
+async fn scenario(appends: tokio::runtime::Handle) {
+    let leader = node(1).await;
     let runtimes = Runtimes { links: tokio::runtime::Handle::current(), appends };
-    // It hears nothing for longer than a stream may be silent.
-    let timeouts = Timeouts { read: Duration::from_millis(400), ..patient() };
-    let mut follower = site_on(2, "127.0.0.1:0", None, timeouts, runtimes).await;
-    leader.knows(&[&follower]);
-    follower.knows(&[&leader]);
-    leader.linked(&follower).await;
-    let (go_on, stuck) = std::sync::mpsc::channel();
+    // The stall lasts longer than the read timeout.
+    let timeouts = Timeouts { read: Duration::from_millis(400), ..test_timeouts() };
+    let mut follower = node_on(2, "127.0.0.1:0", None, timeouts, runtimes).await;
+    leader.set_peers(&[&follower]);
+    follower.set_peers(&[&leader]);
+    leader.wait_for_streams(&follower).await;
+    let (resume, stuck) = std::sync::mpsc::channel();
     *follower.local.stuck.lock().unwrap() = Some(stuck);
 
     leader.send(append(1, 2, 7, 100));
@@ -36,8 +36,8 @@ async fn story(appends: tokio::runtime::Handle) {
             "a heartbeat does not wait"
         );
     }
-    go_on.send(()).unwrap();
-    assert_eq!(follower.delivered().await, append(1, 2, 8, 100), "what came meanwhile is there");
+    resume.send(()).unwrap();
+    assert_eq!(follower.delivered().await, append(1, 2, 8, 100), "the append sent during the stall is delivered");
     leader.stop().await;
     follower.stop().await;
 }

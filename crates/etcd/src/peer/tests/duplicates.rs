@@ -1,27 +1,27 @@
-//! Raft takes a message twice, but not a proposal: a write that was handed on would be done twice.
+//! Raft tolerates duplicate messages, but a forwarded proposal that is sent twice would be applied twice.
 
 use super::*;
 
-/// A member without streams that reads each POST whole. The answer to every second one on a connection is lost: the
-/// connection breaks instead.
-struct Deaf {
+/// A mock member without streams. It reads the second POST request on each connection, and then closes the connection
+/// without a response.
+struct LossyPeer {
     url: String,
     posts: mpsc::UnboundedReceiver<Message>,
 }
 
-async fn deaf() -> Deaf {
+async fn lossy_peer() -> LossyPeer {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (sender, posts) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(hear(stream, sender.clone()));
+            tokio::spawn(serve(stream, sender.clone()));
         }
     });
-    Deaf { url, posts }
+    LossyPeer { url, posts }
 }
 
-async fn hear(mut stream: TcpStream, posts: mpsc::UnboundedSender<Message>) {
+async fn serve(mut stream: TcpStream, posts: mpsc::UnboundedSender<Message>) {
     for number in 0..2 {
         let Some((head, mut body)) = head(&mut stream).await else { return };
         if !head.starts_with("POST /raft ") {
@@ -31,7 +31,7 @@ async fn hear(mut stream: TcpStream, posts: mpsc::UnboundedSender<Message>) {
         while body.len() < length {
             stream.read_buf(&mut body).await.unwrap();
         }
-        // Nobody listens once the test has seen enough.
+        // The receiver is dropped when the test ends.
         let _ = posts.send(wire::decode(body.into()).unwrap());
         if number == 0 {
             stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
@@ -39,7 +39,7 @@ async fn hear(mut stream: TcpStream, posts: mpsc::UnboundedSender<Message>) {
     }
 }
 
-/// A request's head, and what came of its body.
+/// Reads a request's headers. Returns them with the part of the body that has arrived.
 async fn head(stream: &mut TcpStream) -> Option<(String, Vec<u8>)> {
     let mut read = Vec::new();
     loop {
@@ -53,11 +53,11 @@ async fn head(stream: &mut TcpStream) -> Option<(String, Vec<u8>)> {
     }
 }
 
-impl Deaf {
+impl LossyPeer {
     /// The next message of this kind.
     async fn next(&mut self, kind: MessageKind) -> Message {
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.posts.recv()).await.expect("a POST in time").unwrap();
+            let message = tokio::time::timeout(TIMEOUT, self.posts.recv()).await.expect("a POST in time").unwrap();
             if message.kind == kind {
                 return message;
             }
@@ -66,17 +66,17 @@ impl Deaf {
 }
 
 #[tokio::test]
-async fn a_proposal_whose_answer_is_lost_is_not_sent_again() {
-    let (one, mut other) = (site(1).await, deaf().await);
+async fn a_proposal_whose_response_is_lost_is_not_sent_again() {
+    let (one, mut other) = (node(1).await, lossy_peer().await);
     one.peers.set_remotes(vec![(2, vec![other.url.clone()])]);
-    let said = |kind, index| Message { from: 1, index, ..Message::new(kind, 2) };
-    // More than there are workers: each has a connection that was used.
+    let build = |kind, index| Message { from: 1, index, ..Message::new(kind, 2) };
+    // Send more messages than there are workers, so that each has a used connection.
     for index in 0..24 {
-        one.send(said(MessageKind::HeartbeatResp, index));
+        one.send(build(MessageKind::HeartbeatResp, index));
         while other.next(MessageKind::HeartbeatResp).await.index != index {}
     }
     for index in 100..124 {
-        one.send(Message { entries: vec![Entry::default()], ..said(MessageKind::Prop, index) });
-        assert_eq!(other.next(MessageKind::Prop).await.index, index, "one has come twice");
+        one.send(Message { entries: vec![Entry::default()], ..build(MessageKind::Prop, index) });
+        assert_eq!(other.next(MessageKind::Prop).await.index, index, "a proposal arrived twice");
     }
 }

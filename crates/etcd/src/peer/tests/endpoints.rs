@@ -1,4 +1,4 @@
-//! What members ask each other besides raft, and how.
+//! The endpoints of the peer port other than those for raft messages.
 
 use http::{Method, StatusCode};
 
@@ -6,10 +6,10 @@ use super::*;
 use crate::http_client;
 
 #[tokio::test]
-async fn questions_besides_raft() {
-    let two = site(2).await;
+async fn the_read_only_endpoints_respond_like_etcd() {
+    let two = node(2).await;
     assert_eq!(
-        ask(&two, "GET /members", "", "").await,
+        send_request(&two, "GET /members", "", "").await,
         (
             200,
             "[{\"id\":9372538179322589801,\"peerURLs\":[\"http://a:1\"],\"name\":\"m1\",\"clientURLs\":[\"http://a:2\"]},\
@@ -18,34 +18,34 @@ async fn questions_besides_raft() {
         )
     );
     assert_eq!(
-        ask(&two, "GET /version", "", "").await.1,
+        send_request(&two, "GET /version", "", "").await.1,
         "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}"
     );
-    assert_eq!(ask(&two, "GET /downgrade/enabled", "", "").await, (200, "true".to_owned()));
+    assert_eq!(send_request(&two, "GET /downgrade/enabled", "", "").await, (200, "true".to_owned()));
     two.local.removed.lock().unwrap().insert(9);
     let failed = "failed linearized read: etcdserver: request timed out\n".to_owned();
-    assert_eq!(ask(&two, "GET /downgrade/enabled", "", "").await, (500, failed));
+    assert_eq!(send_request(&two, "GET /downgrade/enabled", "", "").await, (500, failed));
     two.local.removed.lock().unwrap().clear();
-    let (status, body) = ask(&two, "GET /raft/probing", "", "").await;
+    let (status, body) = send_request(&two, "GET /raft/probing", "", "").await;
     assert!(status == 200 && body.starts_with("{\"OK\":true,\"Now\":\"20") && body.ends_with("Z\"}\n"), "{body}");
 
-    let (status, body) = ask(&two, "GET /members/hashkv", "", "{\"revision\":5}").await;
+    let (status, body) = send_request(&two, "GET /members/hashkv", "", "{\"revision\":5}").await;
     assert_eq!(status, 200);
     let hash: serde_json::Value = serde_json::from_str(&body).unwrap();
     assert_eq!(hash, serde_json::json!({"header": {"revision": 5}, "hash": 77, "hash_revision": 5}));
     let future = "mvcc: required revision is a future revision\n".to_owned();
-    assert_eq!(ask(&two, "GET /members/hashkv", "", "{\"revision\":6}").await, (400, future));
-    let other = ask(&two, "GET /members/hashkv", "x-etcd-cluster-id: c2\r\n", "{}").await;
+    assert_eq!(send_request(&two, "GET /members/hashkv", "", "{\"revision\":6}").await, (400, future));
+    let other = send_request(&two, "GET /members/hashkv", "x-etcd-cluster-id: c2\r\n", "{}").await;
     assert_eq!(other, (412, "cluster ID mismatch\n".to_owned()));
 }
 
-/// As etcd's `/members/promote/` answers, which its followers read.
+/// The responses must match etcd's, because etcd followers parse them.
 #[tokio::test]
-async fn a_promotion_is_asked_for_at_the_leader() {
-    let (one, two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
-    let members = ask(&two, "GET /members", "", "").await.1;
-    for (id, status, words) in [
+async fn a_promotion_is_forwarded_to_the_leader() {
+    let (one, two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
+    let members = send_request(&two, "GET /members", "", "").await.1;
+    for (id, status, body_text) in [
         ("2", 200, members.as_str()),
         ("3", 412, "membership: can only promote a learner member\n"),
         ("4", 412, "etcdserver: can only promote a learner member which is in sync with leader\n"),
@@ -54,9 +54,13 @@ async fn a_promotion_is_asked_for_at_the_leader() {
         ("-1", 404, "member -1 not found in cluster\n"),
         ("2/3", 404, "member 2/3 not found in cluster\n"),
     ] {
-        assert_eq!(ask(&two, &format!("POST /members/promote/{id}"), "", "").await, (status, words.to_owned()), "{id}");
+        assert_eq!(
+            send_request(&two, &format!("POST /members/promote/{id}"), "", "").await,
+            (status, body_text.to_owned()),
+            "{id}"
+        );
     }
-    assert_eq!(ask(&two, "GET /members/promote/2", "", "").await, (405, "Method Not Allowed\n".to_owned()));
+    assert_eq!(send_request(&two, "GET /members/promote/2", "", "").await, (405, "Method Not Allowed\n".to_owned()));
 
     assert_eq!(one.peers.promote(2, 2).await, Ok(two.local.members()));
     assert_eq!(one.peers.promote(2, 3).await, Err(PromoteError::NotLearner));
@@ -67,9 +71,9 @@ async fn a_promotion_is_asked_for_at_the_leader() {
 }
 
 #[tokio::test]
-async fn leases_are_asked_for_at_the_leader() {
-    let (one, two) = (site(1).await, site(2).await);
-    one.knows(&[&two]);
+async fn lease_requests_are_forwarded_to_the_leader() {
+    let (one, two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
     for _ in 0..3 {
         assert_eq!(one.peers.lease_keep_alive(2, 1).await.unwrap(), 60);
     }
@@ -80,7 +84,11 @@ async fn leases_are_asked_for_at_the_leader() {
     let left = one.peers.lease_time_to_live(2, 1, true).await.unwrap();
     assert_eq!(left, RemainingLease { ttl: 59, granted_ttl: 60, keys: vec![Bytes::from_static(b"k")] });
     assert_eq!(one.peers.lease_time_to_live(2, 99, false).await.unwrap().ttl, -1);
-    assert_eq!(remote::lock(&one.peers.inner.member(2).unwrap().lanes).len(), 1, "one connection served them all");
+    assert_eq!(
+        remote::lock(&one.peers.transport.member(2).unwrap().idle_connections).len(),
+        1,
+        "one connection served them all"
+    );
 }
 
 #[tokio::test]

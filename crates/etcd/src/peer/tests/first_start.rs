@@ -1,0 +1,48 @@
+//! Which messages a member accepts during its first start.
+
+use super::*;
+
+/// In the mock's member list, the first member has run before, and the second has only been added.
+const HAS_RUN: u64 = 9372538179322589801;
+const ADDED: u64 = 2;
+/// Valid headers without peer URLs, so that the sender cannot be checked.
+const VALID_HEADERS: &str =
+    "x-server-from: 1\r\nx-server-version: 3.5.1\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: c1\r\n";
+
+#[tokio::test]
+async fn a_new_member_accepts_messages_from_checked_peers() {
+    let (one, mut two) = (node(1).await, node(ADDED).await);
+    two.peers.be_wary();
+    // A pipeline message from an unknown sender that cannot be checked.
+    let posted = wire::encode(&message(MessageKind::Heartbeat, 1, ADDED, 4));
+    assert_eq!(send_request(&two, "POST /raft", VALID_HEADERS, posted).await.0, 204);
+    let snapshot = "\0\0\0\0\0\0\0\x0c\x08\x07\x10\x02\x18\x01\x4a\x04\x12\x02\x10\x07";
+    assert_eq!(send_request(&two, "POST /raft/snapshot", VALID_HEADERS, snapshot).await.0, 503);
+    two.set_peers(&[&one]);
+    one.set_peers(&[&two]);
+    let checked = async {
+        while !two.peers.transport.sender_filter.accepts(1) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, checked).await.expect("the peer is checked");
+    one.wait_for_streams(&two).await;
+    one.send(message(MessageKind::Heartbeat, 1, ADDED, 5));
+    assert_eq!(two.delivered().await.index, 5, "the earlier messages were dropped");
+}
+
+#[tokio::test]
+async fn a_member_that_has_run_is_notified_and_drops_messages() {
+    let (one, mut lost) = (node(1).await, node(HAS_RUN).await);
+    lost.peers.be_wary();
+    lost.set_peers(&[&one]);
+    lost.expect(Event::HasRun(one.url.clone())).await;
+    for (index, ends_check) in [(5, false), (6, true)] {
+        if ends_check {
+            lost.peers.be_trusting();
+        }
+        let posted = wire::encode(&message(MessageKind::Heartbeat, 1, HAS_RUN, index));
+        assert_eq!(send_request(&lost, "POST /raft", VALID_HEADERS, &posted).await.0, 204);
+    }
+    assert_eq!(lost.delivered().await.index, 6, "the earlier message was dropped");
+}
