@@ -5,7 +5,7 @@ use crate::ask;
 use crate::config::{ClusterState, Config, InitialCluster, Url};
 use crate::dial::Dialer;
 use crate::handle::Settings;
-use crate::run::fail::MAKE_ROOM;
+use crate::run::fail::DISK_FULL_ADVICE;
 use disk::{DirectoryLock, OsDisk, SegmentError};
 use futures_util::future::{join_all, select_ok, try_join_all};
 use member::Fault;
@@ -23,55 +23,56 @@ mod ignored;
 mod import;
 mod wal_dir;
 
-/// Bytes of newest records that Store keeps in memory.
+/// Bytes of the newest records that Store keeps in memory.
 const RESIDENT_BYTES: usize = 8 << 20;
-/// A segment of the revision log.
+/// The size of a segment of the revision log.
 const STORE_SEGMENT_BYTES: u64 = 64 << 20;
-/// Entry bytes on their way to one member and not acknowledged.
+/// The limit on unacknowledged entry bytes sent to one member.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
-/// Entry bytes that a leader takes before a majority has them.
+/// The limit on uncommitted entry bytes that a leader accepts.
 const UNCOMMITTED_BYTES_MAX: usize = 256 << 20;
-/// How long another member may take to say who it is (etcd: 1 s).
-const ASK_PATIENCE: Duration = Duration::from_secs(1);
+/// The timeout for fetching cluster information from another member (etcd: 1 s).
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member that can be started.
 pub struct Booted {
-    /// Held as long as the member lives.
+    /// Must be held while the member runs.
     pub lock: Locks,
-    /// Its files.
+    /// The data directory.
     pub disk: OsDisk,
-    /// Its parts.
+    /// The recovered Core, Log and Store.
     pub opened: Opened<OsDisk>,
-    /// What the edge is told.
+    /// The settings for the edge.
     pub settings: Settings,
-    /// The directory held this member already.
-    pub is_known: bool,
-    /// Its first start is not over. Perhaps its data is lost, and nobody could be asked.
+    /// Whether the data directory already contained this member.
+    pub is_initialized: bool,
+    /// Whether the first start is incomplete. The member may have lost its data while no peer was reachable to detect
+    /// that.
     pub is_first_start: bool,
-    /// The members of the cluster that it joins, as another one has told them.
-    pub told: Vec<Member>,
+    /// The members of the cluster being joined, as fetched from a peer. Empty if the member is not joining.
+    pub join_members: Vec<Member>,
 }
 
-/// Keeps other processes away from a member's files.
+/// Locks a member's files against other processes.
 pub struct Locks {
     _data: DirectoryLock,
     _log: Option<DirectoryLock>,
 }
 
-/// Who this member is, before anything is written.
+/// The member's identity and start mode, determined before anything is written.
 pub struct Plan {
     identity: Identity,
     start: Start,
-    /// Whether the directory held this member already.
-    is_known: bool,
-    /// The members of the cluster that it joins.
-    told: Vec<Member>,
+    /// Whether the data directory already contained this member.
+    is_initialized: bool,
+    /// The members of the cluster being joined.
+    join_members: Vec<Member>,
 }
 
-/// Finds out who this member is, from its directory, its flags and the other
-/// members. Writes nothing, and comes before the ports are bound: a member
-/// that starts at the same time and asks the same is refused a connection
-/// then, where an open port without anybody behind it would make it wait.
+/// Determines the member's identity from its data directory, its flags and its peers. Writes nothing.
+///
+/// Call this before binding the ports. A peer that starts at the same time and queries this member then gets
+/// "connection refused", instead of waiting on a port that is not served yet.
 ///
 /// # Errors
 /// One line that names the cause and the flag.
@@ -80,13 +81,13 @@ pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
             tracing::warn!(
-                "removes all other members from the cluster (--force-new-cluster); start without this flag the next time"
+                "removing all other members from the cluster (--force-new-cluster); start without this flag the next time"
             );
-            Ok(Plan { identity, start: Start::Alone, is_known: true, told: Vec::new() })
+            Ok(Plan { identity, start: Start::Alone, is_initialized: true, join_members: Vec::new() })
         }
         Some(identity) => {
             refuse_other_cluster(config, dialer, identity).await?;
-            Ok(Plan { identity, start: begun(config, identity), is_known: true, told: Vec::new() })
+            Ok(Plan { identity, start: restart_mode(config, identity), is_initialized: true, join_members: Vec::new() })
         }
         None => match config.initial_cluster_state {
             ClusterState::New => plan_new(config, dialer).await,
@@ -95,27 +96,27 @@ pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     }
 }
 
-/// Refuses a data directory that is none, or holds something else. Writes nothing.
+/// Refuses a data directory that is unusable or has unexpected contents. Writes nothing.
 ///
 /// # Errors
 /// One line that names the cause and the flag.
 pub fn check_directory(config: &Config) -> Result<(), String> {
-    config.check_data_dir().map_err(|reason| naming("--data-dir", reason))?;
+    config.check_data_dir().map_err(|reason| with_flag("--data-dir", reason))?;
     refuse_foreign_directory(config)
 }
 
-/// Opens the data of this member, or begins it.
+/// Opens this member's data, or creates it.
 ///
 /// # Errors
 /// One line that names the cause and the flag.
 pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     let data = DirectoryLock::acquire(config)?;
-    let disk = files(config)?;
-    let lock = Locks { _data: data, _log: wal_dir::hold(config, &disk)? };
+    let disk = open_disk(config)?;
+    let lock = Locks { _data: data, _log: wal_dir::lock(config, &disk)? };
     let settings = Settings::new(config, plan.identity.member_id, plan.identity.cluster_id);
     import::import(config, &disk, store_settings(config, plan.identity))?;
-    let begun = if plan.is_known { Ok(()) } else { first_start::begin(&disk) };
-    let is_first_start = begun.and_then(|()| first_start::is_under_way(&disk));
+    let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
+    let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));
     let is_first_start = is_first_start.map_err(|error| unusable(config, &error))?;
     let opened = member::boot::open(
         disk.clone(),
@@ -126,15 +127,23 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     )
     .map_err(|fault| unreadable(config, &fault))?;
     if opened.identity != plan.identity {
-        let shown = config.data_dir.display();
-        return Err(format!("data directory {shown} was taken by another member while this one started"));
+        let data_dir = config.data_dir.display();
+        return Err(format!("data directory {data_dir} was taken by another member while this one started"));
     }
     refuse_many_learners(config, opened.store.view().roster().members())?;
-    Ok(Booted { lock, disk, opened, settings, is_known: plan.is_known, is_first_start, told: plan.told })
+    Ok(Booted {
+        lock,
+        disk,
+        opened,
+        settings,
+        is_initialized: plan.is_initialized,
+        is_first_start,
+        join_members: plan.join_members,
+    })
 }
 
-/// Says which flags count for nothing, because the cluster that this member knows is another.
-pub fn say_ignored(config: &Config, me: u64, known: &store::roster::Roster) {
+/// Logs the flags that are ignored because they contradict the stored membership.
+pub fn log_ignored_flags(config: &Config, me: u64, known: &store::roster::Roster) {
     let members: Vec<&Member> = known.members().collect();
     ignored::notes(config, me, &members, &resolve).iter().for_each(crate::logging::emit);
 }
@@ -149,16 +158,16 @@ impl Acquire for DirectoryLock {
     }
 }
 
-/// Whose data the directory holds; nothing is created.
-/// A first start may have ended between making the log and its first entries.
-/// If the flags still describe that new cluster it is begun now; a log that
-/// has entries ignores this.
-fn begun(config: &Config, identity: Identity) -> Start {
+/// The start mode of a member that already has a log.
+///
+/// A first start may have crashed after creating the log but before writing its first entries. If the flags still
+/// describe that new cluster, it is bootstrapped now. This has no effect on a log with entries.
+fn restart_mode(config: &Config, identity: Identity) -> Start {
     let Ok(cluster) = config.join_cluster() else { return Start::Join };
     let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
     let is_same = cluster_id == identity.cluster_id && members.contains_key(&identity.member_id);
     if is_same && config.initial_cluster_state == ClusterState::New {
-        Start::New(members.values().map(first_change).collect())
+        Start::New(members.values().map(bootstrap_change).collect())
     } else {
         Start::Join
     }
@@ -171,25 +180,25 @@ fn stored_identity(config: &Config) -> Result<Option<Identity>, String> {
     if !wal_dir::log(config).is_dir() {
         return Ok(None);
     }
-    // Somebody else may just be writing what is read here.
+    // Another process may be writing these files.
     let _lock = DirectoryLock::acquire(config)?;
-    member::boot::identity(&files(config)?).map_err(|fault| unreadable(config, &fault))
+    member::boot::identity(&open_disk(config)?).map_err(|fault| unreadable(config, &fault))
 }
 
-/// The files of this member. Makes the data directory if it is missing.
-fn files(config: &Config) -> Result<OsDisk, String> {
+/// Opens the data directory, and creates it if it is missing.
+fn open_disk(config: &Config) -> Result<OsDisk, String> {
     let disk = OsDisk::new(&config.data_dir).map_err(|error| unusable(config, &error))?;
     let disk = wal_dir::place(config, disk);
     Ok(if config.unsafe_no_fsync { disk.without_sync() } else { disk })
 }
 
-/// Why the data directory cannot be used at all.
+/// The error message for a data directory that cannot be accessed.
 fn unusable(config: &Config, error: &std::io::Error) -> String {
-    let advice = if disk::is_full(error) { format!("; {MAKE_ROOM}") } else { String::new() };
+    let advice = if disk::is_full(error) { format!("; {DISK_FULL_ADVICE}") } else { String::new() };
     format!("cannot use data directory {} (--data-dir): {}{advice}", config.data_dir.display(), disk::told("", error))
 }
 
-/// What is the matter with what lies in the data directory, and what to do about it where that does not say so itself.
+/// The error message for a fault in the stored data, with advice if the fault does not include any.
 fn unreadable(config: &Config, fault: &Fault) -> String {
     let is_damaged = matches!(
         fault,
@@ -197,29 +206,30 @@ fn unreadable(config: &Config, fault: &Fault) -> String {
     );
     let advice = match fault {
         _ if is_damaged => {
-            "; nothing was changed. The other members go on without this one: keep the directory aside, remove this member and \
-             add it anew (docs/operating.md)"
+            "; nothing was changed. The other members continue without this one: move the directory aside, remove this member and \
+             add it again (docs/operating.md)"
         }
-        _ if fault.is_full() => &format!("; {MAKE_ROOM}"),
+        _ if fault.is_full() => &format!("; {DISK_FULL_ADVICE}"),
         _ => "",
     };
     format!("data directory {}: {fault}{advice}", config.data_dir.display())
 }
 
-/// What etcd itself has written is taken over only if nothing else is there. In the inside of one of ours a member would begin anew.
+/// Refuses a subdirectory of a data directory, where the member would start empty. Also refuses an interrupted restore,
+/// etcd data that cannot be imported, and a misplaced write-ahead log.
 fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
-    let shown = config.data_dir.display();
+    let data_dir = config.data_dir.display();
     for inside in [["log", "store"], ["wal", "snap"]] {
         if inside.iter().all(|name| config.data_dir.join(name).is_dir()) && !config.data_dir.join("member").exists() {
             return Err(format!(
-                "--data-dir {shown} is the inside of a data directory ({}): give the directory above it",
+                "--data-dir {data_dir} is a subdirectory of a data directory ({}): give the directory above it",
                 inside.join(", ")
             ));
         }
     }
     if config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists() {
         return Err(format!(
-            "--data-dir {shown} holds a restore that was interrupted (restore.partial): delete the directory, and restore the \
+            "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): delete the directory, and restore the \
              backup again"
         ));
     }
@@ -236,8 +246,8 @@ fn core_config(config: &Config, identity: Identity, seed: u64) -> member::core::
     raft.pre_vote = config.pre_vote;
     raft.check_quorum = true;
     raft.lazy_commits = true;
-    // Less than a peer's queue takes, so that a member far behind is not told
-    // of the same entries again and again.
+    // This is below the capacity of a peer's send queue, so entries for a lagging member are not dropped and resent
+    // repeatedly.
     raft.inflight_bytes_max = IN_FLIGHT_BYTES_MAX;
     raft.uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX;
     let request_timeout = Duration::from_secs(5) + 2 * config.election_timeout;
@@ -266,7 +276,7 @@ fn store_settings(config: &Config, identity: Identity) -> store::Settings {
     }
 }
 
-/// The first members of a cluster by id, with the cluster's own id.
+/// Returns the cluster id and the initial members by id.
 fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Member>) {
     let members: BTreeMap<u64, Member> = cluster
         .members
@@ -282,7 +292,7 @@ fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Memb
 }
 
 async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
-    let cluster = config.new_cluster(&resolve).map_err(|reason| explained(config, reason))?;
+    let cluster = config.new_cluster(&resolve).map_err(|reason| with_cluster_hint(config, reason))?;
     if let Some(note) = cluster.warning() {
         crate::logging::emit(&note);
     }
@@ -294,12 +304,12 @@ async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     let identity = Identity { member_id: me.id, cluster_id };
     let others = members.values().filter(|member| member.id != me.id);
     try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))).await?;
-    let changes = members.values().map(first_change).collect();
-    Ok(Plan { identity, start: Start::New(changes), is_known: false, told: Vec::new() })
+    let changes = members.values().map(bootstrap_change).collect();
+    Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
 
-/// The entry that adds a first member, as etcd writes it.
-fn first_change(member: &Member) -> bytes::Bytes {
+/// The entry that adds an initial member, encoded as in etcd.
+fn bootstrap_change(member: &Member) -> bytes::Bytes {
     let change = raftpb::ConfChange {
         r#type: raftpb::ConfChangeType::ConfChangeAddNode.into(),
         node_id: member.id,
@@ -309,8 +319,8 @@ fn first_change(member: &Member) -> bytes::Bytes {
     change.encode_to_vec().into()
 }
 
-fn refuse_lost(config: &Config, identity: Identity, asked: &ask::Cluster, url: &str) -> Result<(), String> {
-    asked.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_words(config, me, url)))
+fn refuse_lost(config: &Config, identity: Identity, remote: &ask::Cluster, url: &str) -> Result<(), String> {
+    remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data_message(config, me, url)))
 }
 
 async fn refuse_bootstrapped(
@@ -320,16 +330,16 @@ async fn refuse_bootstrapped(
     identity: Identity,
 ) -> Result<(), String> {
     for url in &other.peer_urls {
-        let Ok(asked) = ask::cluster(dialer, url, ASK_PATIENCE).await else { continue };
-        if asked.id == identity.cluster_id {
-            refuse_lost(config, identity, &asked, url)?;
+        let Ok(remote) = ask::cluster(dialer, url, PEER_TIMEOUT).await else { continue };
+        if remote.id == identity.cluster_id {
+            refuse_lost(config, identity, &remote, url)?;
         }
     }
     Ok(())
 }
 
 async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
-    let cluster = config.join_cluster().map_err(|reason| explained(config, reason))?;
+    let cluster = config.join_cluster().map_err(|reason| with_cluster_hint(config, reason))?;
     let others: Vec<String> = cluster
         .members
         .iter()
@@ -337,18 +347,18 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
         .flat_map(|(_, urls)| urls)
         .map(Url::to_string)
         .collect();
-    let answers = join_all(others.iter().map(|url| ask::cluster(dialer, url, ASK_PATIENCE))).await;
+    let responses = join_all(others.iter().map(|url| ask::cluster(dialer, url, PEER_TIMEOUT))).await;
     let (mut plan, mut reasons) = (None, Vec::new());
-    for (url, answer) in others.iter().zip(answers) {
-        match answer {
-            Ok(asked) => {
-                // Who lags may not have heard yet that this member ran: each is believed that says so.
+    for (url, response) in others.iter().zip(responses) {
+        match response {
+            Ok(remote) => {
+                // A lagging peer may not know yet that this member has run, so every response is checked.
                 let joining = match plan {
-                    None => join_among(config, &cluster, &asked)?,
+                    None => join_plan(config, &cluster, &remote)?,
                     Some(joining) => joining,
                 };
-                if asked.id == joining.identity.cluster_id {
-                    refuse_lost(config, joining.identity, &asked, url)?;
+                if remote.id == joining.identity.cluster_id {
+                    refuse_lost(config, joining.identity, &remote, url)?;
                 }
                 plan = Some(joining);
             }
@@ -365,18 +375,18 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     ))
 }
 
-fn join_among(config: &Config, cluster: &InitialCluster, asked: &ask::Cluster) -> Result<Plan, String> {
+fn join_plan(config: &Config, cluster: &InitialCluster, remote: &ask::Cluster) -> Result<Plan, String> {
     let wanted = &cluster.members[&config.name];
     let mut wanted: Vec<String> = wanted.iter().map(Url::to_string).collect();
     wanted.sort();
-    if cluster.members.len() != asked.members.len() {
+    if cluster.members.len() != remote.members.len() {
         return Err(format!(
             "error validating peerURLs: member count is unequal: --initial-cluster names {}, the cluster has {}",
             cluster.members.len(),
-            asked.members.len()
+            remote.members.len()
         ));
     }
-    let me = asked.members.iter().find(|member| {
+    let me = remote.members.iter().find(|member| {
         let mut urls = member.peer_urls.clone();
         urls.sort();
         urls == wanted
@@ -388,12 +398,12 @@ fn join_among(config: &Config, cluster: &InitialCluster, asked: &ask::Cluster) -
             wanted.join(",")
         )
     })?;
-    refuse_many_learners(config, asked.members.iter())?;
-    let identity = Identity { member_id: me.id, cluster_id: asked.id };
-    Ok(Plan { identity, start: Start::Join, is_known: false, told: asked.members.clone() })
+    refuse_many_learners(config, remote.members.iter())?;
+    let identity = Identity { member_id: me.id, cluster_id: remote.id };
+    Ok(Plan { identity, start: Start::Join, is_initialized: false, join_members: remote.members.clone() })
 }
 
-/// Members with different limits would take different changes of the cluster for made, and count different majorities.
+/// Members with different limits would accept different membership changes, and then disagree about the quorum.
 fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Result<(), String> {
     let learners = members.filter(|member| member.is_learner).count();
     if learners <= config.max_learners {
@@ -406,15 +416,15 @@ fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &'a M
     ))
 }
 
-/// What to say when a member that has run finds no log: what it held is lost, or lies elsewhere. Under its old id it would help
-/// to elect and to commit as if it had never promised anything, and with one more loss acknowledged writes would be gone:
-/// docs/decisions/006-lost-data.md.
-pub fn lost_words(config: &Config, me: &Member, url: &str) -> String {
+/// The error message for a member that has run before but has no log. Under its old id it would vote and acknowledge
+/// entries without its earlier state, and one more failure could lose acknowledged writes
+/// (docs/decisions/006-lost-data.md).
+pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
     format!(
-        "member {:x} has already been bootstrapped: {url} knows it as a member that has run, but --data-dir {} had no log of \
-         it (member/log). If this is another member, correct its --name. If its data lies elsewhere (a volume that is not \
+        "member {:x} has already been bootstrapped: {url} reports that it has run before, but --data-dir {} had no log of \
+         it (member/log). If this is another member, correct its --name. If its data is elsewhere (a volume that is not \
          mounted?), give that directory. If its data is lost \
-         it must not come back under its old id, because it no longer knows what it has voted for and acknowledged, and \
+         it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
          writes could be lost: replace it while a majority is left (docs/operating.md, \"A member has lost its data\"): \
          etcdctl member remove {:x}, then etcdctl member add {} --peer-urls={}, and start this member with \
          --initial-cluster-state existing and an empty directory",
@@ -426,24 +436,24 @@ pub fn lost_words(config: &Config, me: &Member, url: &str) -> String {
     )
 }
 
-/// A directory with data of another cluster than the flags speak of. The first
-/// member that answers decides; nobody need answer.
+/// Refuses a data directory that belongs to a different cluster than the flags describe. The first peer that responds
+/// decides. The check passes if none responds.
 async fn refuse_other_cluster(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), String> {
     let Ok(cluster) = config.join_cluster() else { return Ok(()) };
     let others = cluster.members.iter().filter(|(name, _)| **name != config.name).flat_map(|(_, urls)| urls);
-    let asking: Vec<_> = others
+    let requests: Vec<_> = others
         .map(|url| {
             Box::pin(
-                async move { ask::cluster(dialer, &url.to_string(), ASK_PATIENCE).await.map(|asked| (url, asked)) },
+                async move { ask::cluster(dialer, &url.to_string(), PEER_TIMEOUT).await.map(|remote| (url, remote)) },
             )
         })
         .collect();
-    if asking.is_empty() {
+    if requests.is_empty() {
         return Ok(());
     }
-    let Ok(((url, asked), _)) = select_ok(asking).await else { return Ok(()) };
-    if asked.id == identity.cluster_id {
-        return refuse_exchanged(config, identity, url, &asked);
+    let Ok(((url, remote), _)) = select_ok(requests).await else { return Ok(()) };
+    if remote.id == identity.cluster_id {
+        return refuse_exchanged(config, identity, url, &remote);
     }
     Err(format!(
         "--data-dir {} holds member {:x} of cluster {:x}, but {url} of --initial-cluster belongs to \
@@ -451,23 +461,23 @@ async fn refuse_other_cluster(config: &Config, dialer: &Dialer, identity: Identi
         config.data_dir.display(),
         identity.member_id,
         identity.cluster_id,
-        asked.id
+        remote.id
     ))
 }
 
-/// The data of one member under the address of another: nobody would reach either, and both would have one name.
-fn refuse_exchanged(config: &Config, identity: Identity, url: &Url, asked: &ask::Cluster) -> Result<(), String> {
+/// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
+fn refuse_exchanged(config: &Config, identity: Identity, url: &Url, remote: &ask::Cluster) -> Result<(), String> {
     if !config.given_for_first_start.contains(&"initial-advertise-peer-urls") {
         return Ok(());
     }
-    let mine: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
-    let is_here = |member: &&Member| member.peer_urls.iter().any(|url| mine.contains(url));
-    let Some(owner) = asked.members.iter().find(|member| member.id != identity.member_id && is_here(member)) else {
+    let advertised: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
+    let is_here = |member: &&Member| member.peer_urls.iter().any(|url| advertised.contains(url));
+    let Some(owner) = remote.members.iter().find(|member| member.id != identity.member_id && is_here(member)) else {
         return Ok(());
     };
-    let Some(held) = asked.members.iter().find(|member| member.id == identity.member_id) else {
+    let Some(stored) = remote.members.iter().find(|member| member.id == identity.member_id) else {
         return Err(format!(
-            "--data-dir {} holds member {:x}, which was removed from the cluster, says {url}: to start member {:x} here, \
+            "--data-dir {} holds member {:x}, which was removed from the cluster, according to {url}: to start member {:x} here, \
              delete this directory first",
             config.data_dir.display(),
             identity.member_id,
@@ -476,18 +486,18 @@ fn refuse_exchanged(config: &Config, identity: Identity, url: &Url, asked: &ask:
     };
     Err(format!(
         "--data-dir {} holds member {:x} ({}), but at --initial-advertise-peer-urls {} the cluster has member {:x} ({}), \
-         says {url}: were the data directories of two members exchanged, or their flags?",
+         according to {url}: were the data directories of two members exchanged, or their flags?",
         config.data_dir.display(),
         identity.member_id,
-        held.name,
-        mine.join(","),
+        stored.name,
+        advertised.join(","),
         owner.id,
         owner.name
     ))
 }
 
-/// What is wrong with `--initial-cluster` in etcd's words, and what would be right.
-fn explained(config: &Config, reason: String) -> String {
+/// Adds a hint to etcd's error message about `--initial-cluster`.
+fn with_cluster_hint(config: &Config, reason: String) -> String {
     let name = &config.name;
     if reason.starts_with("couldn't find local name") {
         return format!("{reason} (--name; --initial-cluster is {:?})", config.initial_cluster);
@@ -499,17 +509,17 @@ fn explained(config: &Config, reason: String) -> String {
         );
     }
     if reason.contains("but missing from --initial-") {
-        return format!("{reason}: both must say the same of {name}");
+        return format!("{reason}: both must list the same URLs for {name}");
     }
-    naming("--initial-cluster", reason)
+    with_flag("--initial-cluster", reason)
 }
 
-/// A reason in etcd's words, with the flag where it does not name it itself.
-fn naming(flag: &str, reason: String) -> String {
+/// Appends the flag to an error message that does not mention it.
+fn with_flag(flag: &str, reason: String) -> String {
     if reason.contains(flag) { reason } else { format!("{reason} ({flag})") }
 }
 
-/// The address behind `host:port`.
+/// Resolves `host:port` to its first address.
 fn resolve(authority: &str) -> Option<SocketAddr> {
     authority.to_socket_addrs().ok()?.next()
 }

@@ -1,5 +1,5 @@
-//! What a member does for its cluster besides serving: it makes itself known,
-//! keeps its links in step with the roster, and as leader agrees on a version.
+//! Background tasks for the cluster: publishing this member, keeping peer links in sync with the roster, and setting
+//! the cluster version as the leader.
 
 use crate::ask;
 use crate::boot::first_start;
@@ -14,50 +14,50 @@ use std::time::Duration;
 use store::roster::Member;
 use tokio::sync::watch;
 
-/// How often the leader looks whether the cluster's version can rise (etcd: 4 s).
-const VERSION_LOOK: Duration = Duration::from_secs(4);
-/// How often a new cluster's first leader looks until the version is known.
-const FIRST_VERSION_LOOK: Duration = Duration::from_millis(100);
-/// Looks for which a first leader waits for members that are still starting.
-const FIRST_LOOKS: u32 = 30;
-/// How long a member may take to tell its version.
-const ASK_PATIENCE: Duration = Duration::from_secs(1);
-/// How long the peer port waits until what was committed is applied, at most.
-const FIRST_ROSTER: Duration = Duration::from_secs(1);
-/// Time between two tries to publish.
-const PUBLISH_AGAIN: Duration = Duration::from_millis(200);
+/// How often the leader checks whether the cluster version can be raised (etcd: 4 s).
+const VERSION_INTERVAL: Duration = Duration::from_secs(4);
+/// The same interval while the cluster has no version yet.
+const INITIAL_VERSION_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of checks for which the first leader waits for members that are still starting.
+const INITIAL_VERSION_CHECKS: u32 = 30;
+/// The timeout for fetching a member's version.
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long serving the peer port is delayed at most while committed entries are replayed.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval between attempts to publish.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The end of a first start: returns when this member has something of a leader in its log, durable, and has said so on its disk.
-/// Only then others may be told that it has run.
+/// Completes a first start: waits until an entry from a leader is durable in the log, then removes the first-start
+/// marker. Only after that may peers learn that this member has run.
 ///
 /// # Errors
-/// When the disk refuses, in words: a sync that failed is not tried again.
-pub async fn settle(handle: &Handle, disk: &OsDisk) -> Result<(), String> {
+/// A message that describes the disk error. A failed sync is not retried.
+pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), String> {
     let mut changes = handle.status_changes();
     while handle.peers().is_wary() {
         match handle.linearizable().await {
-            // Who leads was asked, and what a leader reads at is of its own term, and applied here.
+            // The leader has passed the first-start check. Its read index is an entry of its own term, which this
+            // member has applied.
             Ok(_) => {
                 let disk = disk.clone();
                 let ended = tokio::task::spawn_blocking(move || first_start::end(&disk)).await;
                 ended
                     .map_err(std::io::Error::other)
                     .flatten()
-                    .map_err(|error| format!("cannot take back the mark of a first start in --data-dir: {error}"))?;
+                    .map_err(|error| format!("cannot remove member/first-start in --data-dir: {error}"))?;
                 handle.peers().be_trusting();
             }
             Err(_) if handle.is_stopping() => return std::future::pending().await,
             Err(error) => {
-                tracing::debug!(%error, "no leader has brought this member anything yet");
-                let _ = tokio::time::timeout(PUBLISH_AGAIN, changes.changed()).await;
+                tracing::debug!(%error, "no entries received from a leader yet");
+                let _ = tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await;
             }
         }
     }
     Ok(())
 }
 
-/// Tells the cluster this member's name and client URLs; returns when that is
-/// committed, however long it takes.
+/// Publishes this member's name and client URLs. Retries until they are committed.
 pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
     let attributes =
         Attributes { name: name.to_owned(), client_urls: client_urls.iter().map(Url::to_string).collect() };
@@ -79,31 +79,38 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
                 return;
             }
             Err(error) if handle.is_stopping() => {
-                tracing::debug!(%error, "not published: this member stops");
+                tracing::debug!(%error, "not published: this member is stopping");
                 return std::future::pending().await;
             }
             Err(error) => tracing::warn!(%error, "failed to publish local member to cluster through raft"),
         }
-        // A new leader is worth asking at once.
-        let _ = tokio::time::timeout(PUBLISH_AGAIN, changes.changed()).await;
+        // Retry immediately if the leader changes.
+        let _ = tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await;
     }
 }
 
-/// Links to the first members that this one knows. Who joins knows those that told it of the cluster. A new cluster's are in
-/// the log, and applied in a moment; whoever dials before that would be refused, and both sides would say so. So is what else
-/// the log says is committed: others ask at once who belongs to the cluster, and who of them has run.
-pub async fn first_links(handle: &Handle, mut changes: watch::Receiver<u64>, committed: u64, told: Vec<Member>) {
-    if !told.is_empty() {
-        return link(handle, told.iter());
+/// Creates the initial peer links. A joining member uses the member list that it has fetched.
+///
+/// Other members first apply their committed entries, which include the initial members of a new cluster. A peer that
+/// connected earlier would be refused, and both sides would log that. Peers also ask immediately for the member list
+/// and for which members have run.
+pub async fn create_initial_links(
+    handle: &Handle,
+    mut changes: watch::Receiver<u64>,
+    committed: u64,
+    join_members: Vec<Member>,
+) {
+    if !join_members.is_empty() {
+        return link(handle, join_members.iter());
     }
     let applied = changes.wait_for(|_| handle.view().applied() >= committed);
-    if tokio::time::timeout(FIRST_ROSTER, applied).await.is_err() {
-        tracing::debug!(committed, "what was committed is not applied yet; the peer port does not wait longer");
+    if tokio::time::timeout(REPLAY_TIMEOUT, applied).await.is_err() {
+        tracing::debug!(committed, "committed entries are not applied yet; serving the peer port anyway");
     }
     link(handle, handle.view().roster().members());
 }
 
-/// Links to exactly the members of the roster. While there is none, who joins keeps its first links.
+/// Keeps the peer links in sync with the roster. A joining member keeps its initial links while the roster is empty.
 pub async fn follow_roster(handle: Handle, mut changes: watch::Receiver<u64>) {
     loop {
         let view = handle.view();
@@ -124,15 +131,15 @@ fn link<'a>(handle: &Handle, members: impl Iterator<Item = &'a Member>) {
 }
 
 /// Resolves when this member has been removed from its cluster.
-pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, mut told: watch::Receiver<bool>) {
+pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, mut reported: watch::Receiver<bool>) {
     let me = handle.settings().member_id;
     loop {
-        if handle.view().roster().is_removed(me) || *told.borrow() {
+        if handle.view().roster().is_removed(me) || *reported.borrow() {
             return;
         }
         let changed = tokio::select! {
             changed = changes.changed() => changed,
-            changed = told.changed() => changed,
+            changed = reported.changed() => changed,
         };
         if changed.is_err() {
             return std::future::pending().await;
@@ -140,33 +147,34 @@ pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, mut told
     }
 }
 
-/// As leader, sets the cluster version: a feature may be used when every member has it. While a downgrade is under way that is
-/// its target, and when all members run the target the downgrade is over.
-pub async fn keep_version(handle: Handle) {
-    let mut looks = 0;
+/// As the leader, maintains the cluster version, so that a feature is used only when every member supports it. During a
+/// downgrade the version is the target. The downgrade ends when all members run the target.
+pub async fn maintain_version(handle: Handle) {
+    let mut checks = 0;
     let mut changes = handle.status_changes();
     loop {
         let status = handle.status();
         if status.leader != status.id {
-            looks = 0;
+            checks = 0;
             if changes.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        looks += 1;
+        checks += 1;
         let view = handle.view();
         let known = view.roster().cluster_version().and_then(Version::parse);
         let downgrade = view.roster().downgrade().filter(|downgrade| downgrade.enabled);
         let target = downgrade.and_then(|downgrade| Version::parse(&downgrade.target_version));
         let members: Vec<Member> = view.roster().members().cloned().collect();
         drop(view);
-        let servers = ask_all(&handle, &members).await;
+        let servers = fetch_versions(&handle, &members).await;
         let lowest = version::decide_cluster(servers.iter().copied());
         let wanted = match (known, lowest) {
             (None, Some(version)) => Some(version),
-            // Somebody has not started yet: the lowest there is, as etcd does, but not at once.
-            (None, None) => (looks >= FIRST_LOOKS).then(|| Version::parse(version::MIN_CLUSTER)).flatten(),
+            // A member has not started yet. Fall back to the minimum version as etcd does, but only after a grace
+            // period.
+            (None, None) => (checks >= INITIAL_VERSION_CHECKS).then(|| Version::parse(version::MIN_CLUSTER)).flatten(),
             (Some(known), Some(lowest)) => version::next_cluster(known, lowest, target).unwrap_or_else(|error| {
                 tracing::error!(error, "failed to monitor cluster version");
                 None
@@ -179,8 +187,8 @@ pub async fn keep_version(handle: Handle) {
         if let Some(target) = target.filter(|&target| version::all_run(target, &servers)) {
             end_downgrade(&handle, target).await;
         }
-        // Other members' versions must be asked for; nobody tells.
-        let next = if known.is_none() { FIRST_VERSION_LOOK } else { VERSION_LOOK };
+        // Members do not announce their versions, so they are polled.
+        let next = if known.is_none() { INITIAL_VERSION_INTERVAL } else { VERSION_INTERVAL };
         let _ = tokio::time::timeout(next, changes.changed()).await;
     }
 }
@@ -203,22 +211,22 @@ async fn set_version(handle: &Handle, version: Version) {
     }
 }
 
-async fn ask_all(handle: &Handle, members: &[Member]) -> Vec<Option<Version>> {
+async fn fetch_versions(handle: &Handle, members: &[Member]) -> Vec<Option<Version>> {
     let mut versions = Vec::with_capacity(members.len());
     for member in members {
         versions.push(if member.id == handle.settings().member_id {
             Version::parse(version::SERVER)
         } else {
-            ask_version(handle.peers().dialer(), member).await
+            fetch_version(handle.peers().dialer(), member).await
         });
     }
     versions
 }
 
-async fn ask_version(dialer: &Dialer, member: &Member) -> Option<Version> {
+async fn fetch_version(dialer: &Dialer, member: &Member) -> Option<Version> {
     for url in &member.peer_urls {
-        let Ok(answer) = ask::get_through(dialer, url, "/version", ASK_PATIENCE).await else { continue };
-        let Ok(json) = serde_json::from_slice::<serde_json::Value>(&answer.body) else { continue };
+        let Ok(response) = ask::get_through(dialer, url, "/version", PEER_TIMEOUT).await else { continue };
+        let Ok(json) = serde_json::from_slice::<serde_json::Value>(&response.body) else { continue };
         if let Some(version) = json["etcdserver"].as_str().and_then(Version::parse) {
             return Some(version);
         }

@@ -1,7 +1,7 @@
-//! Automatic compaction, with the rules and times of etcd's `v3compactor`.
+//! Automatic compaction, with the rules and intervals of etcd's `v3compactor`.
 //!
-//! Every member notes what it would compact to, and only the leader does it. So a new leader goes on where the former one
-//! was, and history is kept as long as asked for.
+//! Every member samples revisions, but only the leader compacts. A new leader can therefore continue the schedule, and
+//! history is retained for the configured time.
 
 use crate::config::Retention;
 use crate::handle::{Error, Handle};
@@ -10,21 +10,21 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use store::Refusal;
 
-/// How often the mode `revision` looks.
-const REVISION_LOOK: Duration = Duration::from_secs(5 * 60);
-/// In the mode `periodic` history is compacted at least this often.
+/// The check interval in mode `revision`.
+const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// In mode `periodic`, history is compacted at least this often.
 const PERIOD_MAX: Duration = Duration::from_secs(3600);
-/// Looks in one such period.
-const LOOKS: u32 = 10;
-/// Shorter than this no look may be from the next.
-const LOOK_MIN: Duration = Duration::from_millis(1);
+/// The number of checks per period.
+const CHECKS_PER_PERIOD: u32 = 10;
+/// The minimum check interval.
+const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// Compacts for as long as the member runs.
 pub async fn run(handle: Handle, retention: Retention) {
     let mut plan = Plan::new(retention, Instant::now());
     loop {
-        plan.note(handle.view().revision());
-        tokio::time::sleep(plan.look_every()).await;
+        plan.sample(handle.view().revision());
+        tokio::time::sleep(plan.check_interval()).await;
         if !handle.leads() {
             continue;
         }
@@ -35,7 +35,7 @@ pub async fn run(handle: Handle, retention: Retention) {
     }
 }
 
-/// Whether the history up to `revision` is gone now.
+/// Compacts to `revision`. Returns whether the history up to it is now compacted.
 async fn compact(handle: &Handle, revision: i64, retention: Retention) -> bool {
     let started = Instant::now();
     tracing::info!(revision, ?retention, "starting auto compaction");
@@ -57,43 +57,43 @@ async fn compact(handle: &Handle, revision: i64, retention: Retention) -> bool {
 #[derive(Debug)]
 struct Plan {
     retention: Retention,
-    /// The revisions of the last looks, oldest first, in the mode `periodic`.
-    noted: VecDeque<i64>,
-    /// What the last compaction went to, and when; before the first one, when this member started.
+    /// The revisions at the most recent checks, oldest first. Used in mode `periodic`.
+    samples: VecDeque<i64>,
+    /// The revision and time of the last compaction. Initially 0 and the member's start time.
     last: (i64, Instant),
 }
 
 impl Plan {
     fn new(retention: Retention, now: Instant) -> Plan {
-        Plan { retention, noted: VecDeque::new(), last: (0, now) }
+        Plan { retention, samples: VecDeque::new(), last: (0, now) }
     }
 
-    fn look_every(&self) -> Duration {
+    fn check_interval(&self) -> Duration {
         match self.retention {
-            Retention::Revisions(_) => REVISION_LOOK,
-            Retention::Period(period) => (period.min(PERIOD_MAX) / LOOKS).max(LOOK_MIN),
+            Retention::Revisions(_) => REVISION_INTERVAL,
+            Retention::Period(period) => (period.min(PERIOD_MAX) / CHECKS_PER_PERIOD).max(INTERVAL_MIN),
         }
     }
 
-    /// Notes the present revision before each look.
-    fn note(&mut self, revision: i64) {
+    /// Records the current revision. Called before each check.
+    fn sample(&mut self, revision: i64) {
         let Retention::Period(period) = self.retention else { return };
-        self.noted.push_back(revision);
-        let kept = period.as_nanos() / self.look_every().as_nanos() + 1;
-        if self.noted.len() as u128 > kept {
-            self.noted.pop_front();
+        self.samples.push_back(revision);
+        let kept = period.as_nanos() / self.check_interval().as_nanos() + 1;
+        if self.samples.len() as u128 > kept {
+            self.samples.pop_front();
         }
     }
 
-    /// What to compact to now, if anything.
-    fn due(&self, present: i64, now: Instant) -> Option<i64> {
+    /// The revision to compact to, if a compaction is due.
+    fn due(&self, current: i64, now: Instant) -> Option<i64> {
         let (last, at) = self.last;
         let revision = match self.retention {
-            Retention::Revisions(kept) => present - kept,
+            Retention::Revisions(kept) => current - kept,
             Retention::Period(period) => {
-                // History must first become as long as it may.
+                // The first compaction waits for a full retention period.
                 let every = if last == 0 { period } else { period.min(PERIOD_MAX) };
-                let oldest = *self.noted.front()?;
+                let oldest = *self.samples.front()?;
                 (now.duration_since(at) >= every).then_some(oldest)?
             }
         };
@@ -109,15 +109,15 @@ impl Plan {
 mod tests {
     use super::*;
 
-    /// The minutes and revisions of the compactions in so many hours, if a revision is written every minute.
+    /// The minute and revision of each compaction within `hours`, with one write per minute.
     fn compactions(retention: Retention, hours: u64) -> Vec<(u64, i64)> {
         let start = Instant::now();
         let mut plan = Plan::new(retention, start);
         let (mut passed, mut seen) = (Duration::ZERO, Vec::new());
         let revision = |passed: Duration| 1 + (passed.as_secs() / 60).cast_signed();
         while passed < Duration::from_secs(hours * 3600) {
-            plan.note(revision(passed));
-            passed += plan.look_every();
+            plan.sample(revision(passed));
+            passed += plan.check_interval();
             if let Some(due) = plan.due(revision(passed), start + passed) {
                 seen.push((passed.as_secs() / 60, due));
                 plan.done(due, start + passed);
@@ -127,25 +127,25 @@ mod tests {
     }
 
     #[test]
-    fn a_period_below_an_hour_is_compacted_once_in_it() {
+    fn period_below_an_hour_compacts_once_per_period() {
         let period = Retention::Period(Duration::from_secs(30 * 60));
         assert_eq!(compactions(period, 2), [(30, 1), (60, 28), (90, 58), (120, 88)]);
     }
 
     #[test]
-    fn a_longer_period_is_waited_for_once_and_then_compacted_every_hour() {
+    fn longer_period_compacts_hourly_after_the_first_period() {
         let period = Retention::Period(Duration::from_secs(3 * 3600));
         assert_eq!(compactions(period, 6), [(180, 1), (240, 55), (300, 115), (360, 175)]);
     }
 
     #[test]
-    fn so_many_revisions_are_kept() {
+    fn configured_number_of_revisions_is_retained() {
         let seen = compactions(Retention::Revisions(100), 2);
         assert_eq!(seen, [(100, 1), (105, 6), (110, 11), (115, 16), (120, 21)]);
     }
 
     #[test]
-    fn what_has_not_changed_is_not_compacted_again() {
+    fn same_revision_is_not_compacted_twice() {
         let start = Instant::now();
         let mut plan = Plan::new(Retention::Revisions(10), start);
         assert_eq!(plan.due(10, start), None, "there is no older history");

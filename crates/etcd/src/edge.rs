@@ -1,8 +1,7 @@
-//! The edge's threads. A connection lives on one of them from its first byte
-//! to its last: an answer wakes that thread and no other, and nothing is
-//! stolen back and forth.
+//! The threads that serve clients. Each connection stays on one thread, so a response wakes only that thread and there
+//! is no work stealing.
 //!
-//! What this part must never do: look at what a connection says.
+//! This module never reads from a connection.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,12 +10,12 @@ use tls::Socket;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-/// Fewest and most threads; between them, one for each processor.
+/// There is one thread per processor, within these bounds.
 const THREADS_MIN: usize = 2;
 const THREADS_MAX: usize = 8;
 
-/// Well below the shortest request timeout.
-const BEAT: Duration = Duration::from_millis(500);
+/// The period of the timer in [`run_until_stopped`]. It is well below the shortest request timeout.
+const TIMER_PERIOD: Duration = Duration::from_millis(500);
 
 /// The threads that serve clients. They end when this is dropped, and drop
 /// their connections.
@@ -35,7 +34,7 @@ impl Edge {
     /// Starts the threads.
     ///
     /// # Errors
-    /// When the system gives no thread or no poller.
+    /// If a thread or a runtime cannot be created.
     pub fn start() -> io::Result<Edge> {
         let processors = std::thread::available_parallelism().map_or(THREADS_MIN, usize::from);
         let count = processors.clamp(THREADS_MIN, THREADS_MAX);
@@ -43,10 +42,10 @@ impl Edge {
         Ok(Edge { threads, next: AtomicUsize::new(0) })
     }
 
-    /// Gives a connection to the next thread in turn, which serves it.
+    /// Assigns a connection to a thread, round robin.
     ///
     /// # Errors
-    /// When the connection cannot leave the thread that accepted it.
+    /// If the socket cannot be detached from the accepting thread's runtime.
     pub fn serve<F>(&self, socket: Socket, serve: impl FnOnce(Socket) -> F + Send + 'static) -> io::Result<()>
     where
         F: Future<Output = ()> + Send,
@@ -69,23 +68,24 @@ impl Thread {
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel();
         std::thread::Builder::new().name("edge".to_owned()).spawn(move || {
-            runtime.block_on(live(stopped));
-            // A computation that still runs for a client is not waited for.
+            runtime.block_on(run_until_stopped(stopped));
+            // Do not wait for blocking tasks that are still running.
             runtime.shutdown_background();
         })?;
         Ok(Thread { runtime: handle, _stop: stop })
     }
 }
 
-/// Until the other end is dropped. A timer that is always near keeps every
-/// request's own, longer one from waking the thread that sets it: the poller is
-/// told anew only of a timer that comes before all others.
-async fn live(mut stopped: oneshot::Receiver<()>) {
-    let mut beat = tokio::time::interval(BEAT);
+/// Runs until the sender is dropped.
+///
+/// Tokio wakes the poller only for a new timer that expires before all others. The short periodic timer is always
+/// earlier than a request's timeout, so setting a timeout causes no wake-up.
+async fn run_until_stopped(mut stopped: oneshot::Receiver<()>) {
+    let mut timer = tokio::time::interval(TIMER_PERIOD);
     loop {
         tokio::select! {
             _ = &mut stopped => return,
-            _ = beat.tick() => {}
+            _ = timer.tick() => {}
         }
     }
 }

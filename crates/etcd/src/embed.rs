@@ -1,7 +1,7 @@
-//! One member inside this process, a cluster of its own: its loops, its services and their edge, behind a port of loopback.
+//! A single-member cluster inside this process, served on a loopback port.
 //!
-//! For programs that ask very much of one member, as those that look for bytes that harm it. Signals and the ports of
-//! peers belong to processes (`serve`); and a panic ends no process here, it ends a connection or a loop.
+//! It is meant for programs that send many requests, such as fuzzers. Unlike `serve`, it handles no signals and has no
+//! peer ports. A panic ends a connection or a thread, not the process.
 
 use crate::boot::{self, Booted};
 use crate::config::Config;
@@ -16,36 +16,37 @@ use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
-/// A member that runs until it is dropped; then everything acknowledged is durable.
+/// A member that runs until it is dropped. All acknowledged writes are durable after that.
 pub struct Embedded {
     address: SocketAddr,
     stop: watch::Sender<bool>,
     running: Option<Running>,
-    /// Accepts, publishes, follows the roster.
+    /// Runs the tasks that accept connections, publish the member and follow the roster.
     runtime: Option<Runtime>,
     _lock: boot::Locks,
 }
 
 impl Embedded {
-    /// Starts the member that the flags describe. The only one of its cluster leads at once. Where clients reach it is
-    /// not what the flags say, but [`Embedded::address`].
+    /// Starts the member that the flags describe. A single member becomes leader immediately. It listens on
+    /// [`Embedded::address`], not on the configured client URLs.
     ///
     /// # Errors
     /// One line that names the cause.
     pub fn start(config: &Config) -> Result<Embedded, String> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start polling: {error}"))?;
+        let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
         let plan = runtime.block_on(boot::plan(config, &Dialer::default()))?;
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
         let listener = listener.map_err(|error| format!("cannot listen on loopback: {error}"))?;
-        let address = listener.local_addr().map_err(|error| format!("cannot tell the port: {error}"))?;
+        let address = listener.local_addr().map_err(|error| format!("cannot read the listener's address: {error}"))?;
         let edge = Arc::new(Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?);
         let Booted { lock, disk, opened, settings, .. } = boot::boot(config, plan, clock::seed())?;
-        let running = run::start(disk, opened, serve::birth(config, settings, Dialer::default()), runtime.handle());
+        let running =
+            run::start(disk, opened, serve::run_options(config, settings, Dialer::default()), runtime.handle());
         let (stop, stopped) = watch::channel(false);
         let handle = running.handle.clone();
         runtime.spawn(cluster::follow_roster(handle.clone(), running.roster_changes.clone()));
-        runtime.spawn(cluster::keep_version(handle.clone()));
+        runtime.spawn(cluster::maintain_version(handle.clone()));
         running.campaign();
         let (name, urls) = (config.name.clone(), config.advertise_client_urls.clone());
         runtime.spawn(async move {
@@ -56,7 +57,7 @@ impl Embedded {
         Ok(Embedded { address, stop, running: Some(running), runtime: Some(runtime), _lock: lock })
     }
 
-    /// Where it takes gRPC and HTTP/1.
+    /// The address that serves gRPC and HTTP/1.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -64,12 +65,12 @@ impl Embedded {
 
 impl Drop for Embedded {
     fn drop(&mut self) {
-        // Nobody may listen any more.
+        // All receivers may have been dropped already.
         let _ = self.stop.send(true);
         if let Some(running) = self.running.take() {
             running.stop();
         }
-        // What is still under way for a client is not waited for.
+        // Do not wait for in-flight requests.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -1,24 +1,24 @@
-//! The handle: all that the edge may ask of the member behind it.
+//! The interface through which the edge uses the member.
 //!
-//! It makes ids, registers waiters, keeps the request timeout and gives errors
-//! etcd's words. It decides nothing about keys: that is Store's.
+//! It assigns request ids, registers waiters, enforces the request timeout and maps failures to etcd's errors. All
+//! decisions about keys are left to Store.
 
 mod error;
-mod kept;
 mod lease;
 mod maintenance;
 mod members;
+mod retry_buffer;
 
 pub use error::{Error, Unavailable};
-pub use kept::Kept;
+pub use retry_buffer::RetryBuffer;
 
 use crate::config::Config;
 use crate::metrics;
 use crate::peer::Peers;
 use crate::rpc::Budget;
 use crate::run::fail::Fatal;
-use crate::run::hub_door::HubDoor;
 use crate::run::hub_loop::WatchStream;
+use crate::run::hub_queue::HubQueue;
 use crate::run::inbox::{Full, Inbox};
 use crate::run::keeper_loop::KeeperInput;
 use crate::run::store_door::StoreDoor;
@@ -37,13 +37,14 @@ use store::{Alarm, AlarmKind, Header, Refusal, Reply};
 use tokio::sync::watch;
 use tokio::time::error::Elapsed;
 
-/// How long what a full disk holds up waits: longer than a healthy cluster takes for it, shorter than clients and probes wait.
-const FULL_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a request waits on a full disk. This exceeds the latency of a healthy cluster, and is below the timeouts of
+/// clients and probes.
+const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A moment of this member's store.
+/// An immutable snapshot of this member's store.
 pub type View = store::View<OsDisk>;
 
-/// What the edge needs to know and never changes.
+/// The immutable settings that the edge needs.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// This member.
@@ -60,9 +61,9 @@ pub struct Settings {
     pub max_concurrent_streams: u32,
     /// `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`
     pub keepalive: (Duration, Duration),
-    /// `--cors`: origins whose scripts may read answers; none: all.
+    /// `--cors`: origins whose scripts may read responses. Empty allows all.
     pub cors: Vec<String>,
-    /// `--host-whitelist`: names that HTTP requests without TLS may ask for; none: all.
+    /// `--host-whitelist`: host names allowed in HTTP requests without TLS. Empty allows all.
     pub host_whitelist: Vec<String>,
     /// `--enable-grpc-gateway`
     pub enable_grpc_gateway: bool,
@@ -72,13 +73,13 @@ pub struct Settings {
     pub warning_unary_request_duration: Duration,
     /// `--warning-apply-duration`
     pub warning_apply_duration: Duration,
-    /// Bytes at which writes are refused; none: no bound.
+    /// The database size at which writes are refused. `None` means no limit.
     pub quota_bytes: Option<u64>,
     /// The election timeout.
     pub election_timeout: Duration,
     /// The heartbeat interval.
     pub heartbeat_interval: Duration,
-    /// `--strict-reconfig-check`: refuses changes of the members that put a majority at risk.
+    /// `--strict-reconfig-check`: refuses membership changes that put the quorum at risk.
     pub strict_reconfig_check: bool,
     /// `--raft-read-timeout` and `--raft-write-timeout`
     pub raft_timeouts: (Duration, Duration),
@@ -87,7 +88,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// From the flags and from whose data this is.
+    /// Derives the settings from the flags and the member's identity.
     pub fn new(config: &Config, member_id: MemberId, cluster_id: u64) -> Settings {
         Settings {
             member_id,
@@ -113,20 +114,20 @@ impl Settings {
     }
 }
 
-/// The member, as the edge sees it. Cheap to clone.
+/// A handle to a running member. Cheap to clone.
 #[derive(Clone)]
 pub struct Handle(Arc<Parts>);
 
-/// What a handle is made of; the run loops hold the other ends.
+/// The state behind a handle. Most of it is shared with the member's threads.
 pub struct Parts {
     pub settings: Settings,
     pub inbox: Arc<Inbox>,
     pub waiters: Arc<AllWaiters>,
     pub view: Arc<ArcSwap<View>>,
-    pub numbers: Arc<ArcSwap<Status>>,
+    pub latest_status: Arc<ArcSwap<Status>>,
     pub status: watch::Receiver<Arc<Status>>,
     pub roster_changes: watch::Receiver<u64>,
-    pub hub: HubDoor,
+    pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
     pub peers: Peers,
     pub ids: Arc<Mutex<IdMaker>>,
@@ -134,16 +135,16 @@ pub struct Parts {
     pub fatal: Fatal,
     pub store: Arc<StoreDoor>,
     pub stopping: Arc<AtomicBool>,
-    /// When a leader was last elected, as this member saw it.
+    /// When this member last observed the election of a leader.
     pub leader_elected: Arc<Mutex<Option<Instant>>>,
-    /// Held by who raises the alarm that space is used up.
+    /// Held by the request that raises the NOSPACE alarm.
     pub raising_alarm: tokio::sync::Mutex<()>,
-    /// The quota has raised that alarm, not an operator.
+    /// Whether the NOSPACE alarm was raised because of the quota, rather than by an operator.
     pub over_quota: AtomicBool,
-    /// What long answers may hold.
-    pub answers: Budget,
-    /// Proposals that can be proposed again.
-    pub kept: Kept,
+    /// The memory budget for large responses.
+    pub budget: Budget,
+    /// Accounts for the proposals that are retained for a retry.
+    pub retry_buffer: RetryBuffer,
 }
 
 impl Handle {
@@ -152,12 +153,12 @@ impl Handle {
         Handle(Arc::new(parts))
     }
 
-    /// What never changes.
+    /// The member's settings.
     pub fn settings(&self) -> &Settings {
         &self.0.settings
     }
 
-    /// The present moment of this member.
+    /// The latest published View.
     pub fn view(&self) -> View {
         View::clone(&self.0.view.load())
     }
@@ -172,40 +173,40 @@ impl Handle {
         }
     }
 
-    /// Whether an alarm says that what this member holds is not what the others hold, or that nobody can say who is right.
+    /// Whether a CORRUPT alarm is active that names this member or no specific member.
     pub fn is_corrupt(&self) -> bool {
         let view = self.0.view.load();
         let me = self.0.settings.member_id;
         corruption::concerns(view.alarms(), me)
     }
 
-    /// Waits until an alarm says so.
-    pub async fn found_corrupt(&self) {
+    /// Waits until [`Handle::is_corrupt`] is true.
+    pub async fn until_corrupt(&self) {
         let mut changes = self.roster_changes();
         while !self.is_corrupt() {
             if changes.changed().await.is_err() {
-                // The member stops, and says so elsewhere.
+                // The member is stopping, which [`Handle::stream_ends`] reports.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Whether the disk is full: what needs it waits.
+    /// Whether the disk is full.
     pub fn is_full(&self) -> bool {
         self.0.fatal.is_full()
     }
 
-    /// Core's numbers.
+    /// Core's latest status.
     pub fn status(&self) -> Arc<Status> {
-        self.0.numbers.load_full()
+        self.0.latest_status.load_full()
     }
 
-    /// What raft says of itself, in full. It may have to wait for the disk; none once the member stops.
+    /// Raft's full status, or `None` after shutdown. The call may block on the disk.
     pub fn raft_status(&self) -> Option<raft::Status> {
         self.0.inbox.raft_status()
     }
 
-    /// Core's numbers, told whenever leader, role or term change.
+    /// A receiver that is notified when the leader, the role or the term changes.
     pub fn status_changes(&self) -> watch::Receiver<Arc<Status>> {
         self.0.status.clone()
     }
@@ -215,14 +216,18 @@ impl Handle {
         self.status().leader == self.0.settings.member_id
     }
 
-    /// Whether somebody leads, as far as this member knows.
+    /// Whether this member knows a leader.
     pub fn has_leader(&self) -> bool {
         self.status().leader != 0
     }
 
-    /// Whether a leader was elected after this moment, as far as this member knows.
-    pub fn elected_since(&self, moment: Instant) -> bool {
-        self.0.leader_elected.lock().expect("noting a time does not panic").is_some_and(|elected| elected > moment)
+    /// Whether this member has observed the election of a leader after `instant`.
+    pub fn elected_since(&self, instant: Instant) -> bool {
+        self.0
+            .leader_elected
+            .lock()
+            .expect("the timestamp lock is not poisoned")
+            .is_some_and(|elected| elected > instant)
     }
 
     /// Counts changes of the roster and of the cluster's version.
@@ -230,9 +235,9 @@ impl Handle {
         self.0.roster_changes.clone()
     }
 
-    /// What is left for long answers.
-    pub fn answers(&self) -> &Budget {
-        &self.0.answers
+    /// The memory budget for large responses.
+    pub fn budget(&self) -> &Budget {
+        &self.0.budget
     }
 
     /// The links to other members.
@@ -245,38 +250,37 @@ impl Handle {
         self.0.stopping.load(Ordering::Relaxed)
     }
 
-    /// An id that this member has never given before.
+    /// A request id that this member has never used before.
     pub fn next_id(&self) -> RequestId {
-        self.0.ids.lock().expect("making an id does not panic").next_id()
+        self.0.ids.lock().expect("the id lock is not poisoned").next_id()
     }
 
-    /// A positive id for a lease whose client named none.
+    /// A positive id for a lease whose client did not specify one.
     pub fn next_lease_id(&self) -> i64 {
         (self.next_id() & i64::MAX as u64) as i64
     }
 
-    /// Puts a command into the log and waits for its outcome here.
+    /// Proposes a command and waits until this member has applied it.
     ///
-    /// The command is encoded before the future is made: a command has room
-    /// for every kind of request, and a future that held one would be copied
-    /// about with it.
+    /// The command is encoded before the future is created. `InternalRaftRequest` has a field for every kind of
+    /// request, and would make the future expensive to move.
     ///
     /// # Errors
-    /// A refusal that is part of the history, or this member being unable to
-    /// answer just now; then the command may or may not happen later.
+    /// [`Error::Refused`] if the command is refused. [`Error::Unavailable`] on a temporary failure; the command may
+    /// then still take effect later.
     pub fn propose(&self, request: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
         let cost = cost(&request);
         let prepared = self.prepare(request);
         async move {
             let prepared = prepared?;
             if cost > 0 {
-                self.check_room(cost, prepared.data.len()).await?;
+                self.check_space(cost, prepared.data.len()).await?;
             }
             let pending = metrics::Pending::begin(&prepared.data);
             let outcome = self.wait_for(prepared).await;
             pending.end(&outcome);
             if let (Err(Error::Refused(Refusal::NoSpace)), Some(quota)) = (&outcome, self.0.settings.quota_bytes) {
-                // It was an alarm, or the quota, which the write has reached since it was checked.
+                // Either an alarm is active, or the quota was reached after the check above.
                 let view = self.view();
                 if !view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + cost >= quota {
                     self.raise_no_space(quota).await?;
@@ -286,22 +290,23 @@ impl Handle {
         }
     }
 
-    /// Whether a client's request would wait for a full disk: what needs no room of its own, such as a deletion, has to be
-    /// written all the same. What needs room waits in [`Handle::propose`].
+    /// Whether the caller should use [`Handle::wait_for_space`] before proposing a client's request. This applies to
+    /// requests without a quota cost, such as deletions, which still have to be written. Other requests wait in
+    /// [`Handle::propose`].
     pub fn would_wait(&self, request: &InternalRaftRequest) -> bool {
         self.is_full() && cost(request) == 0
     }
 
-    /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse at once:
-    /// there may be space in a moment, and etcd's client asks again without a pause. Requests of members and services that
-    /// need no space are not refused here; they wait.
+    /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse
+    /// immediately, because space may become free soon and etcd's client retries without a pause. Internal requests
+    /// without a quota cost skip this check and wait for the disk.
     ///
     /// # Errors
-    /// When the disk stays full, and at once when commands that wait for room hold as much as they may.
-    pub async fn wait_for_room(&self, bytes: usize) -> Result<(), Error> {
+    /// If the disk stays full. Fails immediately if the waiting commands exceed their size limit.
+    pub async fn wait_for_space(&self, bytes: usize) -> Result<(), Error> {
         let _queued = self.0.fatal.queue(bytes).ok_or(Unavailable::DiskFull)?;
-        let room = tokio::time::timeout(FULL_PATIENCE, self.0.fatal.until_room());
-        room.await.map_err(|_| Unavailable::DiskFull.into())
+        let space = tokio::time::timeout(DISK_FULL_TIMEOUT, self.0.fatal.until_space());
+        space.await.map_err(|_| Unavailable::DiskFull.into())
     }
 
     fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
@@ -313,39 +318,44 @@ impl Handle {
     }
 
     async fn wait_for(&self, proposal: Proposal) -> Result<Reply, Error> {
-        let kept = self.0.kept.keep(&proposal);
-        let again = || kept.as_ref().map(|kept| Input::Propose(kept.proposal.clone()));
-        self.decide(proposal.id, Input::Propose(proposal), again).await
+        let retained = self.0.retry_buffer.retain(&proposal);
+        let retry = || retained.as_ref().map(|retained| Input::Propose(retained.proposal.clone()));
+        self.submit_and_wait(proposal.id, Input::Propose(proposal), retry).await
     }
 
-    /// Asks Core for something that goes into the log under this id, and waits for its outcome here. What was under way when
-    /// the leader failed, and has been [overtaken](TurnedBack::Overtaken), is asked for `again`, if that is possible. It takes
-    /// effect once.
-    async fn decide(&self, id: RequestId, first: Input, again: impl Fn() -> Option<Input>) -> Result<Reply, Error> {
+    /// Submits a proposal with this id to Core and waits for its outcome. If it was [lost in a leader
+    /// change](TurnedBack::Overtaken), the input from `retry` is submitted, if there is one. The proposal takes effect
+    /// at most once.
+    async fn submit_and_wait(
+        &self,
+        id: RequestId,
+        first: Input,
+        retry: impl Fn() -> Option<Input>,
+    ) -> Result<Reply, Error> {
         let started = Instant::now();
-        let mut asked = first;
+        let mut input = first;
         loop {
-            let ticket = self.ask(id, asked)?;
+            let ticket = self.submit(id, input)?;
             let left = self.0.settings.request_timeout.saturating_sub(started.elapsed());
             let answer = tokio::time::timeout(left, ticket.answer()).await;
             if !matches!(answer, Ok(Some(Err(TurnedBack::Overtaken)))) {
                 return self.outcome(answer, started);
             }
-            asked = again().ok_or(Unavailable::TimeoutLeaderFailed)?;
+            input = retry().ok_or(Unavailable::TimeoutLeaderFailed)?;
         }
     }
 
-    /// Asks Core for something that goes into the log under this id.
-    fn ask(&self, id: RequestId, asked: Input) -> Result<Ticket<ProposalAnswer>, Error> {
+    /// Registers a waiter for `id` and submits the input to Core.
+    fn submit(&self, id: RequestId, input: Input) -> Result<Ticket<ProposalAnswer>, Error> {
         if self.is_stopping() {
             return Err(Unavailable::Stopped.into());
         }
         let ticket = self.0.waiters.proposals.register(id);
-        self.0.inbox.request(asked).map_err(|Full| Unavailable::TooManyRequests)?;
+        self.0.inbox.request(input).map_err(|Full| Unavailable::TooManyRequests)?;
         Ok(ticket)
     }
 
-    /// What an answer means, or its absence.
+    /// Converts a waiter's result or timeout into the result for the client.
     fn outcome(&self, answer: Result<Option<ProposalAnswer>, Elapsed>, started: Instant) -> Result<Reply, Error> {
         match answer {
             Ok(Some(Ok(outcome))) => Ok(outcome?),
@@ -359,55 +369,56 @@ impl Handle {
         }
     }
 
-    /// Waits until the View is at least as new as the moment of this call,
-    /// wherever in the cluster that was.
+    /// Waits until the View contains every write that was committed in the cluster before this call.
     ///
     /// # Errors
-    /// When no majority confirms it in time.
+    /// If no quorum confirms the leader in time.
     pub async fn linearizable(&self) -> Result<(), Error> {
         self.read_round(Inbox::read).await
     }
 
-    /// The same, and proof that this member leads.
+    /// Like [`Handle::linearizable`], and also confirms that this member is the leader.
     ///
     /// # Errors
-    /// Also as soon as it does not lead.
+    /// Also fails as soon as this member is not the leader.
     pub(crate) async fn linearizable_as_leader(&self) -> Result<(), Error> {
         self.read_round(Inbox::read_as_leader).await
     }
 
-    async fn read_round(&self, ask: fn(&Inbox, ReadId) -> Result<(), Full>) -> Result<(), Error> {
+    async fn read_round(&self, submit: fn(&Inbox, ReadId) -> Result<(), Full>) -> Result<(), Error> {
         let id = self.next_id();
         let started = Instant::now();
         let ticket = self.0.waiters.reads.register(id);
-        ask(&self.0.inbox, id).map_err(|Full| Unavailable::TooManyRequests)?;
+        submit(&self.0.inbox, id).map_err(|Full| Unavailable::TooManyRequests)?;
         let mut answer = std::pin::pin!(ticket.answer());
-        let whole = self.0.settings.request_timeout;
-        // What a full disk holds up does not come in time: that is said soon, and the client can ask another member.
-        let patience = if self.is_full() { FULL_PATIENCE.min(whole) } else { whole };
-        let mut answered = tokio::time::timeout(patience, &mut answer).await;
-        if answered.is_err() && !self.is_held_up() {
-            answered = tokio::time::timeout(whole.saturating_sub(started.elapsed()), answer).await;
+        let request_timeout = self.0.settings.request_timeout;
+        // Fail early if a full disk blocks the read, so that the client can try another member.
+        let timeout = if self.is_full() { DISK_FULL_TIMEOUT.min(request_timeout) } else { request_timeout };
+        let mut result = tokio::time::timeout(timeout, &mut answer).await;
+        if result.is_err() && !self.is_blocked_by_disk() {
+            result = tokio::time::timeout(request_timeout.saturating_sub(started.elapsed()), answer).await;
         }
-        match answered {
+        match result {
             Ok(Some(Ok(()))) => Ok(()),
             Ok(Some(Err(TurnedBack::NotLeader))) => Err(Unavailable::NotLeader.into()),
-            Ok(Some(Err(TurnedBack::NotApplied))) | Err(_) if self.is_held_up() => Err(Unavailable::DiskFull.into()),
+            Ok(Some(Err(TurnedBack::NotApplied))) | Err(_) if self.is_blocked_by_disk() => {
+                Err(Unavailable::DiskFull.into())
+            }
             Ok(Some(Err(TurnedBack::NotApplied))) => Err(Unavailable::TimeoutWaitApplied.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
             Ok(None) => Err(Unavailable::Stopped.into()),
         }
     }
 
-    /// Somebody leads, and the disk is full: then that is what a read waits for.
-    fn is_held_up(&self) -> bool {
+    /// If there is a leader and the disk is full, a slow read is attributed to the disk.
+    fn is_blocked_by_disk(&self) -> bool {
         self.is_full() && self.has_leader()
     }
 
-    /// Hands leadership to `to` and waits until it has it.
+    /// Transfers leadership to `to` and waits until the transfer is complete.
     ///
     /// # Errors
-    /// When this member does not lead, `to` cannot, or it takes too long.
+    /// If this member is not the leader, `to` is not a voter, or the transfer times out.
     pub async fn move_leader(&self, to: MemberId) -> Result<(), Error> {
         let status = self.status();
         if status.leader != self.0.settings.member_id {
@@ -429,7 +440,7 @@ impl Handle {
         }
     }
 
-    /// Runs `work`, and what it asks of Core together afterwards.
+    /// Runs `work`, then runs Core on all input that it has submitted, as one batch.
     pub fn gather<R>(&self, work: impl FnOnce() -> R) -> R {
         self.0.inbox.gather(work)
     }
@@ -439,24 +450,24 @@ impl Handle {
         WatchStream::open(self.0.hub.clone(), &self.0.stream_ids)
     }
 
-    /// Resolves when a stream has to end, with the reason: the member stops, or its client `insists` on a leader and
-    /// there has been none for three election timeouts.
-    pub async fn stream_ends(&self, insists: bool) -> Unavailable {
-        end_of(self.status_changes(), 3 * self.0.settings.election_timeout, insists).await
+    /// Resolves with the reason when a stream must end: the member stops, or `require_leader` is set and there has been
+    /// no leader for three election timeouts.
+    pub async fn stream_ends(&self, require_leader: bool) -> Unavailable {
+        stream_end_reason(self.status_changes(), 3 * self.0.settings.election_timeout, require_leader).await
     }
 
-    /// Writes that make the database grow are refused when it is over its
-    /// quota (02 §9), or while the disk has no room: that concerns this member alone, and clients go on to another one.
-    async fn check_room(&self, cost: u64, bytes: usize) -> Result<(), Error> {
+    /// Refuses a write that grows the database if it exceeds the quota or the disk is full. A full disk affects only
+    /// this member, so clients can fail over to another one.
+    async fn check_space(&self, cost: u64, bytes: usize) -> Result<(), Error> {
         if self.is_full() {
-            self.wait_for_room(bytes).await?;
+            self.wait_for_space(bytes).await?;
         }
         let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
         let view = self.0.view.load_full();
         if view.size_in_use_bytes() + cost < quota {
             return Ok(());
         }
-        // Disarmed while there is still no room, it is raised again.
+        // Raise the alarm again if it was disarmed while the quota is still exceeded.
         let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
         if !view.alarms().iter().any(|raised| raised == alarm) {
             self.raise_no_space(quota).await?;
@@ -464,13 +475,13 @@ impl Handle {
         Err(Refusal::NoSpace.into())
     }
 
-    /// Raises the alarm that this member has no room. One request that raises it is enough.
+    /// Raises this member's NOSPACE alarm, unless another request is already doing so.
     async fn raise_no_space(&self, quota: u64) -> Result<(), Error> {
         if let Ok(_raising) = self.0.raising_alarm.try_lock() {
             let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id, alarm: 1 };
             let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
             self.0.over_quota.store(true, Ordering::Relaxed);
-            // The client is refused whether or not the alarm gets through.
+            // The client is refused even if raising the alarm fails.
             match self.wait_for(self.prepare(raise)?).await {
                 Ok(_) => tracing::warn!(
                     "quota-bytes" = quota,
@@ -483,14 +494,13 @@ impl Handle {
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {
-        let elected = *self.0.leader_elected.lock().expect("noting a time does not panic");
+        let elected = *self.0.leader_elected.lock().expect("the timestamp lock is not poisoned");
         let window = 2 * self.0.settings.election_timeout;
-        why_late(started, elected, window, self.was_connected(started))
+        timeout_reason(started, elected, window, self.was_connected(started))
     }
 
-    /// Whether this member has had since `started` the links that the answer
-    /// needed: to the leader, or as leader to a quorum. Without a leader there
-    /// is no such link.
+    /// Whether this member has been connected since `started` to the leader or, as the leader, to a quorum. Returns
+    /// true if there is no leader.
     fn was_connected(&self, started: Instant) -> bool {
         let me = self.0.settings.member_id;
         let linked = |id| self.0.peers.active_since(id).is_some_and(|since| since < started);
@@ -506,9 +516,8 @@ impl Handle {
     }
 }
 
-/// Which of etcd's three words for a timeout fits what has begun at `started`. A leader that was elected within `window` from
-/// then on explains it.
-fn why_late(started: Instant, elected: Option<Instant>, window: Duration, was_connected: bool) -> Unavailable {
+/// Chooses among etcd's three timeout errors. An election within `window` after `started` is taken as the cause.
+fn timeout_reason(started: Instant, elected: Option<Instant>, window: Duration, was_connected: bool) -> Unavailable {
     match elected {
         Some(elected) if started < elected && started + window > elected => Unavailable::TimeoutLeaderFailed,
         _ if !was_connected => Unavailable::TimeoutConnectionLost,
@@ -517,11 +526,15 @@ fn why_late(started: Instant, elected: Option<Instant>, window: Duration, was_co
 }
 
 /// See [`Handle::stream_ends`].
-async fn end_of(mut changes: watch::Receiver<Arc<Status>>, patience: Duration, insists: bool) -> Unavailable {
-    // Core drops the other end when the member stops. What it sent last can still be read then.
-    while changes.wait_for(|status| insists && status.leader == 0).await.is_ok() {
+async fn stream_end_reason(
+    mut changes: watch::Receiver<Arc<Status>>,
+    timeout: Duration,
+    require_leader: bool,
+) -> Unavailable {
+    // Core drops the sender at shutdown. The last value remains readable after that.
+    while changes.wait_for(|status| require_leader && status.leader == 0).await.is_ok() {
         let back = changes.wait_for(|status| status.leader != 0);
-        match tokio::time::timeout(patience, back).await {
+        match tokio::time::timeout(timeout, back).await {
             Ok(Ok(_)) => {}
             Ok(Err(_)) => return Unavailable::Stopped,
             Err(_) => return Unavailable::NoLeader,
@@ -566,31 +579,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_has_the_words_of_etcd() {
+    fn timeout_errors_match_etcd() {
         let (started, window) = (Instant::now(), Duration::from_secs(2));
         let after = |seconds| Some(started + Duration::from_secs(seconds));
-        let why = |elected, was_connected| why_late(started, elected, window, was_connected);
-        assert_eq!(why(after(1), false), Unavailable::TimeoutLeaderFailed);
-        assert_eq!(why(after(3), false), Unavailable::TimeoutConnectionLost);
-        assert_eq!(why(after(0), false), Unavailable::TimeoutConnectionLost, "that leader was there before");
-        assert_eq!(why(None, true), Unavailable::Timeout);
+        let reason = |elected, was_connected| timeout_reason(started, elected, window, was_connected);
+        assert_eq!(reason(after(1), false), Unavailable::TimeoutLeaderFailed);
+        assert_eq!(reason(after(3), false), Unavailable::TimeoutConnectionLost);
+        assert_eq!(
+            reason(after(0), false),
+            Unavailable::TimeoutConnectionLost,
+            "the leader was elected before the request"
+        );
+        assert_eq!(reason(None, true), Unavailable::Timeout);
     }
 
     #[tokio::test]
-    async fn streams_end_when_the_member_stops_whoever_leads() {
+    async fn streams_end_at_shutdown_with_or_without_a_leader() {
         for leader in [0, 1] {
-            for insists in [false, true] {
-                let (say, changes) = watch::channel(Arc::new(Status { leader, ..Status::default() }));
-                let mut end = std::pin::pin!(end_of(changes, Duration::from_secs(60), insists));
+            for require_leader in [false, true] {
+                let (sender, changes) = watch::channel(Arc::new(Status { leader, ..Status::default() }));
+                let mut end = std::pin::pin!(stream_end_reason(changes, Duration::from_secs(60), require_leader));
                 tokio::select! {
                     biased;
                     early = &mut end => panic!("{early:?}"),
-                    () = std::future::ready(()) => drop(say),
+                    () = std::future::ready(()) => drop(sender),
                 }
                 assert_eq!(end.await, Unavailable::Stopped);
             }
         }
-        let (_say, changes) = watch::channel(Arc::new(Status::default()));
-        assert_eq!(end_of(changes, Duration::ZERO, true).await, Unavailable::NoLeader);
+        let (_sender, changes) = watch::channel(Arc::new(Status::default()));
+        assert_eq!(stream_end_reason(changes, Duration::ZERO, true).await, Unavailable::NoLeader);
     }
 }

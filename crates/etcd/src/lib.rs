@@ -1,7 +1,7 @@
-//! etcd, as a library of parts: the edge between sockets and a member.
+//! The etcd server as a library: the threads, sockets and services around a member.
 //!
-//! `main.rs` is the program. Everything here serves it, its tests and its
-//! measurements; nothing here decides what is true of a key.
+//! `main.rs` is the program. This library exists for it, its tests and its benchmarks. All decisions about keys are
+//! left to the crate `store`.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -18,7 +18,7 @@ pub mod flags;
 pub mod grpc;
 pub(crate) mod handle;
 pub mod http;
-pub(crate) mod lacking;
+pub(crate) mod leaderless;
 pub(crate) mod limits;
 pub(crate) mod line;
 pub mod listen;

@@ -1,13 +1,13 @@
-//! What the system lets this process have: open files and connections, and memory that is not swapped.
+//! Resource limits of the process: open files and locked memory.
 
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CapabilitySet, capabilities};
 
-/// Where the system sets no limit.
+/// The value used if the system sets no limit.
 const UNLIMITED: usize = 1 << 20;
 
-/// Raises the limit that shells set low for old programs to the highest allowed, as Go does for etcd.
+/// Raises the soft limit on open files to the hard limit, as the Go runtime does for etcd.
 pub fn raise_open_files() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
@@ -15,18 +15,18 @@ pub fn raise_open_files() {
     }
 }
 
-/// The limit in force.
+/// The current limit on open files.
 pub fn open_files() -> usize {
     getrlimit(Resource::Nofile).current.map_or(UNLIMITED, |limit| usize::try_from(limit).unwrap_or(UNLIMITED)).max(64)
 }
 
-/// Keeps all memory of this process out of swap space, also what it takes later.
+/// Locks all current and future memory of this process, so that it is not swapped out.
 ///
 /// # Errors
-/// Where the limit on locked memory is finite. It would be reached some time later, and end the process.
+/// If the limit on locked memory is finite. The process would reach it later and abort.
 pub fn lock_memory() -> Result<(), String> {
     let maximum = getrlimit(Resource::Memlock).maximum;
-    // Each process may raise its limit to the highest allowed.
+    // Any process may raise its soft limit to the hard limit.
     let is_unlimited = maximum.is_none() && setrlimit(Resource::Memlock, Rlimit { current: None, maximum }).is_ok();
     let is_privileged = || capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK));
     let advice = "set RLIMIT_MEMLOCK to unlimited (LimitMEMLOCK=infinity in the systemd unit, --ulimit memlock=-1 in \
@@ -35,7 +35,7 @@ pub fn lock_memory() -> Result<(), String> {
         let limit = maximum.map_or_else(|| "too low".to_owned(), |bytes| format!("{bytes} bytes"));
         return Err(format!("--memory-mlock: the limit on locked memory (RLIMIT_MEMLOCK) is {limit}; {advice}"));
     }
-    // Only pages that are used: the stacks of threads are mostly empty.
+    // Lock pages only when they are touched, because thread stacks are mostly unused.
     mlockall(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
         .map_err(|error| format!("--memory-mlock: memory cannot be locked: {error}; {advice}"))
 }

@@ -1,4 +1,5 @@
-//! The program `etcd`, which is `etcdctl` or `etcdutl` when it is started by that name: one build and one file give all.
+//! The program `etcd`. It acts as `etcdctl` or `etcdutl` when started under that name, so one binary provides all
+//! three.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -18,14 +19,14 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Does what `etcd` was started for. Returns when that was to print something.
+/// Runs `etcd`. Returns only after printing the help or the version.
 fn server() {
     let arguments: Vec<String> = std::env::args_os().map(|text| text.to_string_lossy().into_owned()).collect();
     if arguments.get(1).is_some_and(|first| first == "playground") {
         std::process::exit(playground::main(arguments[1..].to_vec()));
     }
     if let Err(reason) = playground::end_with_it() {
-        // Whoever would read it may be gone too.
+        // The reader of stderr may have exited too.
         let _ = writeln!(std::io::stderr(), "etcd: {reason}");
         std::process::exit(1);
     }
@@ -44,7 +45,7 @@ fn server() {
             std::process::exit(code);
         }
         Ok(Action::Help { usage, flags }) => {
-            // Without a reader there is nobody to tell.
+            // A failed write to stderr cannot be reported.
             let _ = std::io::stderr().write_all(usage.as_bytes());
             print(&flags);
         }
@@ -53,7 +54,7 @@ fn server() {
     }
 }
 
-/// Writes to stdout. When nobody reads it, the process ends without a word, as a shell shows etcd's own end by SIGPIPE.
+/// Writes to stdout. On a broken pipe, exits silently with the status that a shell reports when SIGPIPE kills etcd.
 fn print(text: &str) {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

@@ -1,4 +1,5 @@
-//! Tells the service manager that the member serves (`sd_notify`): a systemd unit with `Type=notify` waits for it.
+//! Notifies the service manager that the member is ready (`sd_notify`). A systemd unit with `Type=notify` waits for
+//! this.
 
 use std::ffi::OsString;
 use std::io;
@@ -6,11 +7,11 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Where systemd listens, when it wants to know.
+/// The environment variable with systemd's notification socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
 
-/// Says so, if anybody asked for it. The lines of the log are etcd's, which has them also when nobody did: tools wait for
-/// the second as the last of a start.
+/// Sends the notification if a socket is configured. Like etcd, this logs both lines even without a socket: tools wait
+/// for the second one as the end of startup.
 pub fn ready() {
     tracing::info!("notifying init daemon");
     let socket = std::env::var_os(SOCKET).filter(|socket| !socket.is_empty());
@@ -24,12 +25,12 @@ pub fn ready() {
 
 fn send(socket: &OsString, state: &[u8]) -> io::Result<()> {
     let address = match socket.as_bytes() {
-        // Of the abstract namespace.
+        // A socket in the abstract namespace.
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
         _ => SocketAddr::from_pathname(socket)?,
     };
     let sender = UnixDatagram::unbound()?;
-    // It is never worth waiting for.
+    // The notification must never block the member.
     sender.set_nonblocking(true)?;
     sender.send_to_addr(state, &address).map(drop)
 }
@@ -39,17 +40,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_kinds_of_sockets_are_reached() {
+    fn path_and_abstract_sockets_are_notified() {
         let id = std::process::id();
         let path = std::env::temp_dir().join(format!("quorate-notify-{id}"));
         let by_path = UnixDatagram::bind(&path).unwrap();
         let name = format!("quorate-notify-{id}");
         let by_name = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-        let mut heard = [0; 16];
+        let mut received = [0; 16];
         for (listener, socket) in [(by_path, path.clone().into_os_string()), (by_name, format!("@{name}").into())] {
             send(&socket, b"READY=1").unwrap();
-            let count = listener.recv(&mut heard).unwrap();
-            assert_eq!(&heard[..count], b"READY=1");
+            let count = listener.recv(&mut received).unwrap();
+            assert_eq!(&received[..count], b"READY=1");
         }
         std::fs::remove_file(&path).unwrap();
         assert_eq!(send(&path.into(), b"READY=1").unwrap_err().kind(), io::ErrorKind::NotFound);

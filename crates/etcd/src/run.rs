@@ -10,15 +10,15 @@
 
 mod chain_loop;
 mod core_loop;
+mod deferred_commits;
 pub mod fail;
-pub mod hub_door;
 pub mod hub_loop;
+pub mod hub_queue;
 pub mod inbox;
 pub mod keeper_loop;
 mod local;
-mod log_door;
-mod owed;
-mod remarks;
+mod log_executor;
+mod raft_log;
 #[cfg(test)]
 pub(crate) mod scratch;
 pub mod store_door;
@@ -46,7 +46,7 @@ use tokio::sync::{oneshot, watch};
 use waiters::AllWaiters;
 
 /// What a member needs to run besides its data.
-pub struct Birth {
+pub struct Options {
     /// What the edge knows too.
     pub settings: Settings,
     /// What connects to other members.
@@ -61,7 +61,7 @@ pub struct Birth {
     /// `LeaseCheckpoint`).
     pub lease_checkpoint_interval: Option<Duration>,
     /// What ids begin with: another number at each start.
-    pub birth: u64,
+    pub id_seed: u64,
 }
 
 /// A member that runs.
@@ -87,7 +87,7 @@ pub struct Running {
 }
 
 /// Starts the loops over an opened member.
-pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio::runtime::Handle) -> Running {
+pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Options, runtime: &tokio::runtime::Handle) -> Running {
     let Opened { core, log, store, identity, .. } = opened;
     let settings = birth.settings;
     let inbox = Arc::new(Inbox::default());
@@ -96,14 +96,14 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio
     let fatal = fail::Fatal::new(disk.root(), stopping.clone());
     let first_view = store.view();
     let view = Arc::new(ArcSwap::from_pointee(first_view.clone()));
-    let ids = Arc::new(Mutex::new(IdMaker::new(identity.member_id, birth.birth)));
+    let ids = Arc::new(Mutex::new(IdMaker::new(identity.member_id, birth.id_seed)));
     let (status_sender, status) = watch::channel(Arc::new(core.status()));
     let numbers = Arc::new(ArcSwap::from_pointee(core.status()));
-    let owed = Arc::new(owed::Owed::default());
-    let store_door = Arc::new(store_door::StoreDoor::new(owed.clone()));
+    let deferred_commits = Arc::new(deferred_commits::DeferredCommits::default());
+    let store_door = Arc::new(store_door::StoreDoor::new(deferred_commits.clone()));
     let (roster_changed, roster_changes) = watch::channel(0);
     let (sync_sender, sync_jobs) = mpsc::channel();
-    let (hub_door, hub_queue) = hub_door::new();
+    let (hub_queue, hub_receiver) = hub_queue::new();
     let (keeper_sender, keeper_inputs) = mpsc::channel();
 
     let (removed, removed_changes) = watch::channel(false);
@@ -119,11 +119,11 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio
     let appends = appends.expect("the system gives a poller at boot");
     let appends_handle = appends.handle().clone();
     let (appends_stop, appends_stopped) = oneshot::channel::<()>();
-    let log_door = Arc::new(log_door::LogDoor::new(log, inbox.clone(), fatal.clone()));
+    let log_executor = Arc::new(log_executor::LogExecutor::new(log, inbox.clone(), fatal.clone()));
     let handle_cell = Arc::new(OnceLock::new());
     let local = LocalMember {
         inbox: inbox.clone(),
-        log: log_door.clone(),
+        log: log_executor.clone(),
         view: view.clone(),
         disk: disk.clone(),
         removed,
@@ -164,14 +164,14 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio
     );
     let (sync_fatal, sync_door, chain_door) = (fatal.clone(), store_door.clone(), store_door.clone());
     let defragmented = store_door.clone();
-    let below = core_loop::Below {
-        log: log_door.clone(),
+    let below = core_loop::Downstream {
+        log: log_executor.clone(),
         store: store_door.clone(),
         keeper: keeper_sender.clone(),
         peers: peers.clone(),
         waiters: waiters.clone(),
-        owed: owed.clone(),
-        numbers: numbers.clone(),
+        deferred_commits: deferred_commits.clone(),
+        latest_status: numbers.clone(),
         status: status_sender,
     };
     let tick = settings.heartbeat_interval;
@@ -182,35 +182,35 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio
 
     spawn("sync", Box::new(move || store_loop::drive_syncs(&sync_jobs, &sync_door, &sync_fatal)));
 
-    spawn("log", Box::new(move || log_door.drive()));
+    spawn("log", Box::new(move || log_executor.drive()));
 
-    let around = store_loop::Around {
+    let context = store_loop::Context {
         disk,
         view: view.clone(),
         waiters: waiters.clone(),
-        hub: hub_door.clone(),
+        hub: hub_queue.clone(),
         keeper: keeper_sender.clone(),
         inbox: inbox.clone(),
         roster_changed,
         fatal: fatal.clone(),
         syncs: sync_sender,
-        expected: settings.warning_apply_duration,
+        slow_threshold: settings.warning_apply_duration,
     };
     let rule = SyncRule::after(birth.snapshot_count);
     let store_driver = StoreDriver::new(store, identity.member_id, committed_at_start, rule);
-    store_door.open(store_loop::Worker::new(store_driver, around));
+    store_door.open(store_loop::Worker::new(store_driver, context));
     let store_inbox = inbox.clone();
-    spawn("store", Box::new(move || store_loop::drive(&store_door, &store_inbox, &owed)));
+    spawn("store", Box::new(move || store_loop::drive(&store_door, &store_inbox, &deferred_commits)));
 
     let progress_interval_ms = birth.watch_progress_interval.as_millis() as u64;
     let hub_settings = hub::Settings::new(progress_interval_ms, settings.max_request_bytes + (512 << 10));
     let (hub_view, hub_fatal) = (view.clone(), fatal.clone());
-    spawn("hub", Box::new(move || hub_loop::drive(hub_settings, hub_view, hub_queue, hub_fatal)));
+    spawn("hub", Box::new(move || hub_loop::drive(hub_settings, hub_view, hub_receiver, hub_fatal)));
 
     let keeper_ids = ids.clone();
-    let keeper_around = keeper_loop::Around {
+    let keeper_around = keeper_loop::Context {
         inbox: inbox.clone(),
-        next_id: Arc::new(move || keeper_ids.lock().expect("making an id does not panic").next_id()),
+        next_id: Arc::new(move || keeper_ids.lock().expect("the id lock is not poisoned").next_id()),
         election_timeout: settings.election_timeout,
         retry: settings.request_timeout,
         checkpoint_interval: birth.lease_checkpoint_interval,
@@ -224,10 +224,10 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio
         inbox: inbox.clone(),
         waiters: waiters.clone(),
         view,
-        numbers,
+        latest_status: numbers,
         status,
         roster_changes: roster_changes.clone(),
-        hub: hub_door,
+        hub: hub_queue,
         keeper: keeper_sender,
         peers,
         ids,
@@ -238,8 +238,8 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Birth, runtime: &tokio
         leader_elected,
         raising_alarm: tokio::sync::Mutex::default(),
         over_quota: AtomicBool::default(),
-        answers: crate::rpc::Budget::default(),
-        kept: crate::handle::Kept::default(),
+        budget: crate::rpc::Budget::default(),
+        retry_buffer: crate::handle::RetryBuffer::default(),
     });
     assert!(handle_cell.set(handle.clone()).is_ok(), "the handle is set once");
     links_handle.spawn(chain_loop::drive(handle.clone(), chain_door));
@@ -294,7 +294,7 @@ async fn note_elections(mut status: watch::Receiver<Arc<member::core::Status>>, 
         if now != leader {
             leader = now;
             if leader != 0 {
-                *at.lock().expect("noting a time does not panic") = Some(Instant::now());
+                *at.lock().expect("the timestamp lock is not poisoned") = Some(Instant::now());
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The signals that stop a member, how its process ends by them, and those that change the level of its log.
+//! Signal handling: shutdown, and changing the log level.
 
 use crate::logging::level::{self, Level};
 use signal_hook::{flag, low_level};
@@ -9,48 +9,48 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
-/// How long SIGUSR1 has everything logged, so that a forgotten signal fills no disk.
-const DEBUG_LASTS: Duration = Duration::from_secs(10 * 60);
+/// How long SIGUSR1 enables debug logging. The limit keeps a forgotten signal from filling the disk.
+const DEBUG_DURATION: Duration = Duration::from_secs(10 * 60);
 
 /// SIGTERM and SIGINT.
 pub(super) struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// There is nothing yet that would have to stop in order.
-    ends_at_once: Arc<AtomicBool>,
+    /// True while nothing needs a graceful shutdown yet.
+    exits_immediately: Arc<AtomicBool>,
 }
 
 impl Signals {
-    /// Until [`Signals::hold`] each of them ends the process at once: reading much data takes its time, and a process that is
-    /// killed meanwhile has lost nothing.
+    /// Installs the handlers. Until [`Signals::enable_graceful_shutdown`], SIGTERM and SIGINT terminate the process
+    /// immediately: loading a large database is slow, and interrupting it loses nothing.
     ///
-    /// From now on SIGUSR1 and SIGUSR2 change the level of the log.
+    /// SIGUSR1 and SIGUSR2 change the log level.
     pub fn listen() -> Result<Signals, String> {
         let failed = |error| format!("cannot listen for signals: {error}");
         let debug = signal(SignalKind::user_defined1()).map_err(failed)?;
-        let usual = signal(SignalKind::user_defined2()).map_err(failed)?;
-        tokio::spawn(change_level(debug, usual));
-        let ends_at_once = Arc::new(AtomicBool::new(true));
+        let reset = signal(SignalKind::user_defined2()).map_err(failed)?;
+        tokio::spawn(change_level(debug, reset));
+        let exits_immediately = Arc::new(AtomicBool::new(true));
         for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
             let number = kind.as_raw_value();
-            let registered = if is_first_process() {
-                flag::register_conditional_shutdown(number, 0, ends_at_once.clone())
+            let registered = if is_pid_1() {
+                flag::register_conditional_shutdown(number, 0, exits_immediately.clone())
             } else {
-                flag::register_conditional_default(number, ends_at_once.clone())
+                flag::register_conditional_default(number, exits_immediately.clone())
             };
             registered.map_err(failed)?;
         }
         let terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        Ok(Signals { terminate, interrupt, ends_at_once })
+        Ok(Signals { terminate, interrupt, exits_immediately })
     }
 
-    /// From now on they are only told of.
-    pub fn hold(&self) {
-        self.ends_at_once.store(false, Ordering::SeqCst);
+    /// From now on, signals are only reported through [`Signals::next`].
+    pub fn enable_graceful_shutdown(&self) {
+        self.exits_immediately.store(false, Ordering::SeqCst);
     }
 
-    /// The next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) -> SignalKind {
         let kind = tokio::select! {
             _ = self.terminate.recv() => SignalKind::terminate(),
@@ -62,9 +62,9 @@ impl Signals {
     }
 }
 
-/// `debug` has everything logged for a while, `usual` ends that at once. Either may come again.
-async fn change_level(mut debug: Signal, mut usual: Signal) {
-    let given = level::present();
+/// `debug` enables debug logging temporarily, and `reset` restores the configured level. Both can be repeated.
+async fn change_level(mut debug: Signal, mut reset: Signal) {
+    let configured = level::present();
     let mut end = None;
     loop {
         let ended = async {
@@ -75,31 +75,31 @@ async fn change_level(mut debug: Signal, mut usual: Signal) {
         };
         let next = tokio::select! {
             _ = debug.recv() => Level::Debug,
-            _ = usual.recv() => given,
-            () = ended => given,
+            _ = reset.recv() => configured,
+            () = ended => configured,
         };
-        end = (next == Level::Debug && given != Level::Debug).then(|| Instant::now() + DEBUG_LASTS);
-        // Logged at the lower of both levels, or the line could be missing.
+        end = (next == Level::Debug && configured != Level::Debug).then(|| Instant::now() + DEBUG_DURATION);
+        // Use the more verbose of the two levels for this line, so that it is not filtered out.
         level::set(next.min(level::present()));
-        let seconds = end.map(|_| DEBUG_LASTS.as_secs());
-        tracing::info!("log-level" = next.name(), "for-seconds" = seconds, "changed the level of the log");
+        let seconds = end.map(|_| DEBUG_DURATION.as_secs());
+        tracing::info!("log-level" = next.name(), "for-seconds" = seconds, "changed the log level");
         level::set(next);
     }
 }
 
-/// Ends the process by the signal, whose orderly part is done: systemd takes an exit code for a failure, a signal that it
-/// has sent itself for a stop. The kernel ends no process 1 by a signal, so there it returns 0, the exit code.
-pub(crate) fn end_by(kind: SignalKind) -> i32 {
+/// Re-raises the signal after a graceful shutdown. systemd treats a nonzero exit code as a failure, but termination by
+/// its own signal as a clean stop. Pid 1 cannot be terminated this way, so there this returns the exit code 0.
+pub(crate) fn exit_by_signal(kind: SignalKind) -> i32 {
     crate::logging::flush();
-    if is_first_process() {
+    if is_pid_1() {
         return 0;
     }
-    // It returns only when the signal is none that ends a process.
+    // This returns only if the signal's default action does not terminate the process.
     let _ = low_level::emulate_default_handler(kind.as_raw_value());
     128 + kind.as_raw_value()
 }
 
-/// Whether this is process 1, as in a container.
-fn is_first_process() -> bool {
+/// Whether this process has pid 1, as in a container.
+fn is_pid_1() -> bool {
     std::process::id() == 1
 }

@@ -1,53 +1,54 @@
-//! Connections that have been accepted and have not said yet what they want.
+//! Accepted connections that have not completed their handshake or sent their first bytes yet.
 //!
-//! They are bounded in number, and a further one takes the place of the oldest. So connections that never say anything
-//! cannot keep out those that do: an honest client needs milliseconds, and is not the oldest for long.
+//! Their number is bounded, and a new one evicts the oldest. Idle connections therefore cannot lock out real clients,
+//! which leave this state within milliseconds.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
-/// The undecided connections of one listener.
+/// The pending connections of one listener.
 #[derive(Debug)]
+// RENAME: PendingConnections
 pub struct Undecided {
-    most: usize,
+    capacity: usize,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     next: u64,
-    /// Dropped to say that the place is taken.
-    places: BTreeMap<u64, oneshot::Sender<()>>,
+    /// Dropping a sender evicts its connection.
+    slots: BTreeMap<u64, oneshot::Sender<()>>,
 }
 
-/// The place of one connection. It is free again when this is dropped.
+/// The slot of one connection. Dropping it frees the slot.
 #[derive(Debug)]
-pub struct Place {
+pub struct Slot {
     number: u64,
-    taken: oneshot::Receiver<()>,
-    all: Arc<Undecided>,
+    evicted: oneshot::Receiver<()>,
+    connections: Arc<Undecided>,
 }
 
 impl Undecided {
-    /// Places for so many.
-    pub fn new(most: usize) -> Arc<Undecided> {
-        assert!(most > 0, "a listener takes at least one connection");
-        Arc::new(Undecided { most, state: Mutex::default() })
+    /// Creates a set with `capacity` slots.
+    pub fn new(capacity: usize) -> Arc<Undecided> {
+        assert!(capacity > 0, "a listener takes at least one connection");
+        Arc::new(Undecided { capacity, state: Mutex::default() })
     }
 
-    /// A place for a new connection, and whether the oldest one has lost its own.
-    pub fn enter(self: &Arc<Self>) -> (Place, bool) {
-        let (keep, taken) = oneshot::channel();
+    /// Returns a slot for a new connection, and whether the oldest connection was evicted for it.
+    pub fn enter(self: &Arc<Self>) -> (Slot, bool) {
+        let (sender, evicted) = oneshot::channel();
         let mut state = self.state();
-        let is_full = state.places.len() >= self.most;
+        let is_full = state.slots.len() >= self.capacity;
         if is_full {
-            state.places.pop_first();
+            state.slots.pop_first();
         }
         let number = state.next;
         state.next += 1;
-        state.places.insert(number, keep);
-        (Place { number, taken, all: self.clone() }, is_full)
+        state.slots.insert(number, sender);
+        (Slot { number, evicted, connections: self.clone() }, is_full)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -55,19 +56,20 @@ impl Undecided {
     }
 }
 
-impl Place {
-    /// What the work comes to, unless the place is taken before.
+impl Slot {
+    /// Runs `work`. Returns `None` if the connection is evicted first.
+    // RENAME: unless_evicted
     pub async fn hold<F: Future>(&mut self, work: F) -> Option<F::Output> {
         tokio::select! {
             done = work => Some(done),
-            _ = &mut self.taken => None,
+            _ = &mut self.evicted => None,
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.all.state().places.remove(&self.number);
+        self.connections.state().slots.remove(&self.number);
     }
 }
 
@@ -77,18 +79,18 @@ mod tests {
     use std::future::{pending, ready};
 
     #[tokio::test]
-    async fn the_oldest_makes_room() {
-        let all = Undecided::new(2);
-        let (mut first, displaced) = all.enter();
+    async fn oldest_connection_is_evicted() {
+        let connections = Undecided::new(2);
+        let (mut first, displaced) = connections.enter();
         assert!(!displaced);
-        let (mut second, displaced) = all.enter();
+        let (mut second, displaced) = connections.enter();
         assert!(!displaced);
-        let (third, displaced) = all.enter();
+        let (third, displaced) = connections.enter();
         assert!(displaced);
         assert_eq!(first.hold(pending::<()>()).await, None);
         assert_eq!(second.hold(ready(2)).await, Some(2));
         drop(third);
-        let (_fourth, displaced) = all.enter();
-        assert!(!displaced, "a place that was given back is free");
+        let (_fourth, displaced) = connections.enter();
+        assert!(!displaced, "a dropped slot is free again");
     }
 }

@@ -1,41 +1,41 @@
-//! Steps that etcd leaves to operators and that a member takes by itself.
+//! Automates maintenance that etcd leaves to operators: disarming alarms and promoting learners.
 
 use crate::handle::{Error, Handle, Unavailable, View};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::time::Duration;
 use store::{AlarmKind, Refusal};
 
-/// How often sizes and learners are looked at, while there is a reason to.
-const LOOK: Duration = Duration::from_secs(1);
-/// An alarm is disarmed when one part in so many of the quota is free: a cluster that stays at its quota would raise and
-/// disarm it again and again.
+/// The polling interval while an alarm is active or a learner exists.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// An alarm is disarmed when `1 / FREE_SHARE` of the quota is free. Without this margin, the alarm would flap in a
+/// cluster that stays near its quota.
 const FREE_SHARE: u64 = 20;
 
-/// Disarms this member's NOSPACE alarm when there is room again (`--auto-disarm-nospace`), unless an operator has raised it.
-/// `committed` is what the log said was committed when the member started: an alarm from before is due to the quota. The
-/// leader also disarms those of members that were removed.
-pub async fn disarm_when_there_is_room(handle: Handle, committed: u64) {
+/// Disarms this member's NOSPACE alarm when space is available again (`--auto-disarm-nospace`), unless an operator has
+/// raised it. `committed` is the commit index at startup; an earlier alarm is attributed to the quota. The leader also
+/// disarms the alarms of removed members.
+pub async fn auto_disarm_nospace(handle: Handle, committed: u64) {
     let mut changes = handle.roster_changes();
     if changes.wait_for(|_| handle.view().applied() >= committed).await.is_err() {
         return;
     }
     let me = handle.settings().member_id;
-    let is_raised = |view: &View| of_space(view).any(|member| member == me);
+    let is_raised = |view: &View| nospace_members(view).any(|member| member == me);
     handle.set_over_quota(handle.is_over_quota() || is_raised(&handle.view()));
     loop {
         let view = handle.view();
         let is_mine = is_raised(&view) && handle.is_over_quota();
-        let gone: Vec<u64> = of_space(&view).filter(|member| view.roster().is_removed(*member)).collect();
+        let removed: Vec<u64> = nospace_members(&view).filter(|member| view.roster().is_removed(*member)).collect();
         let in_use_bytes = view.size_in_use_bytes();
         drop(view);
-        if !is_mine && gone.is_empty() {
+        if !is_mine && removed.is_empty() {
             if changes.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        if is_mine && has_room(in_use_bytes, handle.settings().quota_bytes) && !handle.is_full() {
-            // Before the alarm goes: a write may find the quota reached again at once.
+        if is_mine && has_space(in_use_bytes, handle.settings().quota_bytes) && !handle.is_full() {
+            // Clear the flag first, because a write may reach the quota again right after the alarm is disarmed.
             handle.set_over_quota(false);
             let is_disarmed = disarm(&handle, me).await;
             if !is_disarmed {
@@ -43,16 +43,16 @@ pub async fn disarm_when_there_is_room(handle: Handle, committed: u64) {
             }
         }
         if handle.leads() {
-            for member in gone {
+            for member in removed {
                 disarm(&handle, member).await;
             }
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// The members with a NOSPACE alarm.
-fn of_space(view: &View) -> impl Iterator<Item = u64> + '_ {
+fn nospace_members(view: &View) -> impl Iterator<Item = u64> + '_ {
     view.alarms().iter().filter(|alarm| alarm.kind == AlarmKind::NO_SPACE).map(|alarm| alarm.member)
 }
 
@@ -69,11 +69,11 @@ async fn disarm(handle: &Handle, member: u64) -> bool {
     disarmed.is_ok()
 }
 
-fn has_room(in_use_bytes: u64, quota_bytes: Option<u64>) -> bool {
+fn has_space(in_use_bytes: u64, quota_bytes: Option<u64>) -> bool {
     quota_bytes.is_none_or(|quota| in_use_bytes < quota - quota / FREE_SHARE)
 }
 
-/// As leader, makes voters of learners that have caught up (`--auto-promote-learners`).
+/// As the leader, promotes learners that have caught up (`--auto-promote-learners`).
 pub async fn promote_learners(handle: Handle) {
     let (mut changes, mut leaders) = (handle.roster_changes(), handle.status_changes());
     loop {
@@ -104,7 +104,7 @@ pub async fn promote_learners(handle: Handle) {
                 }
             }
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn a_twentieth_of_the_quota_must_be_free() {
-        assert!(has_room(949, Some(1000)));
-        assert!(!has_room(950, Some(1000)));
-        assert!(has_room(u64::MAX, None));
+        assert!(has_space(949, Some(1000)));
+        assert!(!has_space(950, Some(1000)));
+        assert!(has_space(u64::MAX, None));
     }
 }

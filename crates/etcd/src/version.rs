@@ -1,35 +1,35 @@
-//! Which etcd this member says it is, and how versions of members are compared.
+//! The etcd version that this member reports, and the rules for comparing the versions of members.
 
 use std::fmt;
 
-/// The version of etcd whose behaviour this server has; what `Status`, `/version` and peers see.
+/// The etcd version that this server implements. It is reported in `Status`, in `/version` and to peers.
 pub const SERVER: &str = "3.7.1";
-/// The oldest cluster version this server can live in.
+/// The oldest cluster version that this server supports.
 pub const MIN_CLUSTER: &str = "3.0.0";
-/// The oldest members that take a lower cluster version than their own. The process of one of 3.5 ends of it.
+/// The oldest version that supports lowering the cluster version. A 3.5 member exits when that happens.
 const DOWNGRADES_SINCE: Version = Version { major: 3, minor: 6, patch: 0 };
-/// The cluster version a cluster made only of such servers comes to.
+/// The cluster version if all members run this server.
 pub const CLUSTER: &str = "3.7.0";
 
-/// Commit the binary was built from, when the build said so.
+/// The commit that the binary was built from, if the build provided it.
 pub const GIT_SHA: &str = match option_env!("QUORATE_GIT_SHA") {
     Some(sha) => sha,
     None => "unknown",
 };
 
-/// A semantic version without pre-release parts: what members tell each other.
+/// A semantic version without pre-release parts, as members exchange it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// First number.
+    /// The major version.
     pub major: u64,
-    /// Second number; etcd compares versions by these two.
+    /// The minor version. etcd compares only major and minor.
     pub minor: u64,
-    /// Third number.
+    /// The patch version.
     pub patch: u64,
 }
 
 impl Version {
-    /// Reads `3.7.1`, also with `-pre` or `+build` after it, which are dropped.
+    /// Parses a version such as `3.7.1`. A `-pre` or `+build` suffix is ignored.
     pub fn parse(text: &str) -> Option<Version> {
         let plain = text.split(['-', '+']).next()?;
         let mut numbers = plain.split('.').map(|number| number.parse().ok());
@@ -54,7 +54,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// Whether a peer with these headers and this server can talk: each must be at least what the other asks for.
+/// Whether a peer is compatible with this server. Each side must have at least the other's minimum version.
 pub fn peers_compatible(remote_server: Version, remote_min_cluster: Version) -> bool {
     let local = Version::parse(SERVER).map(Version::major_minor);
     let local_min = Version::parse(MIN_CLUSTER).map(Version::major_minor);
@@ -62,7 +62,7 @@ pub fn peers_compatible(remote_server: Version, remote_min_cluster: Version) -> 
     local >= Some(remote_min_cluster.major_minor()) && Some(remote_server.major_minor()) >= local_min
 }
 
-/// The version the cluster agrees on: the lowest of its members' server versions, patch 0. None: somebody is unknown.
+/// The lowest server version of all members, with patch 0. Returns `None` if any version is unknown.
 pub fn decide_cluster(servers: impl IntoIterator<Item = Option<Version>>) -> Option<Version> {
     let mut lowest: Option<Version> = None;
     for server in servers {
@@ -77,11 +77,11 @@ pub fn all_run(version: Version, servers: &[Option<Version>]) -> bool {
     servers.iter().all(|server| server.is_some_and(|server| server.major_minor() == version.major_minor()))
 }
 
-/// What the cluster version is to be next, as etcd's leader decides it: while a downgrade is under way its target, else the
-/// lowest of its members' versions if that is higher. None: it stays.
+/// The next cluster version, by etcd's rules: the target during a downgrade, otherwise the lowest member version if
+/// that is higher than `known`. `None` means no change.
 ///
 /// # Errors
-/// When the downgrade cannot be carried out: it goes from one minor version to the one before, and not below 3.5.
+/// If the downgrade is invalid. The target must be the previous minor version, and at least 3.5.
 pub fn next_cluster(known: Version, lowest: Version, downgrade: Option<Version>) -> Result<Option<Version>, String> {
     let Some(target) = downgrade else {
         let rises = known.major == lowest.major && known.minor < lowest.minor;
@@ -100,7 +100,7 @@ pub fn next_cluster(known: Version, lowest: Version, downgrade: Option<Version>)
     Ok(Some(target))
 }
 
-/// The body of `GET /version`: no newline; the cluster's part is known only once a version was agreed on.
+/// The body of `GET /version`, without a trailing newline. `cluster` is `None` until the cluster version is decided.
 pub fn json(cluster: Option<&str>) -> String {
     let (cluster, storage) = match cluster {
         Some(cluster) => (cluster, cluster),
@@ -141,11 +141,17 @@ mod tests {
     }
 
     #[test]
-    fn older_and_newer_peers_are_welcome_until_they_ask_too_much() {
+    fn peers_are_compatible_within_both_minimum_versions() {
         assert!(peers_compatible(version("3.5.1"), version("3.0.0")));
         assert!(peers_compatible(version("3.9.0"), version("3.7.9")));
-        assert!(!peers_compatible(version("3.9.0"), version("3.8.0")), "it needs a cluster newer than we are");
-        assert!(!peers_compatible(version("2.3.0"), version("2.3.0")), "it is older than we can live with");
+        assert!(
+            !peers_compatible(version("the peer requires a newer version"), version("3.8.0")),
+            "it needs a cluster newer than we are"
+        );
+        assert!(
+            !peers_compatible(version("the peer is below our minimum version"), version("2.3.0")),
+            "it is older than we can live with"
+        );
     }
 
     #[test]
@@ -156,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_version_rises_with_its_members_and_sinks_to_the_target_of_a_downgrade() {
+    fn cluster_version_follows_upgrades_and_downgrades() {
         let next = |known, lowest, target: Option<&str>| {
             next_cluster(version(known), version(lowest), target.map(version))
                 .map(|next| next.map(|next| next.to_string()))
@@ -164,14 +170,14 @@ mod tests {
         let to = |text: &str| Ok(Some(text.to_owned()));
         assert_eq!(next("3.6.0", "3.7.1", None), to("3.7.0"));
         assert_eq!(next("3.7.0", "3.7.1", None), Ok(None));
-        assert_eq!(next("3.7.0", "3.6.4", None), Ok(None), "it never sinks by itself");
+        assert_eq!(next("3.7.0", "3.6.4", None), Ok(None), "only a downgrade lowers the version");
         assert_eq!(next("3.7.0", "3.7.1", Some("3.6.0")), to("3.6.0"));
-        assert_eq!(next("3.6.0", "3.7.1", Some("3.6.0")), Ok(None), "and is not raised again");
+        assert_eq!(next("3.6.0", "3.7.1", Some("3.6.0")), Ok(None), "the version is not raised during a downgrade");
         assert_eq!(next("3.6.0", "3.6.4", Some("3.6.0")), Ok(None));
         assert_eq!(next("3.6.0", "3.6.4", Some("3.5.0")), to("3.5.0"));
-        assert!(next("3.5.0", "3.5.1", Some("3.4.0")).is_err(), "its members would end");
+        assert!(next("3.5.0", "3.5.1", Some("3.4.0")).is_err(), "3.5 members would exit");
         assert!(next("3.7.0", "3.7.1", Some("3.5.0")).is_err());
-        assert!(next("3.7.0", "3.6.4", Some("3.6.0")).is_err(), "etcd's rule too: a member of before is there already");
+        assert!(next("3.7.0", "3.6.4", Some("3.6.0")).is_err(), "as in etcd: a member already runs the older version");
     }
 
     #[test]
@@ -179,7 +185,10 @@ mod tests {
         let servers = |texts: &[&str]| texts.iter().map(|text| Version::parse(text)).collect::<Vec<_>>();
         assert!(all_run(version("3.6.0"), &servers(&["3.6.4", "3.6.1"])));
         assert!(!all_run(version("3.6.0"), &servers(&["3.6.4", "3.7.1"])));
-        assert!(!all_run(version("3.6.0"), &servers(&["3.6.4", "unknown"])), "who does not answer may run anything");
+        assert!(
+            !all_run(version("3.6.0"), &servers(&["3.6.4", "unknown"])),
+            "an unreachable member may run any version"
+        );
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! What alarms and quota forbid, decided before anything is changed.
+//! Admission checks for alarms and the quota. They run before any state changes.
 //!
-//! Alarms are replicated, so every member refuses the same entries. The quota is this member's own: what it says changes
-//! the answer of an entry and never its effect, because the other members have applied it too (etcd `apply.go`, `quota.go`).
+//! Alarms are replicated, so every member refuses the same entries. The quota is local to a member. It changes the
+//! response to an entry but never its effect, because the other members apply the entry too (etcd `apply.go`,
+//! `quota.go`).
 
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
@@ -10,12 +11,12 @@ use crate::alarm::{AlarmKind, Alarms};
 use crate::command::Command;
 use crate::refusal::Refusal;
 
-/// What a put costs beyond its key and value, in bytes.
+/// The quota cost of a put in addition to its key and value.
 const PUT_OVERHEAD_BYTES: u64 = 256;
-/// What a lease costs, in bytes.
+/// The quota cost of a lease.
 const LEASE_BYTES: u64 = 64;
 
-/// Whether the active alarms let a command pass.
+/// Checks a command against the active alarms.
 pub(crate) fn admit(alarms: &Alarms, command: &Command) -> Result<(), Refusal> {
     if alarms.is_empty() {
         return Ok(());
@@ -29,14 +30,15 @@ pub(crate) fn admit(alarms: &Alarms, command: &Command) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Whether an alarm for want of space refuses a command: all that costs room, puts of nested txns too (etcd `capped.go`).
+/// Whether a NOSPACE alarm refuses the command. It refuses everything with a quota cost, including puts in nested txns
+/// (etcd `capped.go`).
 fn grows(command: &Command) -> bool {
     cost_bytes(command) > 0
 }
 
-/// Whether members of different versions decide differently about a txn while there is an alarm for want of space. Before
-/// 3.5.33, 3.6.14 and 3.7.1 etcd looked at the puts of the outermost txn alone, and applied one in which only nested txns
-/// put. If it got into the log, members would diverge.
+/// Whether etcd versions disagree about this txn during a NOSPACE alarm. Before 3.5.33, 3.6.14 and 3.7.1, etcd checks
+/// only the puts of the outermost txn, and applies a txn whose puts are all nested. Such an entry would make members
+/// diverge.
 pub(crate) fn would_diverge(alarms: &Alarms, request: &TxnRequest) -> bool {
     let is_put = |operation: &RequestOp| matches!(operation.request, Some(Request::RequestPut(_)));
     alarms.any(AlarmKind::NO_SPACE)
@@ -57,8 +59,8 @@ fn touches_keys(command: &Command) -> bool {
     )
 }
 
-/// How much a command may add to the store, in bytes, as the quota counts: as etcd, and nested txns too, which would
-/// otherwise pass it by.
+/// The quota cost of a command: the most it can add to the store. The formula is etcd's, and also counts nested txns so
+/// that they cannot bypass the quota.
 pub(crate) fn cost_bytes(command: &Command) -> u64 {
     match command {
         Command::Put(request) => put_bytes(request),
@@ -72,7 +74,7 @@ fn put_bytes(request: &PutRequest) -> u64 {
     PUT_OVERHEAD_BYTES + request.key.len() as u64 + request.value.len() as u64
 }
 
-/// The dearer of the two branches, with all that is nested in them.
+/// The cost of the more expensive branch, including nested txns.
 fn txn_bytes(request: &TxnRequest) -> u64 {
     let branch = |operations: &[RequestOp]| -> u64 {
         operations

@@ -1,40 +1,42 @@
-//! The mark of a member whose first start is not over: it has an id, and perhaps heard of it in another life.
+//! The marker file of an incomplete first start. The member has an id, but may have run under it before and lost its
+//! data.
 //!
-//! Until the mark is gone nobody is heard who has not been asked whether this member has run before
-//! (`peer/acquaint.rs`), however often it starts: what it has in its log by then may come from those who did not know.
+//! While the marker exists, the member ignores each peer until it has asked that peer whether this member has run
+//! before (`peer/first_start_check.rs`). This also holds after restarts, because the log may so far contain only
+//! entries from peers that did not know.
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk};
 use std::io;
 use std::path::Path;
 
-const MARK: &str = "member/first-start";
-const WORDS: &str = "This member has not been through its first start yet. It removes this file itself.\n";
+const MARKER: &str = "member/first-start";
+const CONTENTS: &str = "This member has not been through its first start yet. It removes this file itself.\n";
 
-/// Whether the first start is still under way.
-pub fn is_under_way(disk: &OsDisk) -> io::Result<bool> {
-    disk.exists(MARK)
+/// Whether the first start is in progress.
+pub fn is_in_progress(disk: &OsDisk) -> io::Result<bool> {
+    disk.exists(MARKER)
 }
 
-/// The same for a data directory that is not open yet.
+/// Like [`is_in_progress`], for a data directory that is not open yet.
 pub fn is_marked(data_dir: &Path) -> bool {
-    data_dir.join(MARK).exists()
+    data_dir.join(MARKER).exists()
 }
 
-/// Comes before anything else is written. Durable when this returns.
+/// Creates the marker durably. Call this before writing anything else.
 pub fn begin(disk: &OsDisk) -> io::Result<()> {
-    let dir = disk::parent(MARK);
+    let dir = disk::parent(MARKER);
     disk.create_dir(dir)?;
-    disk.remove_if_there(MARK)?;
-    let file = disk.open(MARK, OpenMode::Create)?;
-    file.write_at(0, &[WORDS.as_bytes()])?;
+    disk.remove_if_there(MARKER)?;
+    let file = disk.open(MARKER, OpenMode::Create)?;
+    file.write_at(0, &[CONTENTS.as_bytes()])?;
     file.sync()?;
     disk.sync_dir(dir)
 }
 
-/// Comes before others can hear that this member has run. Durable when this returns.
+/// Removes the marker durably. Call this before peers can learn that this member has run.
 pub fn end(disk: &OsDisk) -> io::Result<()> {
-    disk.remove_if_there(MARK)?;
-    disk.sync_dir(disk::parent(MARK))
+    disk.remove_if_there(MARKER)?;
+    disk.sync_dir(disk::parent(MARKER))
 }
 
 #[cfg(test)]
@@ -43,14 +45,14 @@ mod tests {
     use crate::run::scratch::Scratch;
 
     #[test]
-    fn it_is_under_way_until_it_has_ended() {
+    fn first_start_is_in_progress_until_the_marker_is_removed() {
         let Scratch { disk, .. } = &Scratch::new("first-start");
-        assert!(!is_under_way(disk).unwrap());
+        assert!(!is_in_progress(disk).unwrap());
         begin(disk).unwrap();
-        begin(disk).expect("a start that ended in between begins again");
-        assert!(is_under_way(disk).unwrap());
+        begin(disk).expect("an interrupted start can be repeated");
+        assert!(is_in_progress(disk).unwrap());
         end(disk).unwrap();
-        assert!(!is_under_way(disk).unwrap());
-        end(disk).expect("twice is once");
+        assert!(!is_in_progress(disk).unwrap());
+        end(disk).expect("removing the marker is idempotent");
     }
 }

@@ -1,16 +1,16 @@
-//! Flags that describe another cluster than the data directory holds: as with etcd, the directory counts. Here it is said.
+//! Log messages about flags that contradict the data directory. As in etcd, the directory takes precedence.
 
 use crate::config::{Config, InitialCluster, Resolve, Url};
 use crate::logging::{Level, Note};
 use store::roster::{self, Member};
 
-/// What to say to who started a member that has data, of the flags given, its id and the members that it knows.
+/// The log messages about ignored flags, given this member's id and the stored members.
 ///
-/// A token is not stored, but it went into the ids of a cluster's first members, with their peer URLs of that time. Where
-/// each of those has been replaced or has other peer URLs since, the right token looks as strange as a wrong one; it is
-/// ignored all the same, and what is said is true of both.
+/// The cluster token is not stored, but the ids of the initial members are derived from it and from their original peer
+/// URLs. If all of those members were replaced or have new peer URLs, the right token is indistinguishable from a wrong
+/// one. The message covers both cases.
 pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>) -> Vec<Note> {
-    // A crash can come between the first entries and what they do.
+    // The member may have crashed before applying its first entries.
     if members.is_empty() {
         return Vec::new();
     }
@@ -30,14 +30,14 @@ pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>
         let urls: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
         let urls = urls.join(",");
         let reason = format!(
-            "by the data here, the others look for this member at {}. If they have not been told of the change yet, run: \
+            "according to the data directory, peers connect to this member at {}. If the cluster has not been updated yet, run: \
              etcdctl member update {:x} --peer-urls={urls}",
             sorted(me).join(","),
             me.id
         );
         notes.push(note(Level::Warn, config, "initial-advertise-peer-urls", &urls).with("reason", reason));
     }
-    // It grows old as members come and go, so this is worth less.
+    // Membership changes routinely outdate this flag, so this is not a warning.
     if is_given("initial-cluster") && !is_same(&config.initial_cluster, members) {
         let present: Vec<String> = members.iter().flat_map(|member| pairs(member)).collect();
         let note = note(Level::Info, config, "initial-cluster", &config.initial_cluster);
@@ -47,7 +47,7 @@ pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>
 }
 
 fn note(level: Level, config: &Config, flag: &str, value: &str) -> Note {
-    Note::new(level, "flag is ignored: the data directory holds a member already")
+    Note::new(level, "flag is ignored: the data directory already contains a member")
         .with("flag", flag)
         .with("value", value)
         .with("data-dir", config.data_dir.display().to_string())
@@ -67,13 +67,13 @@ fn pairs(member: &Member) -> Vec<String> {
     sorted(member).iter().map(|url| format!("{}={url}", member.name)).collect()
 }
 
-/// Whether the flag names these members. One that has not started yet has no name.
+/// Whether the flag lists exactly these members. A member that has not started yet has no name.
 fn is_same(flag: &str, members: &[&Member]) -> bool {
     let Ok(InitialCluster { members: named }) = InitialCluster::parse(flag) else { return false };
     let has = |member: &&Member| {
         let urls = |urls: &Vec<Url>| urls.iter().map(Url::to_string).collect::<Vec<_>>();
-        let mut alike = named.iter().filter(|(_, listed)| urls(listed) == sorted(member));
-        alike.any(|(name, _)| member.name.is_empty() || *name == member.name)
+        let mut matching = named.iter().filter(|(_, listed)| urls(listed) == sorted(member));
+        matching.any(|(name, _)| member.name.is_empty() || *name == member.name)
     };
     named.len() == members.len() && members.iter().all(has)
 }
@@ -109,11 +109,11 @@ mod tests {
     const BOTH: &str = "--initial-cluster m1=http://127.0.0.1:1,m2=http://127.0.0.1:2";
 
     #[test]
-    fn flags_that_describe_the_cluster_are_not_worth_a_word() {
+    fn matching_flags_are_not_logged() {
         let members = [member("m1", 1, "t"), member("m2", 2, "t")];
         assert!(ignored(&format!("--initial-cluster-token t {BOTH}"), &members).is_empty());
         assert!(ignored("--name m1", &members).is_empty(), "not given, not ignored");
-        // One has been added since, by its time, and has not started.
+        // This member was added later, so its id is derived from a timestamp. It has not started yet.
         let added = Member { id: 7, name: String::new(), ..member("", 3, "t") };
         let with = format!("--initial-cluster-token t {BOTH},m3=http://127.0.0.1:3");
         assert!(ignored(&with, &[members[0].clone(), members[1].clone(), added]).is_empty());
@@ -121,12 +121,12 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_describe_another_cluster_are_named() {
+    fn contradicting_flags_are_logged() {
         let members = [member("m1", 1, "t"), member("m2", 2, "t")];
         assert_eq!(ignored("--initial-cluster-token u", &members), ["initial-cluster-token"]);
         assert_eq!(ignored(BOTH, &members[..1]), ["initial-cluster"]);
         assert_eq!(ignored("--initial-cluster garbage", &members), ["initial-cluster"]);
-        // The right one, but nobody has the peer URLs any more that went into its id.
+        // The token is right, but no member still has the peer URLs that its id was derived from.
         let moved = |at: usize, port| Member { id: members[at].id, ..member("m", port, "t") };
         assert_eq!(ignored("--initial-cluster-token t", &[moved(0, 3), moved(1, 4)]), ["initial-cluster-token"]);
         assert!(ignored("--initial-cluster-token t", &[moved(0, 3), members[1].clone()]).is_empty());

@@ -1,11 +1,11 @@
-//! The write-ahead log on a disk of its own (`--wal-dir`).
+//! The write-ahead log in a separate directory (`--wal-dir`).
 //!
 //! ```text
 //!   DATA-DIR/member/log ──symbolic link──▶ WAL-DIR/log
 //! ```
 //!
-//! The link is for starts without the flag, and for `etcdutl`. This module never moves a log: the operator knows what is
-//! mounted where.
+//! The link serves starts without the flag, and `etcdutl`. This module never moves a log, because only the operator
+//! knows the mount layout.
 
 use super::{first_start, unusable};
 use crate::config::Config;
@@ -13,18 +13,18 @@ use disk::{DirectoryLock, OsDisk};
 use member::boot::{dirs, import};
 use std::path::{Path, PathBuf};
 
-/// The directory of the flag.
+/// The absolute path of `--wal-dir`.
 fn dir(config: &Config) -> Option<PathBuf> {
     let dir = config.wal_dir.as_ref()?;
     Some(std::path::absolute(dir).unwrap_or_else(|_| dir.clone()))
 }
 
-/// Where the log is, or will be.
+/// The path of the log, which may not exist yet.
 pub fn log(config: &Config) -> PathBuf {
     dir(config).map_or_else(|| config.data_dir.join(dirs::LOG), |dir| dir.join("log"))
 }
 
-/// Refuses a log that is missing, of another member, or in another place than the flag says. Writes nothing.
+/// Refuses a log that is missing, belongs to another member, or is not in `--wal-dir`. Writes nothing.
 pub fn check(config: &Config) -> Result<(), String> {
     let data = config.data_dir.display();
     let inside = config.data_dir.join(dirs::LOG);
@@ -32,7 +32,7 @@ pub fn check(config: &Config) -> Result<(), String> {
     let Some(dir) = dir(config) else {
         return match link {
             Some(target) if !target.is_dir() => Err(missing(config, &target)),
-            _ => check_begun(config, dirs::LOG),
+            _ => check_log_exists(config, dirs::LOG),
         };
     };
     let (wanted, dir) = (log(config), dir.display());
@@ -53,38 +53,38 @@ pub fn check(config: &Config) -> Result<(), String> {
         false if is_elsewhere => Err(format!(
             "the write-ahead log of --data-dir {data} is in {}, and not in --wal-dir {dir}. To move it, run `{}`, and start again",
             other.display(),
-            moving(other, &wanted)
+            move_command(other, &wanted)
         )),
-        // The link is made when there is a directory behind it.
+        // The link is only created after its target, so a dangling link means a missing log.
         false if link.as_ref().is_some_and(|target| !target.is_dir()) => Err(missing(config, &wanted)),
-        false if !config.data_dir.join("member").exists() && has_log_of_etcd(config) => Err(format!(
+        false if !config.data_dir.join("member").exists() && has_etcd_log(config) => Err(format!(
             "--wal-dir {dir} has the log of an etcd member whose data is not in --data-dir {data}: put the data back, or give \
              this member a --wal-dir of its own"
         )),
-        false => check_begun(config, &wanted.display().to_string()),
+        false => check_log_exists(config, &wanted.display().to_string()),
     }
 }
 
-/// Refuses the data of a member that has no log, before this start leaves the mark of a first one: with that mark, the member
-/// would not start when the log is back.
-fn check_begun(config: &Config, log: &str) -> Result<(), String> {
+/// Refuses member data without a log. This must happen before the first-start marker is written, because the marker
+/// would prevent a start after the log is restored.
+fn check_log_exists(config: &Config, log: &str) -> Result<(), String> {
     let data = &config.data_dir;
-    // A first start, or an import from etcd, that was interrupted begins again.
-    let is_beginning = first_start::is_marked(data) || data.join(import::DATABASE).exists();
-    if is_beginning || holds_files(&self::log(config)) || !holds_files(&data.join(dirs::STORE)) {
+    // An interrupted first start or import from etcd is repeated.
+    let is_initializing = first_start::is_marked(data) || data.join(import::DATABASE).exists();
+    if is_initializing || holds_files(&self::log(config)) || !holds_files(&data.join(dirs::STORE)) {
         return Ok(());
     }
     Err(format!(
         "--data-dir {} has the data of a member, but there is no write-ahead log in {log}: put it back, or remove this member and \
-         add it anew with an empty data directory (docs/operating.md, \"A member has lost its data\"). If the log is in DIR/log, \
+         add it again with an empty data directory (docs/operating.md, \"A member has lost its data\"). If the log is in DIR/log, \
          give --wal-dir DIR",
         data.display()
     ))
 }
 
-/// The command that moves a log. It can be interrupted and repeated: the new place counts when the copy is complete, and the old
-/// one is deleted after that.
-fn moving(from: &Path, to: &Path) -> String {
+/// The shell command that moves a log. It can be interrupted and repeated: the copy gets its final name only when it is
+/// complete, and the original is deleted after that.
+fn move_command(from: &Path, to: &Path) -> String {
     let quoted = |path: &Path, end: &str| format!("'{}{end}'", path.display().to_string().replace('\'', r"'\''"));
     let (new, to, parent) = (quoted(to, ".new"), quoted(to, ""), quoted(to.parent().unwrap_or(to), ""));
     let (all, from) = (quoted(from, "/."), quoted(from, ""));
@@ -104,21 +104,22 @@ fn holds_files(dir: &Path) -> bool {
     std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
 }
 
-/// Whether an etcd has its log in the directory of the flag.
-fn has_log_of_etcd(config: &Config) -> bool {
+/// Whether `--wal-dir` contains a log written by etcd.
+fn has_etcd_log(config: &Config) -> bool {
     let entries = dir(config).and_then(|dir| std::fs::read_dir(dir).ok());
     let mut paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
     paths.any(|path| path.extension().is_some_and(|extension| extension == "wal"))
 }
 
-/// The disk of the data directory, with both kinds of logs where they are.
+/// Maps the directories of this member's log and of etcd's log into `disk`.
 pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
     let Some(dir) = dir(config) else { return disk };
     let disk = disk.with_directory(dirs::LOG, log(config));
-    // An etcd that got the flag late may have an old log in its data directory. One without the flag has its only one there.
-    // What was taken over goes aside beside its place (`member::boot::import`).
+    // An etcd that was given the flag later may have a stale log in its data directory. An etcd without the flag has
+    // its only log there. Imported files are moved to `before-import` next to their original location
+    // (`member::boot::import`).
     let old = config.data_dir.join(import::WAL);
-    let is_etcds = has_log_of_etcd(config) || dir.join("before-import").exists() || !old.exists();
+    let is_etcds = has_etcd_log(config) || dir.join("before-import").exists() || !old.exists();
     if !is_etcds {
         return disk;
     }
@@ -127,8 +128,8 @@ pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
     if has_old { disk.with_directory(import::OLD_WAL, old) } else { disk }
 }
 
-/// Holds a log outside the data directory for this process, because a copy of the data directory leads to the same log.
-pub fn hold(config: &Config, disk: &OsDisk) -> Result<Option<DirectoryLock>, String> {
+/// Locks a log outside the data directory, because a copy of the data directory links to the same log.
+pub fn lock(config: &Config, disk: &OsDisk) -> Result<Option<DirectoryLock>, String> {
     if config.wal_dir.is_none() && !config.data_dir.join(dirs::LOG).is_symlink() {
         return Ok(None);
     }

@@ -1,28 +1,28 @@
-//! What the edge can be told instead of an answer.
+//! The errors that the handle returns to the edge.
 
 use crate::run::fail;
 use std::borrow::Cow;
 use store::Refusal;
 use thiserror::Error;
 
-/// Why there is no answer.
+/// The reason why a request failed.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// A deterministic "no" that is part of the history.
+    /// The request is invalid in the replicated state. Every member comes to the same result.
     #[error("{}", .0.message())]
     Refused(#[from] Refusal),
-    /// This member cannot, just now. The client may try again.
-    #[error("{}", .0.words().1)]
+    /// A temporary failure of this member. The client may retry.
+    #[error("{}", .0.code_and_message().1)]
     Unavailable(Unavailable),
-    /// Anything without a code of its own; the wire says Unknown.
+    /// Any other error. Its gRPC code is Unknown.
     #[error("{0}")]
     Other(String),
 }
 
-/// Why this member cannot answer just now.
+/// The reason why this member temporarily cannot serve a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
-    /// Nobody leads.
+    /// There is no leader.
     NoLeader,
     /// Only the leader can do this.
     NotLeader,
@@ -30,21 +30,21 @@ pub enum Unavailable {
     BadLeaderTransferee,
     /// The target did not take over in time.
     TransferTimeout,
-    /// No answer in time.
+    /// The request timed out.
     Timeout,
-    /// No answer in time, and a leader was lost meanwhile.
+    /// The request timed out during a leader change.
     TimeoutLeaderFailed,
-    /// No answer in time, and this member has no links to a quorum.
+    /// The request timed out while this member was disconnected from the leader or from a quorum.
     TimeoutConnectionLost,
-    /// This member did not apply in time what the answer needs.
+    /// This member did not apply the required entries in time.
     TimeoutWaitApplied,
-    /// The disk is full, and what the answer needs cannot be written.
+    /// The request needs a write, and the disk is full.
     DiskFull,
-    /// The learner that is to vote lacks too much of the log.
+    /// The learner is too far behind to be promoted.
     LearnerNotReady,
-    /// Too many voters do not answer for a change of the members.
+    /// Too few voters are reachable for a membership change.
     Unhealthy,
-    /// Too much is waiting already.
+    /// Too many requests are queued.
     TooManyRequests,
     /// The member is stopping.
     Stopped,
@@ -55,9 +55,8 @@ const UNAVAILABLE: u8 = 14;
 const UNKNOWN: u8 = 2;
 
 impl Unavailable {
-    /// The gRPC code and etcd's words, as they appear on the wire: too many
-    /// requests has no code of its own there.
-    pub fn words(self) -> (u8, &'static str) {
+    /// The gRPC code and message, as etcd sends them. "Too many requests" has the code Unknown.
+    pub fn code_and_message(self) -> (u8, &'static str) {
         use Unavailable as U;
         match self {
             U::NoLeader => (UNAVAILABLE, "etcdserver: no leader"),
@@ -84,8 +83,8 @@ impl Unavailable {
 }
 
 impl From<Unavailable> for Error {
-    fn from(why: Unavailable) -> Error {
-        Error::Unavailable(why)
+    fn from(reason: Unavailable) -> Error {
+        Error::Unavailable(reason)
     }
 }
 
@@ -94,16 +93,16 @@ impl Error {
     pub fn code(&self) -> u8 {
         match self {
             Error::Refused(refusal) => refusal.code(),
-            Error::Unavailable(why) => why.words().0,
+            Error::Unavailable(reason) => reason.code_and_message().0,
             Error::Other(_) => UNKNOWN,
         }
     }
 
-    /// The words on the wire.
+    /// The gRPC message.
     pub fn message(&self) -> Cow<'_, str> {
         match self {
             Error::Refused(refusal) => refusal.message().into(),
-            Error::Unavailable(why) => why.words().1.into(),
+            Error::Unavailable(reason) => reason.code_and_message().1.into(),
             Error::Other(text) => text.into(),
         }
     }

@@ -1,5 +1,4 @@
-//! Leases, as the edge asks for them: their time is known to the leader alone,
-//! so a follower asks there.
+//! Lease requests. Only the leader knows the deadlines, so followers forward these requests to it.
 
 use super::{Error, Handle, Unavailable};
 use crate::run::keeper_loop::KeeperInput;
@@ -8,7 +7,7 @@ use member::keeper::{NotLeading, Remaining};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// What `LeaseTimeToLive` answers.
+/// The result of `LeaseTimeToLive`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimeToLive {
     /// Whole seconds left; −1 for a lease that does not exist.
@@ -19,98 +18,98 @@ pub struct TimeToLive {
     pub keys: Vec<Bytes>,
 }
 
-/// Time between two tries to reach a leader.
-const AGAIN: Duration = Duration::from_millis(50);
+/// The interval between attempts to reach a leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long the leader may take to apply what it has committed (etcd: 1 s).
-const APPLY_WAIT: Duration = Duration::from_secs(1);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Handle {
-    /// Renews a lease; 0 if there is no such lease.
+    /// Renews a lease and returns its TTL, or 0 if the lease does not exist.
     ///
     /// # Errors
-    /// When no leader can be asked in time.
+    /// If no leader responds in time.
     pub async fn keep_alive(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
-            let (asked, leader) = (Instant::now(), self.status().leader);
+            let (started, leader) = (Instant::now(), self.status().leader);
             if leader == self.0.settings.member_id {
-                match self.keep_alive_here(id).await {
+                match self.keep_alive_as_leader(id).await {
                     Ok(ttl) => return Ok(ttl),
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
                     Err(error) => return Err(error),
                 }
             } else if leader != 0 {
-                let answer = self.while_leading(leader, self.0.peers.lease_keep_alive(leader, id)).await;
-                if let Some(Ok(ttl)) = answer
-                    && self.is_fresh(asked)
+                let reply = self.unless_leader_changes(leader, self.0.peers.lease_keep_alive(leader, id)).await;
+                if let Some(Ok(ttl)) = reply
+                    && self.is_fresh(started)
                 {
                     return Ok(ttl);
                 }
             }
-            self.try_again(deadline).await?;
+            self.wait_before_retry(deadline).await?;
         }
     }
 
-    /// Renews a lease as the leader; also what other members ask of us.
+    /// Renews a lease as the leader. Also serves renewals that followers forward.
     ///
     /// # Errors
     /// When this member does not lead.
-    pub async fn keep_alive_here(&self, id: i64) -> Result<i64, Error> {
+    pub async fn keep_alive_as_leader(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
-            let asked = Instant::now();
-            // A read round, shared with all that wait: it proves that this member
-            // still leads, and that what is committed has been applied here. A disk that stands still holds it up only until
-            // another member leads, which then has to be asked.
+            let started = Instant::now();
+            // The read round, shared with concurrent reads, confirms that this member is still the leader and has
+            // applied all committed entries. A stalled disk blocks it only until another leader is elected; the caller
+            // then retries there.
             self.linearizable_as_leader().await?;
-            let (answer, answered) = oneshot::channel();
-            self.ask_keeper(KeeperInput::KeepAlive(id, answer))?;
-            let renewed = answered.await.map_err(|_| Unavailable::Stopped)?;
-            if self.is_fresh(asked) {
+            let (reply, receiver) = oneshot::channel();
+            self.send_to_keeper(KeeperInput::KeepAlive(id, reply))?;
+            let renewed = receiver.await.map_err(|_| Unavailable::Stopped)?;
+            if self.is_fresh(started) {
                 return renewed.map(|ttl| ttl.unwrap_or(0)).map_err(|NotLeading| Unavailable::NotLeader.into());
             }
-            self.try_again(deadline).await?;
+            self.wait_before_retry(deadline).await?;
         }
     }
 
-    /// Whether what is known of a lease since then may still be told: for an election timeout. Later somebody else may lead
-    /// and count, for this process may have stood still in between (`docs/decisions/007-renewals.md`).
-    fn is_fresh(&self, asked: Instant) -> bool {
-        asked.elapsed() <= self.0.settings.election_timeout
+    /// Whether the result of a renewal may still be returned. It is valid for one election timeout. After that, this
+    /// process may have been paused, and another leader may be expiring leases (`docs/decisions/007-renewals.md`).
+    fn is_fresh(&self, started: Instant) -> bool {
+        started.elapsed() <= self.0.settings.election_timeout
     }
 
-    /// What a lease has left.
+    /// The remaining time of a lease.
     ///
     /// # Errors
-    /// When no leader can be asked in time.
+    /// If no leader responds in time.
     pub async fn time_to_live(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let leader = self.status().leader;
             if leader == self.0.settings.member_id {
-                match self.time_to_live_here(id, keys).await {
+                match self.time_to_live_as_leader(id, keys).await {
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
-                    answer => return answer,
+                    reply => return reply,
                 }
             } else if leader != 0
                 && let Some(Ok(left)) =
-                    self.while_leading(leader, self.0.peers.lease_time_to_live(leader, id, keys)).await
+                    self.unless_leader_changes(leader, self.0.peers.lease_time_to_live(leader, id, keys)).await
             {
                 return Ok(TimeToLive { ttl: left.ttl, granted_ttl: left.granted_ttl, keys: left.keys });
             }
-            self.try_again(deadline).await?;
+            self.wait_before_retry(deadline).await?;
         }
     }
 
-    /// What a lease has left, as the leader knows it.
+    /// The remaining time of a lease, read from this member as the leader.
     ///
     /// # Errors
     /// When this member does not lead.
-    pub async fn time_to_live_here(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
+    pub async fn time_to_live_as_leader(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
         self.wait_applied().await?;
-        let (answer, answered) = oneshot::channel();
-        self.ask_keeper(KeeperInput::Remaining(id, answer))?;
-        match answered.await.map_err(|_| Unavailable::Stopped)? {
+        let (reply, receiver) = oneshot::channel();
+        self.send_to_keeper(KeeperInput::Remaining(id, reply))?;
+        match receiver.await.map_err(|_| Unavailable::Stopped)? {
             Err(NotLeading) => Err(Unavailable::NotLeader.into()),
             Ok(None) => Ok(TimeToLive { ttl: -1, granted_ttl: 0, keys: Vec::new() }),
             Ok(Some(Remaining { granted_seconds, left_seconds })) => {
@@ -120,52 +119,53 @@ impl Handle {
         }
     }
 
-    /// All leases, the one that ends first at the front.
+    /// All leases, ordered by expiry.
     ///
     /// # Errors
     /// When the member stops.
     pub async fn leases(&self) -> Result<Vec<i64>, Error> {
-        let (answer, answered) = oneshot::channel();
-        self.ask_keeper(KeeperInput::List(answer))?;
-        Ok(answered.await.map_err(|_| Unavailable::Stopped)?)
+        let (reply, receiver) = oneshot::channel();
+        self.send_to_keeper(KeeperInput::List(reply))?;
+        Ok(receiver.await.map_err(|_| Unavailable::Stopped)?)
     }
 
-    fn ask_keeper(&self, input: KeeperInput) -> Result<(), Error> {
+    fn send_to_keeper(&self, input: KeeperInput) -> Result<(), Error> {
         self.0.keeper.send(input).map_err(|_| Unavailable::Stopped.into())
     }
 
-    /// Waits until what is committed now has been applied here.
+    /// Waits until this member has applied all currently committed entries.
     pub(super) async fn wait_applied(&self) -> Result<(), Error> {
         if self.view().applied() >= self.status().commit {
             return Ok(());
         }
-        // A read round ends when all that is committed has been applied.
-        match tokio::time::timeout(APPLY_WAIT, self.linearizable_as_leader()).await {
+        // A read round completes when all committed entries are applied.
+        match tokio::time::timeout(APPLY_TIMEOUT, self.linearizable_as_leader()).await {
             Ok(applied) => applied,
             Err(_) => Err(Unavailable::TimeoutWaitApplied.into()),
         }
     }
 
-    /// What `leader` answers, or nothing if it ceases to lead before: a process that has been stopped says nothing for long.
-    pub(super) async fn while_leading<T>(&self, leader: u64, answer: impl Future<Output = T>) -> Option<T> {
+    /// Waits for a response from `leader`. Returns `None` if the leader changes first, because a paused process may not
+    /// respond for a long time.
+    pub(super) async fn unless_leader_changes<T>(&self, leader: u64, reply: impl Future<Output = T>) -> Option<T> {
         let mut changes = self.status_changes();
-        let leads_no_more = async {
-            // Nothing changes any more when the member stops; the client is told so elsewhere.
+        let leader_changed = async {
+            // The channel closes at shutdown, which is reported to the client separately.
             while self.status().leader == leader && changes.changed().await.is_ok() {}
         };
         tokio::select! {
-            answer = answer => Some(answer),
-            () = leads_no_more => None,
+            reply = reply => Some(reply),
+            () = leader_changed => None,
         }
     }
 
-    pub(super) async fn try_again(&self, deadline: Instant) -> Result<(), Error> {
-        if Instant::now() + AGAIN > deadline {
-            let words = if self.has_leader() { Unavailable::Timeout } else { Unavailable::NoLeader };
-            return Err(words.into());
+    pub(super) async fn wait_before_retry(&self, deadline: Instant) -> Result<(), Error> {
+        if Instant::now() + RETRY_INTERVAL > deadline {
+            let reason = if self.has_leader() { Unavailable::Timeout } else { Unavailable::NoLeader };
+            return Err(reason.into());
         }
-        // A new leader is worth asking at once.
-        let _ = tokio::time::timeout(AGAIN, self.status_changes().changed()).await;
+        // Retry immediately if the leader changes.
+        let _ = tokio::time::timeout(RETRY_INTERVAL, self.status_changes().changed()).await;
         Ok(())
     }
 }

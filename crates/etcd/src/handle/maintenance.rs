@@ -1,4 +1,4 @@
-//! What operators ask of a member beside keys and members: room on the disk, and another version.
+//! Maintenance operations: defragmentation, the quota alarm and downgrades.
 
 use super::{Error, Handle, Unavailable};
 use crate::run::store_loop::StoreJob;
@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use store::Refusal;
 use tokio::sync::oneshot;
 
-/// How long a defragmentation is waited for. It goes on in the background afterwards. `etcdctl` waits for 5 seconds.
-const DEFRAGMENTATION: Duration = Duration::from_secs(4);
+/// How long a request waits for defragmentation, which then continues in the background. `etcdctl` waits for 5 seconds.
+const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Handle {
-    /// Gives back what room on the disk can be given back. Requests are served meanwhile.
+    /// Reclaims as much disk space as possible. The member keeps serving requests.
     ///
     /// # Errors
     /// When the member stops.
@@ -23,10 +23,10 @@ impl Handle {
         tracing::info!("current-db-size-bytes" = before, "starting defragment");
         let (done, ended) = oneshot::channel();
         self.0.store.put(StoreJob::Defragment(done)).map_err(|_| Unavailable::Stopped)?;
-        let words = match tokio::time::timeout(DEFRAGMENTATION, ended).await {
+        let message = match tokio::time::timeout(DEFRAGMENT_TIMEOUT, ended).await {
             Ok(Ok(())) => "finished defragment",
             Ok(Err(_)) => return Err(Unavailable::Stopped.into()),
-            Err(_) => "the defragmentation goes on in the background",
+            Err(_) => "defragmentation continues in the background",
         };
         let view = self.view();
         tracing::info!(
@@ -34,7 +34,7 @@ impl Handle {
             "current-db-size-bytes" = view.size_bytes(),
             "current-db-size-in-use-bytes" = view.size_in_use_bytes(),
             took = ?started.elapsed(),
-            "{words}"
+            "{message}"
         );
         Ok(())
     }
@@ -44,42 +44,42 @@ impl Handle {
         self.0.over_quota.load(Ordering::Relaxed)
     }
 
-    /// Notes whether the NOSPACE alarm of this member is due to its quota.
+    /// Records whether this member's NOSPACE alarm is due to its quota.
     pub fn set_over_quota(&self, is_over: bool) {
         self.0.over_quota.store(is_over, Ordering::Relaxed);
     }
 
-    /// Whether the cluster could be downgraded to this version, as `X.Y`; returns its present version.
+    /// Validates a downgrade to `target` (`X.Y`). Returns the current cluster version and the parsed target.
     ///
     /// # Errors
-    /// When the version is none, or not the one before the present one, and while a downgrade is under way.
+    /// If `target` is malformed or not the previous minor version, or a downgrade is in progress.
     pub async fn check_downgrade(&self, target: &str) -> Result<(Version, Version), Error> {
         let target = target_version(target)?;
         if self.cluster_version().is_none() {
             return Err(Refusal::ClusterVersionUnavailable.into());
         }
         self.linearizable().await?;
-        let present = self.cluster_version().ok_or(Refusal::ClusterVersionUnavailable)?;
-        if (present.major, Some(present.minor)) != (target.major, target.minor.checked_add(1)) {
+        let current = self.cluster_version().ok_or(Refusal::ClusterVersionUnavailable)?;
+        if (current.major, Some(current.minor)) != (target.major, target.minor.checked_add(1)) {
             return Err(Refusal::InvalidDowngradeTargetVersion.into());
         }
         match self.is_downgraded() {
             true => Err(Refusal::DowngradeInProcess.into()),
-            false => Ok((present, target)),
+            false => Ok((current, target)),
         }
     }
 
-    /// Begins a downgrade; returns the present version of the cluster.
+    /// Starts a downgrade. Returns the current cluster version.
     ///
     /// # Errors
     /// As [`Handle::check_downgrade`].
     pub async fn begin_downgrade(&self, target: &str) -> Result<Version, Error> {
-        let (present, target) = self.check_downgrade(target).await?;
+        let (current, target) = self.check_downgrade(target).await?;
         self.set_downgrade(Some(target)).await?;
-        Ok(self.cluster_version().unwrap_or(present))
+        Ok(self.cluster_version().unwrap_or(current))
     }
 
-    /// Ends a downgrade, if one is under way; returns the present version of the cluster.
+    /// Cancels the downgrade in progress, if any. Returns the current cluster version.
     ///
     /// # Errors
     /// When the cluster has no version yet.
@@ -91,7 +91,7 @@ impl Handle {
             }
             self.set_downgrade(None).await
         };
-        // As etcd, which tells only its log.
+        // Like etcd, only log the error.
         if let Err(error) = cancelled.await {
             tracing::warn!(%error, "failed to cancel downgrade");
         }
@@ -116,7 +116,7 @@ impl Handle {
     }
 }
 
-/// `X.Y` or `X.Y.Z`; the patch does not count.
+/// Parses `X.Y` or `X.Y.Z`, ignoring the patch version.
 fn target_version(text: &str) -> Result<Version, Refusal> {
     let version = Version::parse(text).or_else(|| Version::parse(&format!("{text}.0")));
     version.map(Version::cluster).ok_or(Refusal::WrongDowngradeVersionFormat)

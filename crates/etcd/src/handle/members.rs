@@ -1,4 +1,4 @@
-//! Changes of who belongs to the cluster and who votes.
+//! Membership changes: adding, removing, updating and promoting members.
 
 use super::{Error, Handle, Unavailable};
 use crate::metrics;
@@ -13,15 +13,15 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use store::roster::{self, Member};
 use store::{MemberAddReply, Refusal, Reply};
 
-/// How long a connection must have held for the member behind it to count as healthy (etcd's number).
+/// A member counts as healthy after it has been connected for this long, as in etcd.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
 
 impl Handle {
-    /// Adds a member that has these peer URLs; it, and all members afterwards.
+    /// Adds a member with these peer URLs. Returns it and the new member list.
     ///
     /// # Errors
-    /// When a majority would be at risk (`--strict-reconfig-check`), when a URL belongs to another member, and when there are
-    /// learners enough.
+    /// If the quorum would be at risk (`--strict-reconfig-check`), a URL belongs to another member, or the learner
+    /// limit is reached.
     pub async fn add_member(&self, peer_urls: Vec<String>, is_learner: bool) -> Result<MemberAddReply, Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         let id = roster::identity::member_id(&peer_urls, "", Some(now.cast_signed()));
@@ -30,11 +30,11 @@ impl Handle {
         let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
         match self.change(kind, id, roster::member_to_json(&member)).await? {
             Reply::MemberAdd(reply) => Ok(reply),
-            other => Err(unexpected("a member's addition", &other)),
+            other => Err(unexpected("adding a member", &other)),
         }
     }
 
-    /// Removes a member for ever; all members afterwards.
+    /// Removes a member permanently. Returns the new member list.
     ///
     /// # Errors
     /// When there is no such member, and when a majority would be at risk (`--strict-reconfig-check`).
@@ -43,7 +43,7 @@ impl Handle {
         self.change_members(Kind::ConfChangeRemoveNode, id, Vec::new()).await
     }
 
-    /// Gives a member other peer URLs; all members afterwards.
+    /// Changes the peer URLs of a member. Returns the new member list.
     ///
     /// # Errors
     /// When there is no such member, or a URL belongs to another one.
@@ -64,19 +64,19 @@ impl Handle {
     ) -> Result<Vec<etcdserverpb::Member>, Error> {
         match self.change(kind, id, context).await? {
             Reply::Members(reply) => Ok(reply.members),
-            other => Err(unexpected("a change of the members", &other)),
+            other => Err(unexpected("a membership change", &other)),
         }
     }
 
-    /// Puts a change of the configuration into the log and waits for its outcome here.
+    /// Proposes a configuration change and waits until this member has applied it.
     async fn change(&self, kind: Kind, id: MemberId, context: Vec<u8>) -> Result<Reply, Error> {
         let request = self.next_id();
         let change = encoded_change(request, kind, id, context);
-        let asked = || Input::ProposeChange(request, raft::EntryKind::ConfChange, change.clone());
-        self.decide(request, asked(), || Some(asked())).await
+        let input = || Input::ProposeChange(request, raft::EntryKind::ConfChange, change.clone());
+        self.submit_and_wait(request, input(), || Some(input())).await
     }
 
-    /// A new voter that has not started counts for the majority and adds nothing to it.
+    /// A new voter counts towards the quorum size, but cannot vote until it has started.
     fn check_addition(&self, new: &Member) -> Result<(), Error> {
         if !self.0.settings.strict_reconfig_check {
             return Ok(());
@@ -116,7 +116,7 @@ impl Handle {
         Err(reason)
     }
 
-    /// How many voters this member has been connected to for a while, itself included, and how many there are.
+    /// Returns the number of healthy voters, including this member, and the number of all voters.
     fn healthy_voters(&self) -> (usize, usize) {
         let view = self.view();
         let voters: Vec<MemberId> = view.roster().members().filter(|it| !it.is_learner).map(|it| it.id).collect();
@@ -128,39 +128,39 @@ impl Handle {
         id == self.0.settings.member_id || since.is_some_and(|since| since.elapsed() > HEALTHY_AFTER)
     }
 
-    /// Makes a learner a voter; all members afterwards. Whether it is ready only the leader knows: a follower asks there.
+    /// Promotes a learner and returns the new member list. A follower forwards the request, because only the leader
+    /// knows the learner's progress.
     ///
     /// # Errors
-    /// When there is no such learner, it lacks too much of the log, too few voters have started, or no leader can be asked in
-    /// time.
+    /// If the learner does not exist or is too far behind, too few voters have started, or no leader responds in time.
     pub async fn promote(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
-        // A leader that was asked has given no answer: it may have promoted the learner all the same.
-        let mut is_open = false;
+        // A leader that did not respond may still have promoted the learner.
+        let mut may_be_promoted = false;
         loop {
             let leader = self.status().leader;
             let answer = if leader == self.0.settings.member_id {
-                self.promote_here(id).await
+                self.promote_as_leader(id).await
             } else {
                 self.promote_at(leader, id).await
             };
             match answer {
                 Err(Error::Unavailable(Unavailable::NotLeader)) => {}
-                Err(Error::Refused(Refusal::MemberNotLearner)) if is_open => {
+                Err(Error::Refused(Refusal::MemberNotLearner)) if may_be_promoted => {
                     self.linearizable().await?;
                     return Ok(self.view().roster().to_wire());
                 }
                 answer => return answer,
             }
-            is_open |= leader != 0;
-            self.try_again(deadline).await?;
+            may_be_promoted |= leader != 0;
+            self.wait_before_retry(deadline).await?;
         }
     }
 
-    /// Has the leader do it. "Not leader" if it gives no answer.
+    /// Forwards the promotion to the leader. Returns `NotLeader` if it does not respond.
     async fn promote_at(&self, leader: MemberId, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
-        let asked = async { if leader == 0 { None } else { Some(self.0.peers.promote(leader, id).await) } };
-        Err(match self.while_leading(leader, asked).await.flatten() {
+        let forwarded = async { if leader == 0 { None } else { Some(self.0.peers.promote(leader, id).await) } };
+        Err(match self.unless_leader_changes(leader, forwarded).await.flatten() {
             None => Unavailable::NotLeader.into(),
             Some(Ok(members)) => return Ok(members),
             Some(Err(PromoteError::NotFound)) => Refusal::MemberNotFound.into(),
@@ -174,7 +174,7 @@ impl Handle {
         })
     }
 
-    /// Makes a learner a voter if it has caught up and has been connected to this leader for a while. False if it is not ready.
+    /// Promotes a learner that has caught up and is healthy. Returns false if it is not ready.
     ///
     /// # Errors
     /// When this member does not lead, and as [`Handle::promote`].
@@ -192,8 +192,8 @@ impl Handle {
         }
     }
 
-    /// Does it as the leader. Each try counts, also those that other members ask for.
-    async fn promote_here(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
+    /// Promotes a learner as the leader. The metrics count every attempt, including forwarded ones.
+    async fn promote_as_leader(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
         let outcome = self.try_promotion(id).await;
         match &outcome {
             Err(Error::Unavailable(Unavailable::NotLeader)) => {}
@@ -209,7 +209,7 @@ impl Handle {
         let change =
             is_allowed.then(|| encoded_change(request, Kind::ConfChangeAddNode, id, roster::promotion_to_json(id)));
         let started = Instant::now();
-        let ticket = self.ask(request, Input::Promote(Promotion { request, member: id, change }))?;
+        let ticket = self.submit(request, Input::Promote(Promotion { request, member: id, change }))?;
         let answer = tokio::time::timeout(self.0.settings.request_timeout, ticket.answer()).await;
         match self.outcome(answer, started)? {
             Reply::Members(reply) => Ok(reply.members),
@@ -223,8 +223,8 @@ fn encoded_change(request: RequestId, kind: Kind, id: MemberId, context: Vec<u8>
     change.encode_to_vec().into()
 }
 
-fn unexpected(what: &str, reply: &Reply) -> Error {
-    Error::Other(format!("{what} was answered with {reply:?}"))
+fn unexpected(operation: &str, reply: &Reply) -> Error {
+    Error::Other(format!("unexpected reply to {operation}: {reply:?}"))
 }
 
 impl From<&Error> for PromoteError {

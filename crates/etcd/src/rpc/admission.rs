@@ -54,7 +54,7 @@ impl Admission {
         if !serves_state(path) {
             return std::future::pending().await;
         }
-        self.handle.found_corrupt().await;
+        self.handle.until_corrupt().await;
         refused(Refusal::Corrupt)
     }
 

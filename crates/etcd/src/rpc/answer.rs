@@ -48,7 +48,7 @@ pub(super) fn propose(
     let proposed = commanded(handle, request);
     async move {
         if let Some(bytes) = waiting_bytes {
-            handle.wait_for_room(bytes).await.map_err(|error| status_of(&error))?;
+            handle.wait_for_space(bytes).await.map_err(|error| status_of(&error))?;
         }
         let reply = proposed.await.map_err(|error| status_of(&error))?;
         // The reply has the revision that belongs to it; what has none gets the present one.

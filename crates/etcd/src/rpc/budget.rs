@@ -85,7 +85,7 @@ pub(super) async fn long_range(handle: &Handle, request: RangeRequest) -> Result
 /// A range of which two pieces may be in memory, and the share of the budget that goes with it.
 pub(super) async fn measured(handle: &Handle, request: RangeRequest) -> Result<(LongRange<OsDisk>, Share), Status> {
     let sorted = handle.view().sorted_bytes(&request);
-    let mut share = handle.answers().take(2 * PIECE_BYTES + sorted).await;
+    let mut share = handle.budget().take(2 * PIECE_BYTES + sorted).await;
     // A View is taken only now: while it is held, so is what it sees.
     let view = handle.view();
     let measured = blocking(move || {
@@ -131,7 +131,7 @@ impl LongMessage for LongAnswer {
 
 /// The share of what is held for a moment, if it is much.
 pub(super) async fn share_for(handle: &Handle, bytes: usize) -> Option<Share> {
-    if is_little(bytes) { None } else { Some(handle.answers().take(bytes).await) }
+    if is_little(bytes) { None } else { Some(handle.budget().take(bytes).await) }
 }
 
 /// The share of an answer that will come from the log as a whole, if it is long: twice its length, because it is there
@@ -144,7 +144,7 @@ pub(super) async fn share_of(handle: &Handle, bytes: usize) -> Result<Option<Sha
         );
         return Err(Status::new(Code::ResourceExhausted, text));
     }
-    Ok(if is_little(bytes) { None } else { Some(handle.answers().take(2 * bytes).await) })
+    Ok(if is_little(bytes) { None } else { Some(handle.budget().take(2 * bytes).await) })
 }
 
 fn is_little(bytes: usize) -> bool {

@@ -1,11 +1,11 @@
-//! What drives Core, one round at a time, and the thread that keeps its time. The order in which its outputs are handed on is
-//! that of `member/src/core/dispatch.rs`.
+//! Runs Core one round at a time, and ticks it from the core thread. `member/src/core/dispatch.rs` defines the order in
+//! which Core's outputs are dispatched.
 
+use super::deferred_commits::DeferredCommits;
 use super::inbox::{Inbox, Turn, Waiting};
 use super::keeper_loop::KeeperInput;
-use super::log_door::{LogDoor, LogJob};
-use super::owed::Owed;
-use super::remarks::{self, Remarks};
+use super::log_executor::{LogExecutor, LogJob};
+use super::raft_log::{self, RaftLogger};
 use super::store_door::StoreDoor;
 use super::store_loop::StoreJob;
 use super::waiters::AllWaiters;
@@ -20,177 +20,171 @@ use std::time::{Duration, Instant};
 use std::vec::Drain;
 use tokio::sync::watch;
 
-/// Where Core's outputs go.
-pub struct Below {
-    pub log: Arc<LogDoor>,
+/// The destinations of Core's outputs. Dropping this shuts down Log and Store.
+pub struct Downstream {
+    pub log: Arc<LogExecutor>,
     pub store: Arc<StoreDoor>,
     pub keeper: Sender<KeeperInput>,
     pub peers: Peers,
     pub waiters: Arc<AllWaiters>,
-    /// Others have not heard of a commit yet; Store's thread looks after it.
-    pub owed: Arc<Owed>,
-    /// The present numbers.
-    pub numbers: Arc<ArcSwap<Status>>,
-    /// Told only when leader (or its silence), role or term change: whoever listens is woken.
+    /// Tracks a commit index that followers have not received yet. The store thread polls it.
+    pub deferred_commits: Arc<DeferredCommits>,
+    /// Updated on every change of Core's status.
+    pub latest_status: Arc<ArcSwap<Status>>,
+    /// Updated only when the leader, its liveness, the role or the term changes, because each update wakes all
+    /// receivers.
     pub status: watch::Sender<Arc<Status>>,
 }
 
-impl Drop for Below {
+impl Drop for Downstream {
     fn drop(&mut self) {
         self.log.close();
-        // A store that has gone needs no telling.
+        // This fails only if Store has already stopped.
         let _ = self.store.put(StoreJob::End);
     }
 }
 
-/// Core and all that a round of it needs. The inbox sees to it that one thread
-/// at a time has it.
+/// Core and the state that a round needs. The inbox ensures that only one thread at a time runs it.
 pub struct Driver {
     core: Core,
-    below: Below,
-    /// What the next round works on.
-    pub taken: Waiting,
+    downstream: Downstream,
+    /// The input of the next round.
+    pub batch: Waiting,
     outputs: Outputs,
-    shown: Arc<Status>,
-    remarks: Remarks,
+    published: Arc<Status>,
+    raft_log: RaftLogger,
 }
 
 impl Driver {
-    /// Shows the first numbers.
-    pub fn new(core: Core, below: Below) -> Driver {
-        let shown = Arc::new(core.status());
-        below.numbers.store(shown.clone());
-        below.status.send_replace(shown.clone());
+    /// Publishes Core's initial status.
+    pub fn new(core: Core, downstream: Downstream) -> Driver {
+        let published = Arc::new(core.status());
+        downstream.latest_status.store(published.clone());
+        downstream.status.send_replace(published.clone());
         Driver {
             core,
-            below,
-            taken: Waiting::default(),
+            downstream,
+            batch: Waiting::default(),
             outputs: Outputs::default(),
-            shown,
-            remarks: Remarks::default(),
+            published,
+            raft_log: RaftLogger::default(),
         }
     }
 
-    /// Steps Core through all that was taken and hands on what comes of it.
-    /// False when a loop below has gone: the member is stopping.
     pub fn round(&mut self) -> bool {
-        let Driver { core, taken, outputs, .. } = self;
-        taken.numbers.drain(..).for_each(|input| core.step(input));
-        taken.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
-        taken.requests.drain(..).for_each(|input| core.step(input));
-        (taken.message_bytes, taken.request_bytes) = (0, 0);
+        let Driver { core, batch, outputs, .. } = self;
+        batch.reports.drain(..).for_each(|input| core.step(input));
+        batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
+        batch.requests.drain(..).for_each(|input| core.step(input));
+        (batch.message_bytes, batch.request_bytes) = (0, 0);
         core.take(outputs);
-        self.below.owed.note(core.owes_commits());
-        self.show();
-        self.hand_on()
+        self.downstream.deferred_commits.set_pending(core.owes_commits());
+        self.publish_status();
+        self.dispatch_outputs()
     }
 
-    /// What raft says of itself.
     pub fn raft_status(&self) -> raft::Status {
         self.core.raft_status()
     }
 
-    /// Whether Core waits for Store to apply something.
     pub fn waits_for_applied(&self) -> bool {
         self.core.waits_for_applied()
     }
 
-    /// False when a loop below has gone: the member is stopping.
-    fn hand_on(&mut self) -> bool {
-        let Driver { outputs, below, remarks, .. } = self;
+    /// Dispatches Core's outputs. Returns false if Log or Store has stopped.
+    fn dispatch_outputs(&mut self) -> bool {
+        let Driver { outputs, downstream, raft_log, .. } = self;
         crate::metrics::sending(&outputs.messages);
         crate::metrics::reads_given_up(&outputs.failed_reads);
-        let mut hands = Hands { below, remarks, lives: true };
-        outputs.hand_on(&mut hands);
-        hands.lives
+        let mut dispatcher = Dispatcher { downstream, raft_log, is_running: true };
+        outputs.hand_on(&mut dispatcher);
+        dispatcher.is_running
     }
 
-    fn show(&mut self) {
+    fn publish_status(&mut self) {
         let status = self.core.status();
-        if status == *self.shown {
+        if status == *self.published {
             return;
         }
         let leads = |status: &Status| (status.role == raft::Role::Leader).then_some(status.term);
-        if leads(&status) != leads(&self.shown) {
-            // Nobody counts lease time without knowing that it leads.
-            let _ = self.below.keeper.send(KeeperInput::Leads(leads(&status)));
+        if leads(&status) != leads(&self.published) {
+            // Keeper expires leases only while this member is the leader.
+            let _ = self.downstream.keeper.send(KeeperInput::Leads(leads(&status)));
         }
-        let what = |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role);
-        let news = what(&status) != what(&self.shown);
-        let before = std::mem::replace(&mut self.shown, Arc::new(status));
-        self.below.numbers.store(self.shown.clone());
-        if news {
-            self.below.status.send_replace(self.shown.clone());
+        let leadership = |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role);
+        let leadership_changed = leadership(&status) != leadership(&self.published);
+        let before = std::mem::replace(&mut self.published, Arc::new(status));
+        self.downstream.latest_status.store(self.published.clone());
+        if leadership_changed {
+            self.downstream.status.send_replace(self.published.clone());
         }
-        // Writing the log may take a while.
-        remarks::on_leader(before.leader, &self.shown);
+        // Logging comes last because it may be slow.
+        raft_log::on_leader(before.leader, &self.published);
     }
 }
 
-/// Gives what Core gives out to the other threads.
-struct Hands<'a> {
-    below: &'a Below,
-    remarks: &'a mut Remarks,
-    /// No loop below has gone.
-    lives: bool,
+/// Routes Core's outputs to the other components.
+struct Dispatcher<'a> {
+    downstream: &'a Downstream,
+    raft_log: &'a mut RaftLogger,
+    /// False once Log or Store has stopped.
+    is_running: bool,
 }
 
-impl Executor for Hands<'_> {
+impl Executor for Dispatcher<'_> {
     fn send(&mut self, messages: Drain<'_, Message>) {
-        self.below.peers.send(messages);
+        self.downstream.peers.send(messages);
     }
 
     fn append(&mut self, appends: Vec<Append>) {
-        self.lives &= self.below.log.put(LogJob::Append(appends)).is_ok();
+        self.is_running &= self.downstream.log.put(LogJob::Append(appends)).is_ok();
     }
 
-    /// What is brief is applied here.
+    /// Cheap entries are applied inline, on this thread.
     fn apply(&mut self, apply: Apply) {
-        self.lives &= self.below.store.pass(StoreJob::Apply(apply)).is_ok();
+        self.is_running &= self.downstream.store.run_or_put(StoreJob::Apply(apply)).is_ok();
     }
 
     fn discard_snapshot(&mut self, index: Index) {
-        self.below.peers.discard_snapshot(index);
+        self.downstream.peers.discard_snapshot(index);
     }
 
     fn release(&mut self, index: Index) {
-        self.lives &= self.below.log.put(LogJob::Release(index)).is_ok();
+        self.is_running &= self.downstream.log.put(LogJob::Release(index)).is_ok();
     }
 
-    fn read(&mut self, id: ReadId, ended: Result<(), TurnedBack>) {
-        self.below.waiters.read(id, ended);
+    fn read(&mut self, id: ReadId, result: Result<(), TurnedBack>) {
+        self.downstream.waiters.read(id, result);
     }
 
-    fn turned_back(&mut self, id: RequestId, why: TurnedBack) {
-        if !self.below.waiters.proposals.answer(id, Err(why)) {
-            let _ = self.below.keeper.send(KeeperInput::TurnedBack(id));
+    fn turned_back(&mut self, id: RequestId, reason: TurnedBack) {
+        if !self.downstream.waiters.proposals.answer(id, Err(reason)) {
+            let _ = self.downstream.keeper.send(KeeperInput::Rejected(id));
         }
     }
 
     fn overtaken(&mut self, id: RequestId) {
-        // Most of them have been applied, and answered.
-        self.below.waiters.proposals.answer(id, Err(TurnedBack::Overtaken));
+        // Usually the proposal has been applied and has no waiter any more.
+        self.downstream.waiters.proposals.answer(id, Err(TurnedBack::Overtaken));
     }
 
     fn strange(&mut self, strange: Strange) {
-        self.remarks.on_strange(&strange, Instant::now());
+        self.raft_log.on_invalid_message(&strange, Instant::now());
     }
 }
 
-/// Core's own thread: ticks, and goes on where a passing thread has left work.
-/// Runs until the inbox closes.
+/// The core thread: ticks Core and continues work that other threads hand over. Runs until the inbox is closed.
 pub fn drive(inbox: &Inbox, tick: Duration) {
     let mut next_tick = Instant::now() + tick;
     loop {
         let turn = inbox.wait(next_tick);
         let now = Instant::now();
         if now >= next_tick {
-            // After a pause there is one tick, not a hundred: a member that
-            // slept does not know that others were silent.
+            // Missed ticks are skipped. A paused process cannot tell whether its peers sent anything in the meantime.
             let is_late = now - next_tick > tick;
             next_tick = if is_late { now + tick } else { next_tick + tick };
             crate::metrics::ticked(is_late);
-            inbox.number(Input::Tick);
+            inbox.report(Input::Tick);
         }
         match turn {
             Turn::Baton => inbox.work(),

@@ -1,7 +1,7 @@
-//! The loop that drives Hub, and the streams at its end.
+//! The hub thread, and the watch streams that it feeds.
 
 use super::fail::Fatal;
-use super::hub_door::{HubDoor, HubQueue};
+use super::hub_queue::{HubQueue, HubReceiver};
 use arc_swap::ArcSwap;
 use member::hub::{Hub, Response, Settings, StreamId};
 use proto::etcdserverpb::WatchCreateRequest;
@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 type View = store::View<disk::OsDisk>;
 
-/// What Hub may be told.
+/// An input for Hub.
 pub enum HubInput {
     Open(StreamId, mpsc::UnboundedSender<Response>),
     Create(StreamId, Box<WatchCreateRequest>),
@@ -24,40 +24,40 @@ pub enum HubInput {
     Credit(StreamId, usize, usize),
     Close(StreamId),
     Publish(View, Vec<Events>),
-    /// There is a later moment, which the door keeps: too much waits here.
-    Later,
+    /// The queue has overflowed. [`HubReceiver::take_overflow`] returns the latest View.
+    Overflow,
     Replaced(View),
 }
 
-/// Inputs after which what is ready is handed out, however many more wait.
+/// Responses are sent after at most this many inputs, even if more are queued.
 const INPUTS_PER_ROUND: usize = 1_024;
-/// How often Hub looks at the time.
-const LOOK: Duration = Duration::from_millis(50);
+/// The interval between Hub's ticks.
+const TICK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Hub, its queue, and the streams at its end.
-pub(super) struct Desk {
+/// Hub, its queue, and the response channel of each stream.
+pub(super) struct HubWorker {
     pub hub: Hub<disk::OsDisk>,
-    pub queue: HubQueue,
+    pub queue: HubReceiver,
     streams: HashMap<StreamId, mpsc::UnboundedSender<Response>>,
-    /// What all see; Store does not tell of it while no stream is open.
-    shown: Arc<ArcSwap<View>>,
+    /// The published View. Store queues no updates while no stream is open.
+    published: Arc<ArcSwap<View>>,
     out: Vec<(StreamId, Response)>,
 }
 
-impl Desk {
-    pub fn new(settings: Settings, shown: Arc<ArcSwap<View>>, queue: HubQueue) -> Desk {
-        let hub = Hub::new(settings, View::clone(&shown.load()));
-        Desk { hub, queue, streams: HashMap::new(), shown, out: Vec::new() }
+impl HubWorker {
+    pub fn new(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiver) -> HubWorker {
+        let hub = Hub::new(settings, View::clone(&published.load()));
+        HubWorker { hub, queue, streams: HashMap::new(), published, out: Vec::new() }
     }
 
-    /// One input.
-    pub fn take(&mut self, input: HubInput) -> Result<(), member::Fault> {
+    /// Processes one input.
+    pub fn process(&mut self, input: HubInput) -> Result<(), member::Fault> {
         let hub = &mut self.hub;
         match input {
             HubInput::Open(stream, sender) => {
-                // While others are open, all that is shown has come through the queue, or is in it.
+                // If other streams are open, every published View has also been queued.
                 if self.streams.is_empty() {
-                    hub.refresh(View::clone(&self.shown.load()));
+                    hub.refresh(View::clone(&self.published.load()));
                 }
                 self.streams.insert(stream, sender);
                 hub.open(stream);
@@ -70,12 +70,12 @@ impl Desk {
                 self.streams.remove(&stream);
                 hub.close(stream);
             }
-            HubInput::Publish(view, news) => {
-                self.queue.taken(&news);
-                hub.publish(view, &news)?;
+            HubInput::Publish(view, changes) => {
+                self.queue.dequeued(&changes);
+                hub.publish(view, &changes)?;
             }
-            HubInput::Later => {
-                if let Some(view) = self.queue.later() {
+            HubInput::Overflow => {
+                if let Some(view) = self.queue.take_overflow() {
                     hub.refresh(view);
                 }
             }
@@ -84,30 +84,30 @@ impl Desk {
         Ok(())
     }
 
-    /// What is ready goes to its streams.
-    pub fn hand_out(&mut self) {
+    /// Sends all ready responses to their streams.
+    pub fn send_responses(&mut self) {
         self.hub.take(&mut self.out);
         for (stream, response) in self.out.drain(..) {
             if let Some(sender) = self.streams.get(&stream) {
-                // The client may have gone; its close is on the way.
+                // If the client has disconnected, its `Close` follows.
                 let _ = sender.send(response);
             }
         }
     }
 }
 
-/// Runs until Store and all streams have gone.
-pub fn drive(settings: Settings, shown: Arc<ArcSwap<View>>, queue: HubQueue, fatal: Fatal) {
-    let mut desk = Desk::new(settings, shown, queue);
-    let born = Instant::now();
-    let mut next_look = born + LOOK;
+/// Runs until all senders of the queue are dropped.
+pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiver, fatal: Fatal) {
+    let mut worker = HubWorker::new(settings, published, queue);
+    let started = Instant::now();
+    let mut next_tick = started + TICK_INTERVAL;
     loop {
-        let inputs = &desk.queue.inputs;
-        let received = if desk.hub.has_work() {
+        let inputs = &worker.queue.inputs;
+        let received = if worker.hub.has_work() {
             inputs.try_recv().map_err(|error| error == TryRecvError::Disconnected)
         } else {
             inputs
-                .recv_timeout(next_look.saturating_duration_since(Instant::now()))
+                .recv_timeout(next_tick.saturating_duration_since(Instant::now()))
                 .map_err(|error| error == RecvTimeoutError::Disconnected)
         };
         let mut input = match received {
@@ -117,66 +117,66 @@ pub fn drive(settings: Settings, shown: Arc<ArcSwap<View>>, queue: HubQueue, fat
         };
         let mut taken = 0;
         while let Some(one) = input.take() {
-            if let Err(fault) = desk.take(one) {
+            if let Err(fault) = worker.process(one) {
                 return fatal.stop(&fault);
             }
             taken += 1;
             if taken < INPUTS_PER_ROUND {
-                input = desk.queue.inputs.try_recv().ok();
+                input = worker.queue.inputs.try_recv().ok();
             }
         }
-        if let Err(fault) = desk.hub.catch_up() {
+        if let Err(fault) = worker.hub.catch_up() {
             return fatal.stop(&fault);
         }
         let now = Instant::now();
-        if now >= next_look {
-            next_look = now + LOOK;
-            desk.hub.tick(now.duration_since(born).as_millis() as u64);
-            crate::metrics::hub(desk.hub.stats());
+        if now >= next_tick {
+            next_tick = now + TICK_INTERVAL;
+            worker.hub.tick(now.duration_since(started).as_millis() as u64);
+            crate::metrics::hub(worker.hub.stats());
         }
-        desk.hand_out();
+        worker.send_responses();
     }
 }
 
 /// A client's watch stream. Dropping it ends its watches.
 ///
-/// Taking a response with [`WatchStream::next`] gives credit for the ones
-/// before it, so a stream that is not read falls behind on its own.
+/// [`WatchStream::next`] returns flow-control credit for earlier responses. A stream that is not read falls behind
+/// without delaying other streams.
 pub struct WatchStream {
     id: StreamId,
-    hub: HubDoor,
+    hub: HubQueue,
     responses: mpsc::UnboundedReceiver<Response>,
     taken: usize,
     taken_bytes: usize,
 }
 
-/// Responses after which credit is given even if more are ready.
+/// Credit is returned after this many responses, even if more are ready.
 const CREDIT_EVERY: usize = 32;
 
 impl WatchStream {
-    pub(crate) fn open(hub: HubDoor, ids: &AtomicU64) -> WatchStream {
-        // Counted before Hub hears of it: what Store publishes from now on
-        // reaches Hub, and what it published before, Hub sees.
-        hub.count_stream();
+    pub(crate) fn open(hub: HubQueue, ids: &AtomicU64) -> WatchStream {
+        // Register before sending `Open`: later updates are then queued for Hub, and earlier ones are in the published
+        // View.
+        hub.register_stream();
         let id = ids.fetch_add(1, Ordering::Relaxed);
         let (sender, responses) = mpsc::unbounded_channel();
-        hub.ask(HubInput::Open(id, sender));
+        hub.send(HubInput::Open(id, sender));
         WatchStream { id, hub, responses, taken: 0, taken_bytes: 0 }
     }
 
-    /// Starts a watch; the answer comes from [`WatchStream::next`].
+    /// Creates a watch. The response arrives through [`WatchStream::next`].
     pub fn create(&self, request: WatchCreateRequest) {
-        self.hub.ask(HubInput::Create(self.id, Box::new(request)));
+        self.hub.send(HubInput::Create(self.id, Box::new(request)));
     }
 
-    /// Ends a watch.
+    /// Cancels a watch.
     pub fn cancel(&self, watch_id: i64) {
-        self.hub.ask(HubInput::Cancel(self.id, watch_id));
+        self.hub.send(HubInput::Cancel(self.id, watch_id));
     }
 
-    /// Asks how far the stream is.
+    /// Requests a progress notification.
     pub fn progress(&self) {
-        self.hub.ask(HubInput::Progress(self.id));
+        self.hub.send(HubInput::Progress(self.id));
     }
 
     /// The next response, in order; `None` when the member stops.
@@ -184,7 +184,7 @@ impl WatchStream {
         let ready = self.responses.try_recv();
         if self.taken >= CREDIT_EVERY || (ready.is_err() && self.taken > 0) {
             let (responses, bytes) = (std::mem::take(&mut self.taken), std::mem::take(&mut self.taken_bytes));
-            self.hub.ask(HubInput::Credit(self.id, responses, bytes));
+            self.hub.send(HubInput::Credit(self.id, responses, bytes));
         }
         let response = match ready {
             Ok(response) => response,
@@ -195,7 +195,7 @@ impl WatchStream {
         Some(response)
     }
 
-    /// Responses that wait to be taken.
+    /// The number of queued responses.
     pub fn waiting(&self) -> usize {
         self.responses.len()
     }
@@ -203,7 +203,7 @@ impl WatchStream {
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        self.hub.ask(HubInput::Close(self.id));
-        self.hub.forget_stream();
+        self.hub.send(HubInput::Close(self.id));
+        self.hub.unregister_stream();
     }
 }

@@ -40,7 +40,7 @@ pub struct Full;
 #[derive(Debug, Default)]
 pub struct Waiting {
     /// From Log and Store, the clock, and reports about peers.
-    pub numbers: Vec<Input>,
+    pub reports: Vec<Input>,
     /// From other members.
     pub messages: Vec<Message>,
     /// Proposals and reads.
@@ -70,7 +70,7 @@ impl State {
         let noted = |input: &Input| matches!(input, Input::Applied(applied) if applied.changes.is_empty());
         !waiting.messages.is_empty()
             || !waiting.requests.is_empty()
-            || waiting.numbers.iter().any(|input| self.urgent || !noted(input))
+            || waiting.reports.iter().any(|input| self.urgent || !noted(input))
     }
 
     /// Takes the baton if there is work that nobody does.
@@ -114,14 +114,14 @@ impl Inbox {
     }
 
     /// A number from below.
-    pub fn number(&self, input: Input) {
-        self.put(|waiting| waiting.numbers.push(input));
+    pub fn report(&self, input: Input) {
+        self.put(|waiting| waiting.reports.push(input));
     }
 
     /// The same, by a thread that has better things to do than to run Core.
-    pub fn number_in_passing(&self, input: Input) {
+    pub fn report_without_running(&self, input: Input) {
         let mut state = self.lock();
-        state.waiting.numbers.push(input);
+        state.waiting.reports.push(input);
         if state.take_baton() {
             state.handed_over = true;
             drop(state);
@@ -132,7 +132,7 @@ impl Inbox {
     /// Store has applied a batch. That is work only if Core waits for it;
     /// else it hears with the next input, or tick.
     pub fn applied(&self, applied: Applied) {
-        self.number(Input::Applied(applied));
+        self.report(Input::Applied(applied));
     }
 
     /// A message from a peer.
@@ -276,7 +276,7 @@ impl Inbox {
             return;
         };
         for _ in 0..ROUNDS_IN_PASSING {
-            std::mem::swap(&mut self.lock().waiting, &mut driver.taken);
+            std::mem::swap(&mut self.lock().waiting, &mut driver.batch);
             let lives = driver.round();
             let mut state = self.lock();
             state.closed |= !lives;
@@ -305,7 +305,7 @@ mod tests {
         Proposal { id, data: data.clone(), only_in: None }
     }
 
-    /// Without Core behind it, whatever comes waits.
+    /// The inbox has no Core, so all input stays queued.
     #[test]
     fn requests_are_bounded_by_count_and_by_bytes() {
         let inbox = Inbox::default();
@@ -313,19 +313,19 @@ mod tests {
         for id in 0..64 {
             assert_eq!(inbox.propose(proposal(id, &large)), Ok(()));
         }
-        assert_eq!(inbox.propose(proposal(64, &large)), Err(Full), "64 MiB wait");
+        assert_eq!(inbox.propose(proposal(64, &large)), Err(Full), "64 MiB are queued");
         assert_eq!(inbox.read(65), Ok(()), "a read has no bytes");
         for id in 65..limits::PROPOSALS_MAX as u64 {
             assert_eq!(inbox.read(id), Ok(()));
         }
-        assert_eq!(inbox.read(u64::MAX), Err(Full), "too many wait");
+        assert_eq!(inbox.read(u64::MAX), Err(Full), "too many requests are queued");
 
         let larger = Bytes::from(vec![0; limits::PROPOSAL_BYTES_MAX + 1]);
-        assert_eq!(Inbox::default().propose(proposal(1, &larger)), Ok(()), "one may always wait");
+        assert_eq!(Inbox::default().propose(proposal(1, &larger)), Ok(()), "an empty queue accepts any size");
     }
 
     #[test]
-    fn messages_are_bounded_by_count_and_by_bytes_but_for_votes_and_heartbeats() {
+    fn messages_except_votes_and_heartbeats_are_bounded_by_count_and_by_bytes() {
         let large = Bytes::from(vec![0; 1 << 20]);
         let entry = Entry { index: 1, term: 1, kind: EntryKind::Normal, data: large };
         let append = Message { entries: vec![entry], ..Message::new(MessageKind::App, 2) };

@@ -1,5 +1,5 @@
-//! The thread of the lease driver: it passes on what other threads say, and carries out what the driver wants. What that is,
-//! and in which order, is decided in `member/src/keeper/driver.rs`.
+//! The keeper thread: passes input from other threads to the lease driver and executes its effects.
+//! `member/src/keeper/driver.rs` decides the effects and their order.
 
 use super::inbox::Inbox;
 use member::core::Proposal;
@@ -14,85 +14,88 @@ use tokio::sync::oneshot;
 
 type View = store::View<disk::OsDisk>;
 
-/// What the lease driver may be told or asked.
+/// An input for the lease driver.
 pub enum KeeperInput {
     /// The term in which this member leads, if it does.
     Leads(Option<Term>),
-    /// Store has applied these.
+    /// Lease changes that Store has applied.
     Leases(Vec<LeaseChange>),
-    /// Store was replaced.
+    /// A snapshot has replaced Store's state.
     Reset(View),
-    /// What the driver wanted was not proposed.
-    TurnedBack(RequestId),
-    /// A client renews.
+    /// Core has rejected a proposal of the driver.
+    Rejected(RequestId),
+    /// Renews a lease.
     KeepAlive(LeaseId, oneshot::Sender<Renewed>),
-    /// A client asks what is left.
+    /// Requests the remaining time of a lease.
     Remaining(LeaseId, oneshot::Sender<Result<Option<Remaining>, NotLeading>>),
-    /// A client asks for all.
+    /// Lists all leases.
     List(oneshot::Sender<Vec<LeaseId>>),
 }
 
-/// What the loop reaches.
-pub struct Around {
+/// The dependencies and settings of the keeper thread.
+pub struct Context {
     pub inbox: Arc<Inbox>,
     pub next_id: Arc<dyn Fn() -> RequestId + Send + Sync>,
     pub election_timeout: Duration,
-    /// Time after which a proposal without an outcome is made again.
+    /// A proposal without an outcome is retried after this time.
     pub retry: Duration,
-    /// Time between two checkpoints of a lease, if any are made.
+    /// The interval between checkpoints of a lease. `None` disables checkpoints.
     pub checkpoint_interval: Option<Duration>,
 }
 
-/// How often ended leases are looked for (etcd: 500 ms).
-const LOOK: Duration = Duration::from_millis(200);
+/// The interval between scans for expired leases (etcd: 500 ms).
+const SCAN_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs until Core, Store and all clients have gone.
-pub fn drive(view: View, inputs: Receiver<KeeperInput>, around: Around) {
-    let begun = Instant::now();
-    let mut driver =
-        LeaseDriver::new(around.checkpoint_interval.map(millis), millis(around.election_timeout), millis(around.retry));
+/// Runs until all senders of `inputs` are dropped.
+pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
+    let started = Instant::now();
+    let mut driver = LeaseDriver::new(
+        context.checkpoint_interval.map(millis),
+        millis(context.election_timeout),
+        millis(context.retry),
+    );
     driver.reset(leases_of(&view), 0);
     drop(view);
-    let mut next_look = begun + LOOK;
+    let mut next_scan = started + SCAN_INTERVAL;
     loop {
-        let received = inputs.recv_timeout(next_look.saturating_duration_since(Instant::now()));
+        let received = inputs.recv_timeout(next_scan.saturating_duration_since(Instant::now()));
         let now = Instant::now();
-        let now_ms = millis(now.duration_since(begun));
+        let now_ms = millis(now.duration_since(started));
         match received {
-            Ok(input) => take(&mut driver, input, now_ms),
+            Ok(input) => process(&mut driver, input, now_ms),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
-        if now >= next_look || driver.wants_look() {
-            next_look = now + LOOK;
+        if now >= next_scan || driver.wants_look() {
+            next_scan = now + SCAN_INTERVAL;
             crate::metrics::proposals_failed(driver.look(now_ms));
             crate::metrics::keeper(driver.stats());
         }
-        carry_out(&mut driver, &around, now_ms);
+        execute(&mut driver, &context, now_ms);
     }
 }
 
-fn take(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, input: KeeperInput, now: Millis) {
+fn process(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, input: KeeperInput, now: Millis) {
     match input {
         KeeperInput::Leads(term) => driver.leads(term, now),
         KeeperInput::Leases(changes) => changes.into_iter().for_each(|change| driver.changed(change, now)),
         KeeperInput::Reset(view) => driver.reset(leases_of(&view), now),
-        KeeperInput::TurnedBack(id) => drop(driver.turned_back(id)),
-        KeeperInput::KeepAlive(id, asker) => driver.keep_alive(id, asker, now),
-        // A client that has gone needs no answer.
-        KeeperInput::Remaining(id, asker) => drop(asker.send(driver.remaining(id, now))),
-        KeeperInput::List(asker) => drop(asker.send(driver.leases())),
+        KeeperInput::Rejected(id) => drop(driver.turned_back(id)),
+        KeeperInput::KeepAlive(id, reply_to) => driver.keep_alive(id, reply_to, now),
+        // The client may have disconnected.
+        KeeperInput::Remaining(id, reply_to) => drop(reply_to.send(driver.remaining(id, now))),
+        KeeperInput::List(reply_to) => drop(reply_to.send(driver.leases())),
     }
 }
 
-fn carry_out(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, around: &Around, now: Millis) {
+fn execute(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, context: &Context, now: Millis) {
     while let Some(effect) = driver.next_effect() {
         match effect {
-            Effect::Answer(asker, answer) => drop(asker.send(answer)),
-            Effect::Propose(what, request, term) => {
-                let id = (around.next_id)();
-                driver.proposed(id, what, now);
-                if around.inbox.propose(Proposal::new(id, *request, Some(term))).is_err() {
+            Effect::Answer(reply_to, answer) => drop(reply_to.send(answer)),
+            Effect::Propose(purpose, request, term) => {
+                let id = (context.next_id)();
+                driver.proposed(id, purpose, now);
+                if context.inbox.propose(Proposal::new(id, *request, Some(term))).is_err() {
                     driver.turned_back(id);
                 }
             }

@@ -1,7 +1,7 @@
-//! What the links to other members ask of this one.
+//! The implementation of [`Local`], through which the peer transport calls into this member.
 
 use super::inbox::Inbox;
-use super::log_door::LogDoor;
+use super::log_executor::LogExecutor;
 use crate::handle::{Error, Handle, Unavailable, View};
 use crate::peer::{BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink};
 use arc_swap::ArcSwap;
@@ -17,19 +17,20 @@ use store::roster::Member;
 /// What is said until the edge is up.
 const STARTING: &str = "this member is starting";
 
-/// This member, as its peers' links see it.
+/// The parts of this member that the peer transport uses.
 pub struct LocalMember {
     pub inbox: Arc<Inbox>,
-    pub log: Arc<LogDoor>,
+    pub log: Arc<LogExecutor>,
     pub view: Arc<ArcSwap<View>>,
     pub disk: OsDisk,
-    /// Counts received snapshots.
+    /// Numbers the temporary files of incoming snapshots.
     pub parts: AtomicU64,
-    /// Locked while files of snapshots get or lose their names.
+    /// Locked while snapshot files are renamed or removed.
     pub received: Arc<Mutex<Receipts>>,
-    /// Told when other members say that this one was removed.
+    /// Set when a peer reports that this member was removed.
     pub removed: tokio::sync::watch::Sender<bool>,
-    /// Told when another member knows this one, whose first start is not over, as one that has run: where that one is, and what it knows.
+    /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
+    /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
     /// Set once the edge is up; until then leases cannot be asked for.
     pub handle: Arc<OnceLock<Handle>>,
@@ -55,11 +56,11 @@ impl Local for LocalMember {
     }
 
     fn unreachable(&self, id: u64) {
-        self.inbox.number(Input::Unreachable(id));
+        self.inbox.report(Input::Unreachable(id));
     }
 
     fn snapshot_sent(&self, id: u64, ok: bool) {
-        self.inbox.number(Input::SnapshotSent(id, ok));
+        self.inbox.report(Input::SnapshotSent(id, ok));
     }
 
     fn removed(&self) {
@@ -86,19 +87,19 @@ impl Local for LocalMember {
         })
     }
 
-    fn receive_snapshot(&self, index: u64, beside: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
-        // Two senders may have the same moment: each writes a file of its own.
+    fn receive_snapshot(&self, index: u64, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
+        // Two peers may send a snapshot with the same index, so each transfer gets its own file.
         let number = self.parts.fetch_add(1, Ordering::Relaxed);
         let (part, file) = boot::begin_snapshot(&self.disk, index, number)?;
         let (disk, received) = (self.disk.clone(), self.received.clone());
-        Ok(Box::new(SnapshotFile { disk, file, part, index, beside, received, length: 0, whole: false }))
+        Ok(Box::new(SnapshotFile { disk, file, part, index, metadata, received, length: 0, is_complete: false }))
     }
 
     fn discard_snapshot(&self, index: u64) {
         let applied = self.view().applied();
-        let mut received = self.received.lock().expect("no thread panics with the receipts");
+        let mut received = self.received.lock().expect("the snapshot lock is not poisoned");
         if let Err(error) = received.discard(&self.disk, index, applied) {
-            tracing::warn!(index, error = %error, "cannot remove a snapshot that is of no use");
+            tracing::warn!(index, error = %error, "cannot remove an obsolete snapshot");
         }
     }
 
@@ -150,7 +151,7 @@ impl Local for LocalMember {
         let handle = self.handle.clone();
         Box::pin(async move {
             let handle = handle.get().ok_or_else(|| LeaseError::Other(STARTING.to_owned()))?;
-            match handle.keep_alive_here(id).await {
+            match handle.keep_alive_as_leader(id).await {
                 Ok(0) => Err(LeaseError::NotFound),
                 Ok(ttl) => Ok(ttl),
                 Err(error) => Err(lease_error(&error)),
@@ -162,7 +163,7 @@ impl Local for LocalMember {
         let handle = self.handle.clone();
         Box::pin(async move {
             let handle = handle.get().ok_or_else(|| LeaseError::Other(STARTING.to_owned()))?;
-            let left = handle.time_to_live_here(id, keys).await.map_err(|error| lease_error(&error))?;
+            let left = handle.time_to_live_as_leader(id, keys).await.map_err(|error| lease_error(&error))?;
             if left.ttl < 0 {
                 return Err(LeaseError::NotFound);
             }
@@ -171,18 +172,17 @@ impl Local for LocalMember {
     }
 }
 
-/// A snapshot on its way in. It gets its name only when it is whole and
-/// durable.
+/// An incoming snapshot. The file gets its final name only when it is complete and durable.
 struct SnapshotFile {
     disk: OsDisk,
     file: disk::OsFile,
     part: String,
     index: u64,
     received: Arc<Mutex<Receipts>>,
-    /// What came beside it.
-    beside: Bytes,
+    /// The data of the snapshot message that accompanied the file.
+    metadata: Bytes,
     length: u64,
-    whole: bool,
+    is_complete: bool,
 }
 
 impl SnapshotSink for SnapshotFile {
@@ -194,20 +194,19 @@ impl SnapshotSink for SnapshotFile {
 
     fn finish(mut self: Box<Self>) -> io::Result<()> {
         self.file.sync()?;
-        // Once raft stands on it there is no way back.
-        boot::check_image(&self.disk, &self.part, &self.beside).map_err(io::Error::other)?;
-        let mut received = self.received.lock().expect("no thread panics with the receipts");
-        received.name(&self.disk, &self.part, self.index, &self.beside)?;
-        self.whole = true;
+        // Validate first: a snapshot that raft has accepted cannot be rolled back.
+        boot::check_image(&self.disk, &self.part, &self.metadata).map_err(io::Error::other)?;
+        let mut received = self.received.lock().expect("the snapshot lock is not poisoned");
+        received.name(&self.disk, &self.part, self.index, &self.metadata)?;
+        self.is_complete = true;
         Ok(())
     }
 }
 
 impl Drop for SnapshotFile {
     fn drop(&mut self) {
-        if !self.whole {
-            // Half a snapshot is of no use; what cannot be removed is
-            // overwritten by the next one.
+        if !self.is_complete {
+            // A partial snapshot is useless. If it cannot be removed, a later transfer overwrites it.
             let _ = self.disk.remove(&self.part);
         }
     }
@@ -235,7 +234,7 @@ mod tests {
         let log = member::log::Log::create(disk.clone(), boot::dirs::LOG, identity, 1 << 20).unwrap();
         let inbox: Arc<Inbox> = Arc::default();
         LocalMember {
-            log: Arc::new(LogDoor::new(log, inbox.clone(), crate::run::fail::Fatal::default())),
+            log: Arc::new(LogExecutor::new(log, inbox.clone(), crate::run::fail::Fatal::default())),
             inbox,
             view: Arc::new(ArcSwap::from_pointee(store.view())),
             disk: disk.clone(),
@@ -259,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_goes_with_its_last_receipt_or_when_store_has_passed_it() {
+    fn snapshot_is_removed_with_its_last_reference_or_once_applied() {
         let Scratch { disk, .. } = &Scratch::new("local");
         let local = local(disk);
         for _ in 0..2 {
@@ -268,10 +267,10 @@ mod tests {
         let both = ["0000000000000009.snap.db", "0000000000000009.snap.v2"];
         assert_eq!(files(&local), both);
         local.discard_snapshot(9);
-        assert_eq!(files(&local), both, "it has come a second time");
+        assert_eq!(files(&local), both, "the snapshot was received twice");
         local.discard_snapshot(9);
         assert_eq!(files(&local), [""; 0]);
-        // Nobody will install what Store has passed, however often it has come.
+        // A snapshot at or below the applied index is never installed, however often it was received.
         for _ in 0..2 {
             receive(&local, 3);
         }
@@ -281,16 +280,16 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_cannot_be_named_leaves_nothing() {
+    fn failed_snapshot_rename_leaves_no_files() {
         let Scratch { disk, .. } = &Scratch::new("unnamed");
         let local = local(disk);
-        // In the way of its name.
+        // A directory blocks the final name.
         let path = boot::snapshot_path(9);
         disk.create_dir(&path).unwrap();
         let SnapshotBody { data, write, .. } = local.snapshot().unwrap();
         let mut sink = local.receive_snapshot(9, data).unwrap();
         write(&mut |bytes| sink.write(bytes)).unwrap();
         sink.finish().unwrap_err();
-        assert_eq!(files(&local), ["0000000000000009.snap.db"], "neither what came beside it nor a part is left");
+        assert_eq!(files(&local), ["0000000000000009.snap.db"], "no metadata file or partial file remains");
     }
 }

@@ -1,4 +1,4 @@
-//! A disk for tests of one part, in a directory of its own.
+//! A disk in a temporary directory, for unit tests.
 
 use disk::OsDisk;
 use std::path::PathBuf;

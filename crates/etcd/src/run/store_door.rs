@@ -8,7 +8,7 @@
 //! the disk) is Store's own thread's: who passes has other members to listen
 //! to.
 
-use super::owed::Owed;
+use super::deferred_commits::DeferredCommits;
 use super::store_loop::{StoreJob, Worker};
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
@@ -31,18 +31,19 @@ struct State {
 }
 
 /// See the module's essay.
+// RENAME: StoreExecutor
 pub struct StoreDoor {
     state: Mutex<State>,
     /// Store's own thread is told of jobs that nobody works on.
     ready: Condvar,
     /// Locked only by who holds the baton.
     worker: Mutex<Option<Worker>>,
-    owed: Arc<Owed>,
+    deferred_commits: Arc<DeferredCommits>,
 }
 
 /// Store has gone: the member is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gone;
+pub struct Closed;
 
 /// What Store's own thread is woken for.
 pub enum Turn {
@@ -54,8 +55,8 @@ pub enum Turn {
 
 impl StoreDoor {
     /// A door with nothing behind it yet: what comes is queued.
-    pub fn new(owed: Arc<Owed>) -> StoreDoor {
-        StoreDoor { state: Mutex::default(), ready: Condvar::new(), worker: Mutex::new(None), owed }
+    pub fn new(deferred_commits: Arc<DeferredCommits>) -> StoreDoor {
+        StoreDoor { state: Mutex::default(), ready: Condvar::new(), worker: Mutex::new(None), deferred_commits }
     }
 
     /// Puts Store behind the door.
@@ -67,10 +68,10 @@ impl StoreDoor {
     ///
     /// # Errors
     /// When Store has gone.
-    pub fn put(&self, job: StoreJob) -> Result<(), Gone> {
+    pub fn put(&self, job: StoreJob) -> Result<(), Closed> {
         let mut state = self.lock();
         if state.closed {
-            return Err(Gone);
+            return Err(Closed);
         }
         state.jobs.push_back(job);
         if !state.taken {
@@ -84,10 +85,10 @@ impl StoreDoor {
     ///
     /// # Errors
     /// When Store has gone.
-    pub fn pass(&self, job: StoreJob) -> Result<(), Gone> {
+    pub fn run_or_put(&self, job: StoreJob) -> Result<(), Closed> {
         let mut state = self.lock();
         if state.closed {
-            return Err(Gone);
+            return Err(Closed);
         }
         if state.taken || !state.jobs.is_empty() {
             state.jobs.push_back(job);
@@ -96,7 +97,7 @@ impl StoreDoor {
         state.taken = true;
         drop(state);
         let left = match self.worker().as_mut() {
-            Some(worker) => worker.briefly(job),
+            Some(worker) => worker.try_inline(job),
             None => Some(job),
         };
         let mut state = self.lock();
@@ -104,7 +105,7 @@ impl StoreDoor {
             state.jobs.push_front(job);
         }
         self.lay_back(&mut state);
-        if state.sleeps && self.owed.is_watchful() {
+        if state.sleeps && self.deferred_commits.needs_polling() {
             self.ready.notify_one();
         }
         Ok(())
@@ -117,7 +118,7 @@ impl StoreDoor {
         let mut state = self.lock();
         // Looked at under the lock: what is owed before counts here, and who
         // owes later finds a sleeper to wake.
-        let deadline = Instant::now() + self.owed.patience(patience);
+        let deadline = Instant::now() + self.deferred_commits.limit_timeout(patience);
         loop {
             let now = Instant::now();
             if !state.taken {
@@ -125,7 +126,7 @@ impl StoreDoor {
                     state.taken = true;
                     return Turn::Job(job);
                 }
-                if now >= deadline || (state.sleeps && self.owed.is_watchful()) {
+                if now >= deadline || (state.sleeps && self.deferred_commits.needs_polling()) {
                     state.taken = true;
                     state.sleeps = false;
                     return Turn::Idle;
@@ -172,16 +173,16 @@ mod tests {
     use std::sync::mpsc;
 
     #[test]
-    fn a_commit_that_was_owed_before_the_thread_sleeps_is_not_slept_over() {
-        let owed = Arc::new(Owed::default());
-        let door = Arc::new(StoreDoor::new(owed.clone()));
-        owed.note(true);
+    fn commit_deferred_before_the_wait_shortens_the_timeout() {
+        let deferred_commits = Arc::new(DeferredCommits::default());
+        let door = Arc::new(StoreDoor::new(deferred_commits.clone()));
+        deferred_commits.set_pending(true);
         let (turned, turn) = mpsc::channel();
         std::thread::spawn(move || {
             let idle = matches!(door.wait(Duration::from_secs(3_600)), Turn::Idle);
             turned.send(idle)
         });
-        let idle = turn.recv_timeout(Duration::from_secs(10)).expect("it looks after what is owed");
-        assert!(idle, "nobody has brought a job");
+        let idle = turn.recv_timeout(Duration::from_secs(10)).expect("the wait ends early");
+        assert!(idle, "no job was queued");
     }
 }

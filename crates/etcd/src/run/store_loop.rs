@@ -1,11 +1,11 @@
-//! What carries out the effects of the store driver (`member/src/store_driver.rs` says which, and in which order), and the
-//! thread that does what cannot be done in passing.
+//! Runs Store's jobs and executes the resulting effects. `member/src/store_driver.rs` decides the effects and their
+//! order.
 
-use super::fail::{Fatal, Which};
-use super::hub_door::HubDoor;
+use super::deferred_commits::DeferredCommits;
+use super::fail::{Fatal, LogKind};
+use super::hub_queue::HubQueue;
 use super::inbox::Inbox;
 use super::keeper_loop::KeeperInput;
-use super::owed::Owed;
 use super::store_door::{StoreDoor, Turn};
 use super::waiters::AllWaiters;
 use crate::line;
@@ -23,19 +23,19 @@ use tokio::sync::oneshot;
 
 /// Work for Store.
 pub enum StoreJob {
-    /// From Core.
+    /// Committed entries or a snapshot from Core.
     Apply(Apply),
-    /// This much of the revision log is durable.
+    /// A sync of the revision log has completed.
     Synced(Sync<OsFile>),
-    /// Go on with the hash chain of a neighbour.
+    /// Adopt the hash chain of another member.
     Adopt(Adoption),
-    /// Give back what room can be given back, and say when that is done.
+    /// Reclaim as much disk space as possible, then notify the sender.
     Defragment(oneshot::Sender<()>),
-    /// Core has gone.
+    /// Core has stopped. This is the last job.
     End,
 }
 
-/// Runs syncs so that applying need not wait for them. Ends with the store.
+/// The sync thread: syncs the revision log, so that applying entries does not wait for it. Exits when Store stops.
 pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, done: &StoreDoor, fatal: &Fatal) {
     while let Ok(job) = jobs.recv() {
         let started = Instant::now();
@@ -49,50 +49,48 @@ pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, done: &StoreDoor, fatal: &Fata
     }
 }
 
-/// What Store's work reaches.
-pub struct Around {
+/// The dependencies and settings of the worker.
+pub struct Context {
     pub disk: OsDisk,
     pub view: Arc<ArcSwap<View<OsDisk>>>,
     pub waiters: Arc<AllWaiters>,
-    pub hub: HubDoor,
+    pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
     pub inbox: Arc<Inbox>,
     pub roster_changed: tokio::sync::watch::Sender<u64>,
     pub fatal: Fatal,
     pub syncs: Sender<Sync<OsFile>>,
-    /// Applying that takes longer is logged (`--warning-apply-duration`).
-    pub expected: Duration,
+    /// An apply that takes longer is logged (`--warning-apply-duration`).
+    pub slow_threshold: Duration,
 }
 
-/// Bytes that the sweep looks at in one go: a few milliseconds.
+/// Bytes that one sweep step scans. This takes a few milliseconds.
 const SWEEP_BYTES: u64 = 512 << 10;
-/// Time between two goes of the sweep, if nothing else comes.
+/// The pause between sweep steps while Store is idle.
 const SWEEP_PAUSE: Duration = Duration::from_millis(2);
-/// What is staged is written so often, if it is not so much that it is written
-/// at once.
+/// The interval at which buffered frames are written. A full buffer is written immediately.
 const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_EVERY_MS);
 
-/// Store and all that its work needs. The door sees to it that one thread at a
-/// time has it.
+/// Store and its context. The executor ensures that only one thread at a time runs it.
 pub struct Worker {
     driver: StoreDriver<OsDisk>,
-    around: Around,
-    /// Operators who wait until no more room can be given back.
+    context: Context,
+    /// Callers that are waiting for the defragmentation to finish.
     defragmenting: Vec<oneshot::Sender<()>>,
 }
 
 impl Worker {
-    pub fn new(mut driver: StoreDriver<OsDisk>, around: Around) -> Worker {
-        let full = around.fatal.clone();
+    pub fn new(mut driver: StoreDriver<OsDisk>, context: Context) -> Worker {
+        let full = context.fatal.clone();
         driver.store_mut().wait_when_full(Box::new(move |fault| {
-            full.wait(Which::Revisions, fault.told());
+            full.wait(LogKind::Revisions, fault.told());
             true
         }));
-        Worker { driver, around, defragmenting: Vec::new() }
+        Worker { driver, context, defragmenting: Vec::new() }
     }
 
-    /// Does a job that waits for nothing; gives any other back.
-    pub fn briefly(&mut self, job: StoreJob) -> Option<StoreJob> {
+    /// Runs the job if it is cheap and cannot block. Otherwise returns it.
+    pub fn try_inline(&mut self, job: StoreJob) -> Option<StoreJob> {
         match &job {
             StoreJob::Apply(Apply::Entries(entries)) if self.driver.is_brief(entries) => {
                 self.work(job);
@@ -102,9 +100,9 @@ impl Worker {
         }
     }
 
-    /// Does a job. A fault ends the process.
+    /// Runs a job. A fault exits the process.
     fn work(&mut self, job: StoreJob) {
-        let worked = match job {
+        let result = match job {
             StoreJob::Apply(Apply::Entries(entries)) => self.apply(&entries),
             StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
             StoreJob::Synced(sync) => {
@@ -113,8 +111,8 @@ impl Worker {
             }
             StoreJob::Adopt(Adoption { base, index, link }) => {
                 if self.driver.store_mut().adopt_chain(base, index, link) {
-                    tracing::info!(index, base = %format!("{base:x}"), "goes on with the hash chain of the others");
-                    self.around.view.store(Arc::new(self.driver.store().view()));
+                    tracing::info!(index, base = %format!("{base:x}"), "adopted the hash chain of the other members");
+                    self.context.view.store(Arc::new(self.driver.store().view()));
                 }
                 Ok(())
             }
@@ -126,57 +124,57 @@ impl Worker {
             }
             StoreJob::End => Ok(()),
         };
-        if let Err(fault) = worked.and_then(|()| self.carry_out()) {
-            self.around.fatal.stop(&fault);
+        if let Err(fault) = result.and_then(|()| self.execute()) {
+            self.context.fatal.stop(&fault);
         }
     }
 
-    fn carry_out(&mut self) -> Result<(), Fault> {
+    fn execute(&mut self) -> Result<(), Fault> {
         while let Some(effect) = self.driver.next_effect()? {
-            self.around.carry_out(effect);
+            self.context.execute(effect);
         }
         Ok(())
     }
 
     fn apply(&mut self, entries: &[store::Entry]) -> Result<(), Fault> {
         let started = Instant::now();
-        let expected = self.around.expected;
+        let slow_threshold = self.context.slow_threshold;
         let catches_up = self.driver.catches_up();
         self.driver.apply(entries, |applied, store| {
             let took = started.elapsed();
             crate::metrics::applied(took, entries, applied, &store.stats());
-            // What the log still had at the start comes in large batches.
-            if took > expected && !catches_up {
-                crate::slow::applied(took, expected, entries);
+            // Log replay at startup uses large batches, which are expected to be slow.
+            if took > slow_threshold && !catches_up {
+                crate::slow::applied(took, slow_threshold, entries);
             }
         })?;
-        self.around.fatal.written(Which::Revisions);
+        self.context.fatal.written(LogKind::Revisions);
         Ok(())
     }
 
     fn restore(&mut self, meta: &raft::SnapshotMeta) -> Result<(), Fault> {
         tracing::info!(index = meta.index, term = meta.term, "applying snapshot");
         let _applying = crate::metrics::Now::applying_snapshot();
-        let Worker { driver, around, .. } = self;
-        let install = || boot::install(&around.disk, driver.store_mut(), meta);
-        around.fatal.retry_while_full(Which::Revisions, install)?;
+        let Worker { driver, context, .. } = self;
+        let install = || boot::install(&context.disk, driver.store_mut(), meta);
+        context.fatal.retry_while_full(LogKind::Revisions, install)?;
         driver.replaced(meta.index);
         tracing::info!(index = meta.index, "applied snapshot");
         Ok(())
     }
 
-    /// Writes what is staged.
+    /// Writes the buffered frames.
     fn flush(&mut self) {
         let started = Instant::now();
         let flushed = self.driver.store_mut().flush();
         crate::metrics::disk::flushed(started, &self.driver.store().stats());
         match flushed {
-            Ok(()) => self.around.fatal.written(Which::Revisions),
-            Err(fault) => self.around.fatal.stop(&fault.into()),
+            Ok(()) => self.context.fatal.written(LogKind::Revisions),
+            Err(fault) => self.context.fatal.stop(&fault.into()),
         }
     }
 
-    /// Gives space back, a little at a time, while nothing else is to be done.
+    /// Runs one step of reclaiming disk space. Called while Store is idle.
     fn sweep(&mut self) {
         if !self.driver.store().wants_sweep() {
             if !self.defragmenting.is_empty() {
@@ -186,66 +184,67 @@ impl Worker {
                     let _ = done.send(());
                 }
             }
-            return self.around.fatal.holds(self.driver.store().held());
+            return self.context.fatal.warn_if_unreclaimable(self.driver.store().held());
         }
         let started = Instant::now();
         if let Err(fault) = self.driver.store_mut().sweep(SWEEP_BYTES) {
-            return self.around.fatal.stop(&fault.into());
+            return self.context.fatal.stop(&fault.into());
         }
         crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
-        let (view, stats) = (self.around.view.load(), self.driver.store().stats());
+        let (view, stats) = (self.context.view.load(), self.driver.store().stats());
         if (view.size_bytes(), view.size_in_use_bytes()) != (stats.size_bytes, stats.size_in_use_bytes) {
-            // What it has given back is seen, and the View of before no longer holds files that are gone, also when nobody
-            // writes. Nothing else is new, so there is nothing to tell Hub.
-            self.around.view.store(Arc::new(self.driver.store().view()));
+            // Publish the new sizes and release the old View's deleted files, even if no write follows. No key has
+            // changed, so Hub is not notified.
+            self.context.view.store(Arc::new(self.driver.store().view()));
         }
     }
 
-    /// How long the thread may wait for work.
-    fn patience(&self) -> Duration {
+    /// How long the store thread may wait for a job.
+    fn idle_timeout(&self) -> Duration {
         if self.driver.store().wants_sweep() { SWEEP_PAUSE } else { FLUSH_EVERY }
     }
 }
 
-impl Around {
-    fn carry_out(&self, effect: Effect<OsDisk>) {
+impl Context {
+    fn execute(&self, effect: Effect<OsDisk>) {
         match effect {
             Effect::Publish(view, events) => self.hub.publish(&self.view, view, events),
             Effect::Replace(view) => self.hub.replace(&self.view, view),
             Effect::Leases(changes) => drop(self.keeper.send(KeeperInput::Leases(changes))),
             Effect::ReplaceLeases(view) => drop(self.keeper.send(KeeperInput::Reset(view))),
             Effect::Answer(outcomes) => {
-                let is_alone = outcomes.len() == 1;
+                let is_single = outcomes.len() == 1;
                 let answer = || {
                     for (id, outcome) in outcomes {
                         self.waiters.outcome(id, outcome);
                     }
                 };
-                if is_alone { line::leave(answer) } else { answer() }
+                if is_single { line::leave(answer) } else { answer() }
             }
             Effect::Applied(applied) => self.inbox.applied(applied),
             Effect::Notify => self.roster_changed.send_modify(|count| *count += 1),
             Effect::Forget(index) => {
-                self.inbox.number_in_passing(Input::Synced(index));
+                self.inbox.report_without_running(Input::Synced(index));
                 tracing::debug!(index, "saved snapshot");
             }
-            // Its thread goes only when this one has.
+            // The sync thread outlives the worker.
             Effect::Sync(sync) => drop(self.syncs.send(sync)),
         }
     }
 }
 
-/// Store's own thread. Runs until Core has gone.
-pub fn drive(door: &StoreDoor, inbox: &Inbox, owed: &Owed) {
-    let mut patience = FLUSH_EVERY;
+/// The store thread. Runs until Core has stopped.
+pub fn drive(door: &StoreDoor, inbox: &Inbox, deferred_commits: &DeferredCommits) {
+    let mut idle_timeout = FLUSH_EVERY;
     let (mut flushed, mut swept) = (Instant::now(), Instant::now());
     loop {
-        let turn = door.wait(patience);
+        let turn = door.wait(idle_timeout);
         let end = matches!(turn, Turn::Job(StoreJob::End));
         if let Some(worker) = door.worker().as_mut() {
             match turn {
                 Turn::Job(job) => worker.work(job),
-                // Others wait for the processor too; and the thread is woken for other ends.
+                // The thread also wakes up for deferred commits. Keep the pause, so that sweeping leaves CPU time for
+                // other threads.
                 Turn::Idle if swept.elapsed() >= SWEEP_PAUSE => {
                     worker.sweep();
                     swept = Instant::now();
@@ -256,11 +255,11 @@ pub fn drive(door: &StoreDoor, inbox: &Inbox, owed: &Owed) {
                 worker.flush();
                 flushed = Instant::now();
             }
-            patience = worker.patience();
+            idle_timeout = worker.idle_timeout();
         }
         door.done();
-        if owed.is_due() {
-            inbox.number(Input::TellCommits);
+        if deferred_commits.is_due() {
+            inbox.report(Input::TellCommits);
         }
         if end {
             break;
@@ -268,14 +267,14 @@ pub fn drive(door: &StoreDoor, inbox: &Inbox, owed: &Owed) {
     }
     let Some(mut worker) = door.close() else { return };
     if let Err(fault) = worker.driver.store_mut().sync() {
-        worker.around.fatal.stop(&fault.into());
+        worker.context.fatal.stop(&fault.into());
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::hub_door;
+    use crate::run::hub_queue;
     use crate::run::scratch::Scratch;
     use member::store_driver::SyncRule;
     use prost::Message;
@@ -285,28 +284,28 @@ mod tests {
 
     fn worker(disk: &OsDisk, settings: store::Settings) -> Worker {
         let store = Store::create(disk.clone(), boot::dirs::STORE, settings).unwrap();
-        let around = Around {
+        let context = Context {
             disk: disk.clone(),
             view: Arc::new(ArcSwap::from_pointee(store.view())),
             waiters: Arc::default(),
-            hub: hub_door::new().0,
+            hub: hub_queue::new().0,
             keeper: mpsc::channel().0,
             inbox: Arc::default(),
             roster_changed: tokio::sync::watch::channel(0).0,
             fatal: Fatal::default(),
             syncs: mpsc::channel().0,
-            expected: Duration::MAX,
+            slow_threshold: Duration::MAX,
         };
-        Worker::new(StoreDriver::new(store, 1, 0, SyncRule::after(10_000)), around)
+        Worker::new(StoreDriver::new(store, 1, 0, SyncRule::after(10_000)), context)
     }
 
-    /// One put, which follows what is applied.
+    /// A job that applies one put at the next index.
     fn put(worker: &Worker) -> StoreJob {
         let put = PutRequest { key: "k".into(), value: vec![7; 1_000].into(), ..Default::default() };
         next(worker, InternalRaftRequest { put: Some(put), ..Default::default() })
     }
 
-    /// The request that follows what is applied.
+    /// A job that applies `request` at the next index.
     fn next(worker: &Worker, request: InternalRaftRequest) -> StoreJob {
         let (applied, _) = worker.driver.store().applied();
         let data = request.encode_to_vec().into();
@@ -315,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_sweep_gives_back_is_seen_when_nobody_writes() {
+    fn reclaimed_space_is_published_without_a_write() {
         let Scratch { disk, .. } = &Scratch::new("store-loop-sweep");
         let settings = store::Settings { segment_bytes: 4_096, ..store::Settings::default() };
         let mut worker = worker(disk, settings);
@@ -326,11 +325,11 @@ mod tests {
         let compaction = CompactionRequest { revision: 41, physical: false };
         let job = next(&worker, InternalRaftRequest { compaction: Some(compaction), ..Default::default() });
         worker.work(job);
-        let before = worker.around.view.load_full();
+        let before = worker.context.view.load_full();
         while worker.driver.store().wants_sweep() {
             worker.sweep();
         }
-        let after = worker.around.view.load_full();
+        let after = worker.context.view.load_full();
         assert!(after.size_in_use_bytes() < before.size_in_use_bytes() / 10, "one of forty values is alive");
         assert!(after.size_bytes() < before.size_bytes() / 2, "segments are gone");
         assert_eq!(after.size_bytes(), worker.driver.store().stats().size_bytes);

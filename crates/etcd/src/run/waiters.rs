@@ -1,7 +1,7 @@
-//! Who waits for what: one of the two cells that threads share.
+//! The requests that are waiting for a result, by id.
 //!
-//! A waiter is registered before its request is on its way, and is removed by
-//! whoever answers it, or by its own drop when the client has gone.
+//! A waiter is registered before its request is submitted. It is removed when its result arrives, or when its ticket is
+//! dropped because the client has disconnected.
 
 use member::core::TurnedBack;
 use member::ids::{ReadId, RequestId};
@@ -11,9 +11,9 @@ use store::Refusal;
 use store::reply::Reply;
 use tokio::sync::oneshot;
 
-/// Answers to a proposal.
+/// The result of a proposal.
 pub type ProposalAnswer = Result<Result<Reply, Refusal>, TurnedBack>;
-/// Answers to a read: it may look at the View now.
+/// The result of a read round. `Ok` means that the View is recent enough.
 pub type ReadAnswer = Result<(), TurnedBack>;
 
 const SHARDS: usize = 16;
@@ -31,18 +31,18 @@ impl<T> Default for Waiters<T> {
 }
 
 impl<T> Waiters<T> {
-    /// Registers a waiter; dropping the ticket takes it back.
+    /// Registers a waiter. Dropping the ticket unregisters it.
     pub fn register(self: &Arc<Self>, id: u64) -> Ticket<T> {
         let (sender, receiver) = oneshot::channel();
         self.shard(id).insert(id, sender);
         Ticket { id, waiters: self.clone(), receiver }
     }
 
-    /// Answers a waiter. False if nobody waits under this id.
+    /// Sends the result to a waiter. Returns false if no waiter has this id.
     pub fn answer(&self, id: u64, answer: T) -> bool {
         let waiter = self.shard(id).remove(&id);
         match waiter {
-            // The client may have gone this very moment; nobody is owed more.
+            // The client may have just disconnected.
             Some(sender) => {
                 let _ = sender.send(answer);
                 true
@@ -51,24 +51,24 @@ impl<T> Waiters<T> {
         }
     }
 
-    /// How many wait.
+    /// The number of waiters.
     pub fn len(&self) -> usize {
-        self.shards.iter().map(|shard| shard.lock().expect("no thread panics with a shard").len()).sum()
+        self.shards.iter().map(|shard| shard.lock().expect("the shard lock is not poisoned").len()).sum()
     }
 
-    /// Drops all: their tickets see the member stopping.
+    /// Drops all waiters at shutdown. Their tickets resolve to `None`.
     pub fn clear(&self) {
         for shard in &self.shards {
-            shard.lock().expect("no thread panics with a shard").clear();
+            shard.lock().expect("the shard lock is not poisoned").clear();
         }
     }
 
     fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<T>>> {
-        self.shards[id as usize % SHARDS].lock().expect("no thread panics with a shard")
+        self.shards[id as usize % SHARDS].lock().expect("the shard lock is not poisoned")
     }
 }
 
-/// A place in the queue.
+/// The receiving side of a registered waiter.
 #[derive(Debug)]
 pub struct Ticket<T> {
     id: u64,
@@ -77,7 +77,7 @@ pub struct Ticket<T> {
 }
 
 impl<T> Ticket<T> {
-    /// Waits for the answer; `None` when the member stops.
+    /// Waits for the result. Returns `None` if the member stops.
     pub async fn answer(mut self) -> Option<T> {
         (&mut self.receiver).await.ok()
     }
@@ -89,7 +89,7 @@ impl<T> Drop for Ticket<T> {
     }
 }
 
-/// The two kinds there are.
+/// The waiters for proposals and for reads.
 #[derive(Debug, Default)]
 pub struct AllWaiters {
     /// By [`RequestId`].
@@ -99,12 +99,12 @@ pub struct AllWaiters {
 }
 
 impl AllWaiters {
-    /// Store has an outcome.
+    /// Completes a proposal with Store's outcome.
     pub fn outcome(&self, id: RequestId, outcome: Result<Reply, Refusal>) -> bool {
         self.proposals.answer(id, Ok(outcome))
     }
 
-    /// Core says the View is fresh enough.
+    /// Completes a read with the result of its read round.
     pub fn read(&self, id: ReadId, answer: ReadAnswer) {
         self.reads.answer(id, answer);
     }

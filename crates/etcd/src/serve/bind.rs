@@ -1,4 +1,4 @@
-//! Taking the places that a member listens at: ports, and sockets in the file system.
+//! Binds the member's listeners: TCP ports and Unix sockets.
 
 use crate::config::{Config, Url};
 use crate::listen::{Endpoint, Speech};
@@ -11,52 +11,52 @@ use std::path::{Path, PathBuf};
 use tls::Listener;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 
-/// Connections that may wait to be accepted; the system has a bound of its own.
+/// The length of the accept queue. The kernel may cap it.
 const BACKLOG: u32 = 4096;
 
-/// A place that the member listens at.
+/// A bound listener.
 pub(super) struct Bound {
     pub listener: Listener,
-    /// As it is given, for the log.
+    /// The address to show in the log.
     pub address: String,
-    /// Whether a URL asks for plain text, and whether one asks for TLS.
+    /// Whether the listener serves plain text, TLS, or both.
     pub is_plain: bool,
     pub is_secure: bool,
 }
 
 impl Bound {
-    /// For clients. `secured` is how TLS is spoken, if any URL asks for it.
+    /// Converts this into a client endpoint. `secured` is the TLS configuration, used if a URL requires TLS.
     pub fn endpoint(self, secured: Option<&Secured>) -> Endpoint {
         let secured = secured.filter(|_| self.is_secure).cloned();
-        let speech = match secured {
+        let transport = match secured {
             None => Speech::Plain,
             Some(secured) if self.is_plain => Speech::Both(secured),
             Some(secured) => Speech::Tls(secured),
         };
-        Endpoint { listener: self.listener, speech }
+        Endpoint { listener: self.listener, speech: transport }
     }
 }
 
-/// Files of the sockets that a member has made. They go when this is dropped.
+/// The socket files that this member has created. They are removed on drop.
 #[derive(Default)]
 pub(super) struct Files(Vec<File>);
 
 struct File {
     path: PathBuf,
-    /// Device and inode: another process may have put its own socket there since.
+    /// Device and inode. Another process may have replaced the socket in the meantime.
     id: (u64, u64),
 }
 
 impl Drop for File {
     fn drop(&mut self) {
         if fs::symlink_metadata(&self.path).is_ok_and(|found| (found.dev(), found.ino()) == self.id) {
-            // The next member that starts here replaces it.
-            let _left = fs::remove_file(&self.path);
+            // If this fails, the next start replaces the file.
+            let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-/// Listens at each of these once; `http` and `https` may name the same port. An error names the flag and the URL.
+/// Binds each address once: `http` and `https` URLs may share a port. An error names the flag and the URL.
 pub(super) async fn shared(config: &Config, urls: &[Url], flag: &str, files: &mut Files) -> Result<Vec<Bound>, String> {
     let mut all: Vec<(&Url, Bound)> = Vec::new();
     for url in urls {
@@ -70,7 +70,7 @@ pub(super) async fn shared(config: &Config, urls: &[Url], flag: &str, files: &mu
     Ok(all.into_iter().map(|(_, bound)| bound).collect())
 }
 
-/// Listens at each of these. An error names the flag and the URL.
+/// Binds one listener for each URL. An error names the flag and the URL.
 pub(super) async fn each(config: &Config, urls: &[Url], flag: &str, files: &mut Files) -> Result<Vec<Bound>, String> {
     let mut all = Vec::new();
     for url in urls {
@@ -104,28 +104,28 @@ async fn address(url: &Url) -> Result<SocketAddr, String> {
     }
     let found = tokio::net::lookup_host(url.authority()).await;
     let first = found.ok().and_then(|mut found| found.next());
-    first.ok_or_else(|| format!("{} is no address of this machine", url.host()))
+    first.ok_or_else(|| format!("{} is not an address of this machine", url.host()))
 }
 
-/// Also where connections of an earlier life have not ended yet (`SO_REUSEADDR`).
-fn tcp(address: SocketAddr, with_others: bool) -> io::Result<TcpListener> {
+/// Sets `SO_REUSEADDR`, so that lingering connections of a previous process do not block the port.
+fn tcp(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_reuseaddr(true)?;
-    if with_others {
+    if reuse_port {
         socket.set_reuseport(true)?;
     }
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }
 
-/// A socket that is there already is replaced, as with etcd: its process may have had no time to remove it.
+/// Replaces an existing socket file, as etcd does. A killed process may have left it behind.
 fn unix(path: &Path, files: &mut Files) -> io::Result<UnixListener> {
     if files.0.iter().any(|file| file.path == path) {
         return Err(io::ErrorKind::AddrInUse.into());
     }
     match fs::symlink_metadata(path) {
         Ok(found) if found.file_type().is_socket() => fs::remove_file(path)?,
-        Ok(_) => return Err(io::Error::new(io::ErrorKind::AlreadyExists, "a file that is no socket is in the way")),
+        Ok(_) => return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the path exists and is not a socket")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }

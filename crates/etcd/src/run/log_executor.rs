@@ -5,11 +5,11 @@
 //! time. Mostly that is Log's own thread: who serves clients or listens to
 //! members must not wait for a disk. But what a leader appends comes on a
 //! thread of its own, and heartbeats do not (see [`crate::peer`]): within
-//! [`LogDoor::write_after`] that thread writes itself what is little, if nobody
+//! [`LogExecutor::write_after`] that thread writes itself what is little, if nobody
 //! writes, nothing waits, and nobody has written just before. A lone entry is then read, written and
 //! acknowledged by one thread.
 
-use super::fail::{Fatal, Which};
+use super::fail::{Fatal, LogKind};
 use super::inbox::Inbox;
 use disk::{Disk, OsDisk};
 use member::Fault;
@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 
 /// Up to so many bytes are little: more wait longer for the disk than for a
 /// thread, which takes with them what has come meanwhile.
-const LITTLE_BYTES: usize = 4 << 10;
+const INLINE_BYTES_MAX: usize = 4 << 10;
 /// And only what comes so long after the last write: where others follow at its
 /// heels, who reads them on while the disk works writes more of them together.
 const QUIET: Duration = Duration::from_micros(100);
@@ -50,13 +50,13 @@ impl LogJob {
     }
 
     fn is_little(&self) -> bool {
-        matches!(self, LogJob::Append(_)) && self.bytes() <= LITTLE_BYTES
+        matches!(self, LogJob::Append(_)) && self.bytes() <= INLINE_BYTES_MAX
     }
 }
 
 /// Log has gone: the member is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gone;
+pub struct Closed;
 
 /// Whether a thread that brings a job may write it, and behind which door.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ struct State {
 }
 
 /// See the module's essay.
-pub struct LogDoor<D: Disk = OsDisk> {
+pub struct LogExecutor<D: Disk = OsDisk> {
     state: Mutex<State>,
     /// Log's own thread is told of jobs that nobody works on, and of the end.
     ready: Condvar,
@@ -90,12 +90,12 @@ pub struct LogDoor<D: Disk = OsDisk> {
     log: Mutex<Option<Log<D>>>,
     inbox: Arc<Inbox>,
     fatal: Fatal,
-    quiet: Duration,
+    min_idle: Duration,
 }
 
 /// The right to write. Dropping it lays it back; a thread that panics with it
 /// leaves a log that nobody goes on with.
-struct Baton<'a, D: Disk>(&'a LogDoor<D>);
+struct Baton<'a, D: Disk>(&'a LogExecutor<D>);
 
 impl<D: Disk> Drop for Baton<'_, D> {
     fn drop(&mut self) {
@@ -109,16 +109,16 @@ impl<D: Disk> Drop for Baton<'_, D> {
     }
 }
 
-impl<D: Disk> LogDoor<D> {
+impl<D: Disk> LogExecutor<D> {
     /// A door with Log behind it.
-    pub fn new(log: Log<D>, inbox: Arc<Inbox>, fatal: Fatal) -> LogDoor<D> {
-        LogDoor {
+    pub fn new(log: Log<D>, inbox: Arc<Inbox>, fatal: Fatal) -> LogExecutor<D> {
+        LogExecutor {
             state: Mutex::default(),
             ready: Condvar::new(),
             log: Mutex::new(Some(log)),
             inbox,
             fatal,
-            quiet: QUIET,
+            min_idle: QUIET,
         }
     }
 
@@ -126,13 +126,13 @@ impl<D: Disk> LogDoor<D> {
     ///
     /// # Errors
     /// When Log has gone.
-    pub fn put(&self, job: LogJob) -> Result<(), Gone> {
+    pub fn put(&self, job: LogJob) -> Result<(), Closed> {
         let mine = WILLING.get() == Willing::Yes(self.address()) && job.is_little();
         let mut state = self.lock();
         if state.closed {
-            return Err(Gone);
+            return Err(Closed);
         }
-        let is_quiet = || state.idle_since.is_none_or(|since| since.elapsed() >= self.quiet);
+        let is_quiet = || state.idle_since.is_none_or(|since| since.elapsed() >= self.min_idle);
         if mine && !state.taken && state.jobs.is_empty() && is_quiet() {
             WILLING.set(Willing::Promised(self.address()));
             state.taken = true;
@@ -149,7 +149,7 @@ impl<D: Disk> LogDoor<D> {
     /// nobody waits for, and hold nothing.
     pub fn write_after<R>(&self, work: impl FnOnce() -> R) -> R {
         /// What was promised, also when `work` panics.
-        struct Promise<'a, D: Disk>(&'a LogDoor<D>);
+        struct Promise<'a, D: Disk>(&'a LogExecutor<D>);
         impl<'a, D: Disk> Promise<'a, D> {
             fn baton(&self) -> Option<Baton<'a, D>> {
                 let promised = WILLING.replace(Willing::No) == Willing::Promised(self.0.address());
@@ -174,7 +174,7 @@ impl<D: Disk> LogDoor<D> {
     pub fn drive(&self) {
         let mut batch: Vec<Append> = Vec::new();
         while let Some((baton, release)) = self.wait(&mut batch) {
-            let mark = match self.fatal.retry_while_full(Which::WriteAhead, || self.write(&batch)) {
+            let mark = match self.fatal.retry_while_full(LogKind::WriteAhead, || self.write(&batch)) {
                 Ok(mark) => mark,
                 Err(fault) => return self.fatal.stop(&fault),
             };
@@ -187,10 +187,10 @@ impl<D: Disk> LogDoor<D> {
             drop(baton);
             let Some(mark) = mark else { continue };
             if self.lock().jobs.is_empty() {
-                self.inbox.number(Input::Appended(mark));
+                self.inbox.report(Input::Appended(mark));
             } else {
                 // The next batch does not wait for Core.
-                self.inbox.number_in_passing(Input::Appended(mark));
+                self.inbox.report_without_running(Input::Appended(mark));
             }
         }
         if let Some(log) = self.log().take()
@@ -243,7 +243,7 @@ impl<D: Disk> LogDoor<D> {
         match self.write(&batch) {
             Ok(mark) => {
                 drop(baton);
-                mark.into_iter().for_each(|mark| self.inbox.number(Input::Appended(mark)));
+                mark.into_iter().for_each(|mark| self.inbox.report(Input::Appended(mark)));
             }
             // Until there is room Log's own thread waits, not this one.
             Err(fault) if fault.is_full() => self.lock().jobs.push_front(LogJob::Append(batch)),

@@ -1,4 +1,4 @@
-//! What the log says of a start and a stop, in etcd's words: tools wait for them.
+//! Log lines for startup and shutdown. They match etcd's, because tools wait for them.
 
 use super::bind::Bound;
 use crate::config::security::Side;
@@ -7,24 +7,24 @@ use crate::handle::{Handle, Settings};
 use crate::{logging, version};
 use std::path::PathBuf;
 
-/// With what a member starts, and which one it is.
-pub(super) fn starting(config: &Config, settings: &Settings, is_known: bool) {
+/// Logs the member's configuration and identity.
+pub(super) fn starting(config: &Config, settings: &Settings, is_initialized: bool) {
     let data_dir = config.data_dir.display();
-    if is_known {
+    if is_initialized {
         tracing::info!(%data_dir, dir_type = "member", "server has already been initialized");
     } else {
         tracing::info!(%data_dir, dir_type = "empty", "Initialize and start etcd server");
     }
-    logging::emit(&config.start_record(is_known));
+    logging::emit(&config.start_record(is_initialized));
     tracing::info!(
         local_member_id = format!("{:x}", settings.member_id),
         cluster_id = format!("{:x}", settings.cluster_id),
         "{} local member",
-        if is_known { "restarting" } else { "starting" }
+        if is_initialized { "restarting" } else { "starting" }
     );
 }
 
-/// That all listens. Clients wait until there is a leader.
+/// Logs that all listeners are bound. Clients still wait until there is a leader.
 pub(super) fn serving(config: &Config, handle: &Handle) {
     let local_member_id = format!("{:x}", handle.settings().member_id);
     let view = handle.view();
@@ -42,18 +42,18 @@ pub(super) fn serving(config: &Config, handle: &Handle) {
     );
 }
 
-/// The two lines between which a member closes, with what etcd says there.
-pub(super) fn closing(config: &Config, words: &'static str) {
+/// Logs the start or the end of shutdown, with etcd's fields.
+pub(super) fn closing(config: &Config, message: &'static str) {
     tracing::info!(
         name = config.name,
         data_dir = %config.data_dir.display(),
         advertise_peer_urls = ?url::texts(&config.initial_advertise_peer_urls),
         advertise_client_urls = ?url::texts(&config.advertise_client_urls),
-        "{words}"
+        "{message}"
     );
 }
 
-/// How members speak TLS, and where they do not although they could.
+/// Logs the peer TLS settings, and warns about URLs that ignore them.
 pub(super) fn peer_tls(config: &Config) {
     let side = &config.security.peers;
     if !side.is_empty() {
@@ -77,7 +77,7 @@ pub(super) fn peer_tls(config: &Config) {
     }
 }
 
-/// Where clients are served without TLS although certificates are given.
+/// Warns about client URLs without TLS if certificates are configured.
 pub(super) fn plain_clients(config: &Config) {
     let side = &config.security.clients;
     let urls = config.listen_client_urls.iter().chain(&config.listen_client_http_urls);
@@ -97,7 +97,7 @@ pub(super) fn plain_clients(config: &Config) {
     }
 }
 
-/// How clients are served with TLS.
+/// Logs the client TLS settings.
 pub(super) fn client_tls(config: &Config) {
     let side = &config.security.clients;
     if !side.is_empty() {
@@ -120,7 +120,7 @@ fn tls_info(side: &Side) -> String {
     )
 }
 
-/// That clients are served at one place.
+/// Logs that a listener is serving clients.
 pub(super) fn serving_clients(bound: &Bound) {
     tracing::info!("ready to serve client requests");
     let (traffic, address) = ("grpc+http", &bound.address);

@@ -1,0 +1,136 @@
+//! The input queue of the hub thread. Store publishes changes to it, and watch streams send their requests to it.
+//!
+//! Hub receives a change before any client can read it. A watch that starts "now" after a read therefore never starts
+//! before the revision of that read. To ensure this, an update is queued first and its View is published second, both
+//! under the lock that guards the stream count. Updates are not queued while no stream is open. When the first stream
+//! opens, Hub loads the published View.
+//!
+//! Queued updates are bounded in number and in bytes. On overflow the queue drops further events and keeps only the
+//! latest View. Watchers then read the gap from history:
+//!
+//! ```text
+//! Store ──▶ │ Publish │ Publish │ … │ Overflow │ ──▶ Hub
+//!                                       ╰─ stands for the latest View at the time Hub dequeues it
+//! ```
+
+use super::hub_loop::HubInput;
+use arc_swap::ArcSwap;
+use disk::OsDisk;
+use member::limits;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, MutexGuard};
+use store::{Event, Events};
+
+type View = store::View<OsDisk>;
+
+/// The sending side.
+#[derive(Clone)]
+pub struct HubQueue {
+    inputs: Sender<HubInput>,
+    backlog: Arc<Backlog>,
+}
+
+/// The receiving side, owned by the hub thread.
+pub struct HubReceiver {
+    pub inputs: Receiver<HubInput>,
+    backlog: Arc<Backlog>,
+}
+
+#[derive(Default)]
+struct Backlog(Mutex<Counts>);
+
+#[derive(Default)]
+struct Counts {
+    /// Open watch streams. A stream is counted before Hub receives its `Open`.
+    streams: usize,
+    /// Queued `Publish` updates.
+    updates: usize,
+    /// Total size of their events.
+    bytes: usize,
+    /// The latest View after an overflow. While it is set, [`HubInput::Overflow`] is in the queue.
+    overflow: Option<View>,
+}
+
+impl Backlog {
+    fn lock(&self) -> MutexGuard<'_, Counts> {
+        self.0.lock().expect("the backlog lock is not poisoned")
+    }
+}
+
+/// Creates both sides of the queue.
+pub fn new() -> (HubQueue, HubReceiver) {
+    let (sender, inputs) = mpsc::channel();
+    let backlog = Arc::<Backlog>::default();
+    (HubQueue { inputs: sender, backlog: backlog.clone() }, HubReceiver { inputs, backlog })
+}
+
+impl HubQueue {
+    /// Registers a stream. From now on, updates are queued for Hub.
+    pub fn register_stream(&self) {
+        self.backlog.lock().streams += 1;
+    }
+
+    /// Unregisters a stream after its `Close` has been queued.
+    pub fn unregister_stream(&self) {
+        self.backlog.lock().streams -= 1;
+    }
+
+    /// Queues an input for Hub.
+    pub fn send(&self, input: HubInput) {
+        // This fails only during shutdown, which the client notices when its stream ends.
+        let _ = self.inputs.send(input);
+    }
+
+    /// Queues `view` and the `changes` that led to it for Hub, then stores `view` in `published`.
+    pub fn publish(&self, published: &ArcSwap<View>, view: View, changes: Vec<Events>) {
+        let bytes = bytes_of(&changes);
+        let mut counts = self.backlog.lock();
+        if counts.streams > 0 {
+            let full = counts.updates >= limits::WATCH_MOMENTS_MAX
+                || counts.updates > 0 && counts.bytes + bytes > limits::WATCH_NEWS_BYTES_MAX;
+            if counts.overflow.is_some() || full {
+                if counts.overflow.replace(view.clone()).is_none() {
+                    self.send(HubInput::Overflow);
+                }
+            } else {
+                counts.updates += 1;
+                counts.bytes += bytes;
+                self.send(HubInput::Publish(view.clone(), changes));
+            }
+        }
+        published.store(Arc::new(view));
+    }
+
+    /// Publishes `view` after a snapshot has replaced Store's state.
+    pub fn replace(&self, published: &ArcSwap<View>, view: View) {
+        let mut counts = self.backlog.lock();
+        // The snapshot supersedes a View that was kept on overflow.
+        counts.overflow = None;
+        self.send(HubInput::Replaced(view.clone()));
+        published.store(Arc::new(view));
+    }
+}
+
+impl HubReceiver {
+    /// Removes a dequeued update from the counts.
+    pub fn dequeued(&self, changes: &[Events]) {
+        let mut counts = self.backlog.lock();
+        counts.updates -= 1;
+        counts.bytes -= bytes_of(changes);
+    }
+
+    /// Takes the View that was kept on overflow, unless a snapshot has superseded it.
+    pub fn take_overflow(&self) -> Option<View> {
+        self.backlog.lock().overflow.take()
+    }
+}
+
+/// The memory size of the events of one update.
+fn bytes_of(changes: &[Events]) -> usize {
+    let of_change =
+        |change: &Events| change.events.iter().map(|event| event.kv.len() + size_of::<Event>()).sum::<usize>();
+    changes.iter().map(|change| size_of::<Events>() + of_change(change)).sum()
+}
+
+#[cfg(test)]
+mod tests;
