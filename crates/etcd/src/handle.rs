@@ -28,7 +28,7 @@ use disk::OsDisk;
 use member::core::{Input, Proposal, Status, TurnedBack};
 use member::corruption;
 use member::ids::{IdMaker, MemberId, ReadId, RequestId};
-use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest, RequestOp, TxnRequest, request_op};
+use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
@@ -269,7 +269,7 @@ impl Handle {
     /// [`Error::Refused`] if the command is refused. [`Error::Unavailable`] on a temporary failure; the command may
     /// then still take effect later.
     pub fn propose(&self, request: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
-        let cost = cost(&request);
+        let cost = store::request_cost_bytes(&request);
         let prepared = self.prepare(request);
         async move {
             let prepared = prepared?;
@@ -294,7 +294,7 @@ impl Handle {
     /// requests without a quota cost, such as deletions, which still have to be written. Other requests wait in
     /// [`Handle::propose`].
     pub fn would_wait(&self, request: &InternalRaftRequest) -> bool {
-        self.is_full() && cost(request) == 0
+        self.is_full() && store::request_cost_bytes(request) == 0
     }
 
     /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse
@@ -543,36 +543,8 @@ async fn stream_end_reason(
     Unavailable::Stopped
 }
 
-/// What a command adds to the database at most, in bytes, as etcd counts it.
-fn cost(request: &InternalRaftRequest) -> u64 {
-    const LEASE_BYTES: u64 = 64;
-    if let Some(put) = &request.put {
-        return put_cost(put.key.len(), put.value.len());
-    }
-    if let Some(txn) = &request.txn {
-        return txn_cost(txn);
-    }
-    if request.lease_grant.is_some() { LEASE_BYTES } else { 0 }
-}
 
-fn put_cost(key: usize, value: usize) -> u64 {
-    const KEY_BYTES: u64 = 256;
-    KEY_BYTES + key as u64 + value as u64
-}
 
-/// The dearer of the two branches, nested transactions included.
-fn txn_cost(txn: &TxnRequest) -> u64 {
-    let branch = |ops: &[RequestOp]| -> u64 {
-        ops.iter()
-            .map(|op| match &op.request {
-                Some(request_op::Request::RequestPut(put)) => put_cost(put.key.len(), put.value.len()),
-                Some(request_op::Request::RequestTxn(nested)) => txn_cost(nested),
-                _ => 0,
-            })
-            .sum()
-    };
-    branch(&txn.success).max(branch(&txn.failure))
-}
 
 #[cfg(test)]
 mod tests {

@@ -5,7 +5,7 @@
 //! `quota.go`).
 
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, TxnRequest};
 
 use crate::alarm::{AlarmKind, Alarms};
 use crate::command::Command;
@@ -66,6 +66,16 @@ pub(crate) fn cost_bytes(command: &Command) -> u64 {
         Command::Put(request) => put_bytes(request),
         Command::Txn(request) => txn_bytes(request),
         Command::LeaseGrant(_) => LEASE_BYTES,
+        _ => 0,
+    }
+}
+
+/// The quota cost of a request before it is proposed. It equals the cost that Store computes when applying it.
+pub fn request_cost_bytes(request: &InternalRaftRequest) -> u64 {
+    match request {
+        InternalRaftRequest { put: Some(put), .. } => put_bytes(put),
+        InternalRaftRequest { txn: Some(txn), .. } => txn_bytes(txn),
+        InternalRaftRequest { lease_grant: Some(_), .. } => LEASE_BYTES,
         _ => 0,
     }
 }
