@@ -1,6 +1,7 @@
 //! Imports a data directory that etcd has written. The member keeps its identity (`member::boot::import`).
 
-use super::{open_disk, unreadable, unusable};
+use super::data_dir;
+use super::errors::{unreadable, unusable};
 use crate::config::Config;
 use disk::OsDisk;
 use member::boot::import::{self, ASIDE, DATABASE, Found};
@@ -62,7 +63,7 @@ fn find(config: &Config) -> Result<(Option<OsDisk>, Found), String> {
     if !config.data_dir.join("member").is_dir() {
         return Ok((None, Found::Nothing));
     }
-    let disk = open_disk(config)?;
+    let disk = data_dir::open(config)?;
     let found = import::find(&disk).map_err(|fault| unreadable(config, &fault))?;
     Ok((Some(disk), found))
 }

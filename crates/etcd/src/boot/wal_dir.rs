@@ -7,7 +7,8 @@
 //! The link serves starts without the flag, and `etcdutl`. This module never moves a log, because only the operator
 //! knows the mount layout.
 
-use super::{first_start, unusable};
+use super::errors::unusable;
+use super::first_start;
 use crate::config::Config;
 use disk::{DirectoryLock, OsDisk};
 use member::boot::{dirs, import};

@@ -1,0 +1,73 @@
+//! Error messages of a failed start. Each is one line that names the cause and, where possible, the flag.
+
+use crate::config::Config;
+use crate::run::fail::DISK_FULL_ADVICE;
+use disk::SegmentError;
+use member::Fault;
+use store::roster::Member;
+
+/// The error message for a data directory that cannot be accessed.
+pub fn unusable(config: &Config, error: &std::io::Error) -> String {
+    let advice = if disk::is_full(error) { format!("; {DISK_FULL_ADVICE}") } else { String::new() };
+    format!("cannot use data directory {} (--data-dir): {}{advice}", config.data_dir.display(), disk::told("", error))
+}
+
+/// The error message for a fault in the stored data, with advice if the fault does not include any.
+pub fn unreadable(config: &Config, fault: &Fault) -> String {
+    let is_damaged = matches!(
+        fault,
+        Fault::Corrupt(_) | Fault::Segment(SegmentError::Corrupt { .. }) | Fault::Store(store::Fault::Corrupt { .. })
+    );
+    let advice = match fault {
+        _ if is_damaged => {
+            "; nothing was changed. The other members continue without this one: move the directory aside, remove this member and \
+             add it again (docs/operating.md)"
+        }
+        _ if fault.is_full() => &format!("; {DISK_FULL_ADVICE}"),
+        _ => "",
+    };
+    format!("data directory {}: {fault}{advice}", config.data_dir.display())
+}
+
+/// The error message for a member that has run before but has no log. Under its old id it would vote and acknowledge
+/// entries without its earlier state, and one more failure could lose acknowledged writes
+/// (docs/decisions/006-lost-data.md).
+pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
+    format!(
+        "member {:x} has already been bootstrapped: {url} reports that it has run before, but --data-dir {} had no log of \
+         it (member/log). If this is another member, correct its --name. If its data is elsewhere (a volume that is not \
+         mounted?), give that directory. If its data is lost \
+         it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
+         writes could be lost: replace it while a majority is left (docs/operating.md, \"A member has lost its data\"): \
+         etcdctl member remove {:x}, then etcdctl member add {} --peer-urls={}, and start this member with \
+         --initial-cluster-state existing and an empty directory",
+        me.id,
+        config.data_dir.display(),
+        me.id,
+        config.name,
+        me.peer_urls.join(",")
+    )
+}
+
+/// Adds a hint to etcd's error message about `--initial-cluster`.
+pub fn with_cluster_hint(config: &Config, reason: String) -> String {
+    let name = &config.name;
+    if reason.starts_with("couldn't find local name") {
+        return format!("{reason} (--name; --initial-cluster is {:?})", config.initial_cluster);
+    }
+    if reason.starts_with("error setting up initial cluster") {
+        return format!(
+            "{reason} (--initial-cluster is {:?}, not NAME=http://HOST:PORT,NAME=…)",
+            config.initial_cluster
+        );
+    }
+    if reason.contains("but missing from --initial-") {
+        return format!("{reason}: both must list the same URLs for {name}");
+    }
+    with_flag("--initial-cluster", reason)
+}
+
+/// Appends the flag to an error message that does not mention it.
+pub fn with_flag(flag: &str, reason: String) -> String {
+    if reason.contains(flag) { reason } else { format!("{reason} ({flag})") }
+}

@@ -1,0 +1,198 @@
+//! Determines the member id, the cluster id, and whether the member bootstraps, joins or restarts.
+//!
+//! This module writes nothing.
+
+use super::errors::{unreadable, with_cluster_hint};
+use super::refusals::{
+    PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_lost, refuse_many_learners, refuse_other_cluster,
+};
+use super::{data_dir, import, wal_dir};
+use crate::ask;
+use crate::config::{ClusterState, Config, InitialCluster, Url};
+use crate::dial::Dialer;
+use futures_util::future::{join_all, try_join_all};
+use member::boot::Start;
+use member::log::Identity;
+use prost::Message;
+use proto::raftpb;
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, ToSocketAddrs};
+use store::roster::{self, Member};
+
+/// The member's identity and start mode, determined before anything is written.
+pub struct Plan {
+    pub(super) identity: Identity,
+    pub(super) start: Start,
+    /// Whether the data directory already contained this member.
+    pub(super) is_initialized: bool,
+    /// The members of the cluster being joined.
+    pub(super) join_members: Vec<Member>,
+}
+
+/// Determines the member's identity from its data directory, its flags and its peers. Writes nothing.
+///
+/// Call this before binding the ports. A peer that starts at the same time and queries this member then gets
+/// "connection refused", instead of waiting on a port that is not served yet.
+///
+/// # Errors
+/// One line that names the cause and the flag.
+pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
+    check_directory(config)?;
+    match stored_identity(config)? {
+        Some(identity) if config.force_new_cluster => {
+            tracing::warn!(
+                "removing all other members from the cluster (--force-new-cluster); start without this flag the next time"
+            );
+            Ok(Plan { identity, start: Start::Alone, is_initialized: true, join_members: Vec::new() })
+        }
+        Some(identity) => {
+            refuse_other_cluster(config, dialer, identity).await?;
+            Ok(Plan { identity, start: restart_mode(config, identity), is_initialized: true, join_members: Vec::new() })
+        }
+        None => match config.initial_cluster_state {
+            ClusterState::New => plan_new(config, dialer).await,
+            ClusterState::Existing => plan_join(config, dialer).await,
+        },
+    }
+}
+
+/// The start mode of a member that already has a log.
+///
+/// A first start may have crashed after creating the log but before writing its first entries. If the flags still
+/// describe that new cluster, it is bootstrapped now. This has no effect on a log with entries.
+fn restart_mode(config: &Config, identity: Identity) -> Start {
+    let Ok(cluster) = config.join_cluster() else { return Start::Join };
+    let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
+    let is_same = cluster_id == identity.cluster_id && members.contains_key(&identity.member_id);
+    if is_same && config.initial_cluster_state == ClusterState::New {
+        Start::New(members.values().map(bootstrap_change).collect())
+    } else {
+        Start::Join
+    }
+}
+
+/// The identity in the data directory, if it contains a member.
+fn stored_identity(config: &Config) -> Result<Option<Identity>, String> {
+    if let Some(identity) = import::identity(config)? {
+        return Ok(Some(identity));
+    }
+    if !wal_dir::log(config).is_dir() {
+        return Ok(None);
+    }
+    // Another process may be writing these files.
+    let _lock = data_dir::lock(config)?;
+    member::boot::identity(&data_dir::open(config)?).map_err(|fault| unreadable(config, &fault))
+}
+
+/// Returns the cluster id and the initial members by id.
+fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Member>) {
+    let members: BTreeMap<u64, Member> = cluster
+        .members
+        .iter()
+        .map(|(name, urls)| {
+            let peer_urls: Vec<String> = urls.iter().map(Url::to_string).collect();
+            let id = roster::identity::member_id(&peer_urls, token, None);
+            (id, Member { id, name: name.clone(), peer_urls, client_urls: Vec::new(), is_learner: false })
+        })
+        .collect();
+    let ids: Vec<u64> = members.keys().copied().collect();
+    (roster::identity::cluster_id(&ids), members)
+}
+
+async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
+    let cluster = config.new_cluster(&resolve).map_err(|reason| with_cluster_hint(config, reason))?;
+    if let Some(note) = cluster.warning() {
+        crate::logging::emit(&note);
+    }
+    let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
+    let me = members
+        .values()
+        .find(|member| member.name == config.name)
+        .ok_or_else(|| format!("couldn't find local name {:?} in the initial cluster configuration", config.name))?;
+    let identity = Identity { member_id: me.id, cluster_id };
+    let others = members.values().filter(|member| member.id != me.id);
+    try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))).await?;
+    let changes = members.values().map(bootstrap_change).collect();
+    Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
+}
+
+/// The entry that adds an initial member, encoded as in etcd.
+fn bootstrap_change(member: &Member) -> bytes::Bytes {
+    let change = raftpb::ConfChange {
+        r#type: raftpb::ConfChangeType::ConfChangeAddNode.into(),
+        node_id: member.id,
+        context: roster::member_to_json(member).into(),
+        ..raftpb::ConfChange::default()
+    };
+    change.encode_to_vec().into()
+}
+
+async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
+    let cluster = config.join_cluster().map_err(|reason| with_cluster_hint(config, reason))?;
+    let others: Vec<String> = cluster
+        .members
+        .iter()
+        .filter(|(name, _)| **name != config.name)
+        .flat_map(|(_, urls)| urls)
+        .map(Url::to_string)
+        .collect();
+    let responses = join_all(others.iter().map(|url| ask::cluster(dialer, url, PEER_TIMEOUT))).await;
+    let (mut plan, mut reasons) = (None, Vec::new());
+    for (url, response) in others.iter().zip(responses) {
+        match response {
+            Ok(remote) => {
+                // A lagging peer may not know yet that this member has run, so every response is checked.
+                let joining = match plan {
+                    None => join_plan(config, &cluster, &remote)?,
+                    Some(joining) => joining,
+                };
+                if remote.id == joining.identity.cluster_id {
+                    refuse_lost(config, joining.identity, &remote, url)?;
+                }
+                plan = Some(joining);
+            }
+            Err(reason) => reasons.push(format!("{url}: {reason}")),
+        }
+    }
+    if let Some(plan) = plan {
+        return Ok(plan);
+    }
+    Err(format!(
+        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs \
+         (--initial-cluster, --initial-cluster-state existing): {}",
+        if reasons.is_empty() { "no other member is named".to_owned() } else { reasons.join("; ") }
+    ))
+}
+
+fn join_plan(config: &Config, cluster: &InitialCluster, remote: &ask::Cluster) -> Result<Plan, String> {
+    let wanted = &cluster.members[&config.name];
+    let mut wanted: Vec<String> = wanted.iter().map(Url::to_string).collect();
+    wanted.sort();
+    if cluster.members.len() != remote.members.len() {
+        return Err(format!(
+            "error validating peerURLs: member count is unequal: --initial-cluster names {}, the cluster has {}",
+            cluster.members.len(),
+            remote.members.len()
+        ));
+    }
+    let me = remote.members.iter().find(|member| {
+        let mut urls = member.peer_urls.clone();
+        urls.sort();
+        urls == wanted
+    });
+    let me = me.ok_or_else(|| {
+        format!(
+            "error validating peerURLs: the cluster has no member with the peer URLs {} of --initial-cluster; \
+             add it first (etcdctl member add)",
+            wanted.join(",")
+        )
+    })?;
+    refuse_many_learners(config, remote.members.iter())?;
+    let identity = Identity { member_id: me.id, cluster_id: remote.id };
+    Ok(Plan { identity, start: Start::Join, is_initialized: false, join_members: remote.members.clone() })
+}
+
+/// Resolves `host:port` to its first address.
+pub fn resolve(authority: &str) -> Option<SocketAddr> {
+    authority.to_socket_addrs().ok()?.next()
+}

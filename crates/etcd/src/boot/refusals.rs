@@ -1,0 +1,141 @@
+//! Checks that refuse a start because the data directory, the flags and the peers contradict each other.
+//!
+//! No check writes anything.
+
+use super::errors::{lost_data_message, with_flag};
+use super::{import, wal_dir};
+use crate::ask;
+use crate::config::{Config, Url};
+use crate::dial::Dialer;
+use futures_util::future::select_ok;
+use member::log::Identity;
+use std::time::Duration;
+use store::roster::Member;
+
+/// The timeout for fetching cluster information from another member (etcd: 1 s).
+pub const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Refuses a data directory that is unusable or has unexpected contents. Writes nothing.
+///
+/// # Errors
+/// One line that names the cause and the flag.
+pub fn check_directory(config: &Config) -> Result<(), String> {
+    config.check_data_dir().map_err(|reason| with_flag("--data-dir", reason))?;
+    refuse_foreign_directory(config)
+}
+
+/// Refuses a subdirectory of a data directory, where the member would start empty. Also refuses an interrupted restore,
+/// etcd data that cannot be imported, and a misplaced write-ahead log.
+fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
+    let data_dir = config.data_dir.display();
+    for inside in [["log", "store"], ["wal", "snap"]] {
+        if inside.iter().all(|name| config.data_dir.join(name).is_dir()) && !config.data_dir.join("member").exists() {
+            return Err(format!(
+                "--data-dir {data_dir} is a subdirectory of a data directory ({}): give the directory above it",
+                inside.join(", ")
+            ));
+        }
+    }
+    if config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists() {
+        return Err(format!(
+            "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): delete the directory, and restore the \
+             backup again"
+        ));
+    }
+    import::check(config)?;
+    wal_dir::check(config)
+}
+
+/// Refuses a start without data if the peer at `url` reports that this member has run before.
+pub fn refuse_lost(config: &Config, identity: Identity, remote: &ask::Cluster, url: &str) -> Result<(), String> {
+    remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data_message(config, me, url)))
+}
+
+/// Applies [`refuse_lost`] to each URL of `other` that responds for the same cluster.
+pub async fn refuse_bootstrapped(
+    config: &Config,
+    dialer: &Dialer,
+    other: &Member,
+    identity: Identity,
+) -> Result<(), String> {
+    for url in &other.peer_urls {
+        let Ok(remote) = ask::cluster(dialer, url, PEER_TIMEOUT).await else { continue };
+        if remote.id == identity.cluster_id {
+            refuse_lost(config, identity, &remote, url)?;
+        }
+    }
+    Ok(())
+}
+
+/// Members with different limits would accept different membership changes, and then disagree about the quorum.
+pub fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Result<(), String> {
+    let learners = members.filter(|member| member.is_learner).count();
+    if learners <= config.max_learners {
+        return Ok(());
+    }
+    Err(format!(
+        "membership: too many learner members in cluster: it has {learners}, and --max-learners is {}: give this member the \
+         value that the others have",
+        config.max_learners
+    ))
+}
+
+/// Refuses a data directory that belongs to a different cluster than the flags describe. The first peer that responds
+/// decides. The check passes if none responds.
+pub async fn refuse_other_cluster(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), String> {
+    let Ok(cluster) = config.join_cluster() else { return Ok(()) };
+    let others = cluster.members.iter().filter(|(name, _)| **name != config.name).flat_map(|(_, urls)| urls);
+    let requests: Vec<_> = others
+        .map(|url| {
+            Box::pin(
+                async move { ask::cluster(dialer, &url.to_string(), PEER_TIMEOUT).await.map(|remote| (url, remote)) },
+            )
+        })
+        .collect();
+    if requests.is_empty() {
+        return Ok(());
+    }
+    let Ok(((url, remote), _)) = select_ok(requests).await else { return Ok(()) };
+    if remote.id == identity.cluster_id {
+        return refuse_exchanged(config, identity, url, &remote);
+    }
+    Err(format!(
+        "--data-dir {} holds member {:x} of cluster {:x}, but {url} of --initial-cluster belongs to \
+         cluster {:x}: give this member the right --data-dir, or an empty one",
+        config.data_dir.display(),
+        identity.member_id,
+        identity.cluster_id,
+        remote.id
+    ))
+}
+
+/// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
+fn refuse_exchanged(config: &Config, identity: Identity, url: &Url, remote: &ask::Cluster) -> Result<(), String> {
+    if !config.given_for_first_start.contains(&"initial-advertise-peer-urls") {
+        return Ok(());
+    }
+    let advertised: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
+    let is_here = |member: &&Member| member.peer_urls.iter().any(|url| advertised.contains(url));
+    let Some(owner) = remote.members.iter().find(|member| member.id != identity.member_id && is_here(member)) else {
+        return Ok(());
+    };
+    let Some(stored) = remote.members.iter().find(|member| member.id == identity.member_id) else {
+        return Err(format!(
+            "--data-dir {} holds member {:x}, which was removed from the cluster, according to {url}: to start member {:x} here, \
+             delete this directory first",
+            config.data_dir.display(),
+            identity.member_id,
+            owner.id
+        ));
+    };
+    Err(format!(
+        "--data-dir {} holds member {:x} ({}), but at --initial-advertise-peer-urls {} the cluster has member {:x} ({}), \
+         according to {url}: were the data directories of two members exchanged, or their flags?",
+        config.data_dir.display(),
+        identity.member_id,
+        stored.name,
+        advertised.join(","),
+        owner.id,
+        owner.name
+    ))
+}
