@@ -31,7 +31,7 @@ use member::ids::{IdMaker, MemberId, ReadId, RequestId};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use store::{Alarm, AlarmKind, Header, Refusal, Reply};
 use tokio::sync::watch;
@@ -147,10 +147,25 @@ pub struct Parts {
     pub retry_buffer: RetryBuffer,
 }
 
+/// A reference that does not keep the member's state alive. The peer transport uses it, because the handle owns the
+/// transport.
+#[derive(Clone, Default)]
+pub struct WeakHandle(Weak<Parts>);
+
+impl WeakHandle {
+    /// Returns the handle.
+    ///
+    /// # Errors
+    /// If the member has stopped and all handles are dropped.
+    pub fn upgrade(&self) -> Result<Handle, Error> {
+        self.0.upgrade().map(Handle).ok_or_else(|| Unavailable::Stopped.into())
+    }
+}
+
 impl Handle {
-    /// A handle over running loops.
-    pub fn new(parts: Parts) -> Handle {
-        Handle(Arc::new(parts))
+    /// Creates a handle from parts that may refer back to it.
+    pub fn new(parts: impl FnOnce(WeakHandle) -> Parts) -> Handle {
+        Handle(Arc::new_cyclic(|weak| parts(WeakHandle(weak.clone()))))
     }
 
     /// The member's settings.
@@ -542,9 +557,6 @@ async fn stream_end_reason(
     }
     Unavailable::Stopped
 }
-
-
-
 
 #[cfg(test)]
 mod tests {

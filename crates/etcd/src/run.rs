@@ -1,14 +1,14 @@
-//! A running member: five loops on threads of their own and two for its links,
-//! wired once.
+//! Starts and stops the threads of a member.
 //!
-//! Start-up builds a tree; shut-down runs it down by dropping ends: the inbox
-//! closes, Core returns and closes the doors of Log and Store, then Hub and
-//! Keeper see their queues end. There is no task graph and no setter that closes a cycle.
+//! Components start in the reverse order of the data flow, so each one is given the queues that it sends to. Reports
+//! flow back through Core's inbox. Shutdown follows the data flow: the inbox closes, dropping Core stops Log and Store,
+//! and Hub and Keeper exit when the last sender of their queues is dropped.
 //!
-//! The simulator's counterpart of this file is `sim/src/member.rs`. What follows from what, and in which order, is decided in
-//! `member/src/store_driver.rs` and `member/src/keeper/driver.rs` for both.
+//! The simulator's counterpart of this file is `sim/src/member.rs`. For both, `member/src/store_driver.rs` and
+//! `member/src/keeper/driver.rs` decide the effects and their order.
 
 mod chain_loop;
+mod combiner;
 mod core_loop;
 mod deferred_commits;
 pub mod fail;
@@ -24,249 +24,93 @@ pub(crate) mod scratch;
 pub mod store_door;
 pub mod store_loop;
 pub mod waiters;
+mod wiring;
 
-use crate::dial::Dialer;
-use crate::handle::{Handle, Parts, Settings};
-use crate::peer::{Identity, Peers, Runtimes, Timeouts};
-use arc_swap::ArcSwap;
+pub use wiring::Options;
+
+use crate::handle::Handle;
+use crate::peer::Runtimes;
 use disk::OsDisk;
 use inbox::Inbox;
-use local::LocalMember;
 use member::boot::Opened;
 use member::core::Input;
-use member::hub;
-use member::ids::IdMaker;
-use member::store_driver::{StoreDriver, SyncRule};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 use store::roster::Member;
 use tokio::sync::{oneshot, watch};
 use waiters::AllWaiters;
+use wiring::{Queues, Wiring, start_runtime};
 
-/// What a member needs to run besides its data.
-pub struct Options {
-    /// What the edge knows too.
-    pub settings: Settings,
-    /// What connects to other members.
-    pub dialer: Dialer,
-    /// Where this member tells others that it is reached.
-    pub peer_urls: Vec<String>,
-    /// `--snapshot-count`
-    pub snapshot_count: u64,
-    /// `--watch-progress-notify-interval`
-    pub watch_progress_interval: Duration,
-    /// Time between two checkpoints of a lease, if any are made (gate
-    /// `LeaseCheckpoint`).
-    pub lease_checkpoint_interval: Option<Duration>,
-    /// What ids begin with: another number at each start.
-    pub id_seed: u64,
-}
-
-/// A member that runs.
+/// A running member.
 pub struct Running {
-    /// The way in.
+    /// The interface for requests.
     pub handle: Handle,
-    /// Counts changes of the roster; and tells that what was committed at the start is applied.
+    /// Counts changes of the roster. Also notified when the entries up to `committed_at_start` are applied.
     pub roster_changes: watch::Receiver<u64>,
-    /// What the log said was committed when this life began.
+    /// The commit index that was recovered from the log.
     pub committed_at_start: u64,
-    /// Where the links to other members run.
+    /// The runtime of the links to other members.
     pub links: tokio::runtime::Handle,
-    /// End the threads of the links when they are dropped.
-    links_stop: [oneshot::Sender<()>; 2],
-    /// Becomes true when other members say that this one was removed.
+    /// Becomes true when a peer reports that this member was removed.
     pub removed: watch::Receiver<bool>,
-    /// Is there when another member, at that URL, knows this one as one that has run, although it says that this is its first start.
+    /// Set during the first start if the peer at this URL reports that this member has run before.
     pub has_run: watch::Receiver<Option<(String, Member)>>,
     inbox: Arc<Inbox>,
     waiters: Arc<AllWaiters>,
     stopping: Arc<AtomicBool>,
-    threads: Vec<(&'static str, JoinHandle<()>)>,
+    /// Dropping these stops the links and appends threads.
+    links_stop: [oneshot::Sender<()>; 2],
+    /// The threads that shutdown waits for. Hub and Keeper are not among them, because clients keep them running.
+    threads: [JoinHandle<()>; 3],
 }
 
-/// Starts the loops over an opened member.
-pub fn start(disk: OsDisk, opened: Opened<OsDisk>, birth: Options, runtime: &tokio::runtime::Handle) -> Running {
-    let Opened { core, log, store, identity, .. } = opened;
-    let settings = birth.settings;
-    let inbox = Arc::new(Inbox::default());
-    let waiters = Arc::new(AllWaiters::default());
-    let stopping = Arc::new(AtomicBool::new(false));
-    let fatal = fail::Fatal::new(disk.root(), stopping.clone());
-    let first_view = store.view();
-    let view = Arc::new(ArcSwap::from_pointee(first_view.clone()));
-    let ids = Arc::new(Mutex::new(IdMaker::new(identity.member_id, birth.id_seed)));
-    let (status_sender, status) = watch::channel(Arc::new(core.status()));
-    let numbers = Arc::new(ArcSwap::from_pointee(core.status()));
-    let deferred_commits = Arc::new(deferred_commits::DeferredCommits::default());
-    let store_door = Arc::new(store_door::StoreDoor::new(deferred_commits.clone()));
-    let (roster_changed, roster_changes) = watch::channel(0);
-    let (sync_sender, sync_jobs) = mpsc::channel();
-    let (hub_queue, hub_receiver) = hub_queue::new();
-    let (keeper_sender, keeper_inputs) = mpsc::channel();
-
-    let (removed, removed_changes) = watch::channel(false);
-    let (has_run, has_run_changes) = watch::channel(None);
-    // Links to other members have threads of their own: a message wakes one
-    // and nobody else, and a busy edge does not delay heartbeats.
-    let links = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let links = links.expect("the system gives a poller at boot");
-    let links_handle = links.handle().clone();
-    let (links_stop, links_stopped) = oneshot::channel::<()>();
-    // What others append comes on one that may wait for the disk: heartbeats come on the other.
-    let appends = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let appends = appends.expect("the system gives a poller at boot");
-    let appends_handle = appends.handle().clone();
-    let (appends_stop, appends_stopped) = oneshot::channel::<()>();
-    let log_executor = Arc::new(log_executor::LogExecutor::new(log, inbox.clone(), fatal.clone()));
-    let handle_cell = Arc::new(OnceLock::new());
-    let local = LocalMember {
-        inbox: inbox.clone(),
-        log: log_executor.clone(),
-        view: view.clone(),
-        disk: disk.clone(),
-        removed,
-        has_run,
-        parts: AtomicU64::new(0),
-        received: Arc::default(),
-        handle: handle_cell.clone(),
-    };
-    let peers = Peers::new(
-        Identity { member_id: identity.member_id, cluster_id: identity.cluster_id, peer_urls: birth.peer_urls },
-        Timeouts {
-            read: settings.raft_timeouts.0,
-            write: settings.raft_timeouts.1,
-            ..Timeouts::new(settings.election_timeout)
-        },
-        Arc::new(local),
-        Runtimes { links: links_handle.clone(), appends: appends_handle },
-        birth.dialer,
-    );
-
-    let mut threads = Vec::new();
-    let mut spawn = |name: &'static str, body: Box<dyn FnOnce() + Send>| {
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(body);
-        threads.push((name, thread.expect("the system starts threads at boot")));
-    };
-    spawn(
-        "links",
-        Box::new(move || {
-            // Ends when its other end is dropped.
-            let _ = links.block_on(links_stopped);
-        }),
-    );
-    spawn(
-        "appends",
-        Box::new(move || {
-            let _ = appends.block_on(appends_stopped);
-        }),
-    );
-    let (sync_fatal, sync_door, chain_door) = (fatal.clone(), store_door.clone(), store_door.clone());
-    let defragmented = store_door.clone();
-    let below = core_loop::Downstream {
-        log: log_executor.clone(),
-        store: store_door.clone(),
-        keeper: keeper_sender.clone(),
-        peers: peers.clone(),
-        waiters: waiters.clone(),
-        deferred_commits: deferred_commits.clone(),
-        latest_status: numbers.clone(),
-        status: status_sender,
-    };
-    let tick = settings.heartbeat_interval;
+/// Starts the threads of an opened member.
+pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &tokio::runtime::Handle) -> Running {
+    let Opened { core, log, store, .. } = opened;
     let committed_at_start = core.status().commit;
-    inbox.open(core_loop::Driver::new(core, below));
-    let core_inbox = inbox.clone();
-    spawn("core", Box::new(move || core_loop::drive(&core_inbox, tick)));
+    let wiring = Wiring::new(options, disk, &core, store.view());
 
-    spawn("sync", Box::new(move || store_loop::drive_syncs(&sync_jobs, &sync_door, &sync_fatal)));
+    let keeper = wiring.start_keeper(store.view());
+    let hub = wiring.start_hub();
+    let (store, store_thread) = wiring.start_store(store, committed_at_start, &hub, &keeper);
+    let (log, log_thread) = wiring.start_log(log);
+    let queues = Queues { log, store, hub, keeper };
 
-    spawn("log", Box::new(move || log_executor.drive()));
-
-    let context = store_loop::Context {
-        disk,
-        view: view.clone(),
-        waiters: waiters.clone(),
-        hub: hub_queue.clone(),
-        keeper: keeper_sender.clone(),
-        inbox: inbox.clone(),
-        roster_changed,
-        fatal: fatal.clone(),
-        syncs: sync_sender,
-        slow_threshold: settings.warning_apply_duration,
-    };
-    let rule = SyncRule::after(birth.snapshot_count);
-    let store_driver = StoreDriver::new(store, identity.member_id, committed_at_start, rule);
-    store_door.open(store_loop::Worker::new(store_driver, context));
-    let store_inbox = inbox.clone();
-    spawn("store", Box::new(move || store_loop::drive(&store_door, &store_inbox, &deferred_commits)));
-
-    let progress_interval_ms = birth.watch_progress_interval.as_millis() as u64;
-    let hub_settings = hub::Settings::new(progress_interval_ms, settings.max_request_bytes + (512 << 10));
-    let (hub_view, hub_fatal) = (view.clone(), fatal.clone());
-    spawn("hub", Box::new(move || hub_loop::drive(hub_settings, hub_view, hub_receiver, hub_fatal)));
-
-    let keeper_ids = ids.clone();
-    let keeper_around = keeper_loop::Context {
-        inbox: inbox.clone(),
-        next_id: Arc::new(move || keeper_ids.lock().expect("the id lock is not poisoned").next_id()),
-        election_timeout: settings.election_timeout,
-        retry: settings.request_timeout,
-        checkpoint_interval: birth.lease_checkpoint_interval,
-    };
-    spawn("keeper", Box::new(move || keeper_loop::drive(first_view, keeper_inputs, keeper_around)));
-
-    let leader_elected = Arc::new(Mutex::new(None));
-    runtime.spawn(note_elections(status.clone(), leader_elected.clone()));
-    let handle = Handle::new(Parts {
-        settings,
-        inbox: inbox.clone(),
-        waiters: waiters.clone(),
-        view,
-        latest_status: numbers,
-        status,
-        roster_changes: roster_changes.clone(),
-        hub: hub_queue,
-        keeper: keeper_sender,
-        peers,
-        ids,
-        stream_ids: Arc::new(AtomicU64::new(1)),
-        fatal,
-        store: defragmented,
-        stopping: stopping.clone(),
-        leader_elected,
-        raising_alarm: tokio::sync::Mutex::default(),
-        over_quota: AtomicBool::default(),
-        budget: crate::rpc::Budget::default(),
-        retry_buffer: crate::handle::RetryBuffer::default(),
+    // Peer traffic has its own threads, so a message wakes only one thread and busy clients do not delay heartbeats.
+    // Appends are separate from the other messages, because their thread may block on the disk.
+    let (links, links_stop) = start_runtime("links");
+    let (appends, appends_stop) = start_runtime("appends");
+    let handle = Handle::new(|handle| {
+        let peers = wiring.peers(&queues, Runtimes { links: links.clone(), appends }, handle);
+        wiring.handle_parts(&queues, peers, runtime)
     });
-    assert!(handle_cell.set(handle.clone()).is_ok(), "the handle is set once");
-    links_handle.spawn(chain_loop::drive(handle.clone(), chain_door));
+
+    let core_thread = wiring.start_core(core, &queues, handle.peers().clone());
+    links.spawn(chain_loop::drive(handle.clone(), queues.store));
     Running {
         handle,
-        links: links_handle,
-        links_stop: [links_stop, appends_stop],
-        roster_changes,
+        roster_changes: wiring.roster_changes,
         committed_at_start,
-        removed: removed_changes,
-        has_run: has_run_changes,
-        inbox,
-        waiters,
-        stopping,
-        threads,
+        links,
+        removed: wiring.removed.subscribe(),
+        has_run: wiring.has_run.subscribe(),
+        inbox: wiring.inbox,
+        waiters: wiring.waiters,
+        stopping: wiring.stopping,
+        links_stop: [links_stop, appends_stop],
+        threads: [core_thread, log_thread, store_thread],
     }
 }
 
 impl Running {
-    /// Asks raft for leadership at once: the only voter of a cluster need not
-    /// wait for a timeout.
+    /// Starts an election without waiting for the election timeout.
     pub fn campaign(&self) {
         // The inbox of a member that has just started is not full.
         let _ = self.inbox.request(Input::Campaign);
     }
 
-    /// Stops in order. Everything acknowledged is durable before it returns.
+    /// Shuts down gracefully. All acknowledged writes are durable when this returns.
     pub fn stop(self) {
         self.stopping.store(true, Ordering::Relaxed);
         self.waiters.proposals.clear();
@@ -276,25 +120,10 @@ impl Running {
         let Running { handle, threads, links_stop, .. } = self;
         drop(handle);
         drop(links_stop);
-        for (name, thread) in threads {
-            // Hub and Keeper end when the last client has gone; the process
-            // need not wait for clients.
-            if matches!(name, "core" | "log" | "store") && thread.join().is_err() {
+        for thread in threads {
+            let name = thread.thread().name().map(str::to_owned);
+            if thread.join().is_err() {
                 tracing::error!(thread = name, "a thread of this member panicked while stopping");
-            }
-        }
-    }
-}
-
-/// Remembers when a leader was last seen elected, for the words of timeouts.
-async fn note_elections(mut status: watch::Receiver<Arc<member::core::Status>>, at: Arc<Mutex<Option<Instant>>>) {
-    let mut leader = status.borrow().leader;
-    while status.changed().await.is_ok() {
-        let now = status.borrow().leader;
-        if now != leader {
-            leader = now;
-            if leader != 0 {
-                *at.lock().expect("the timestamp lock is not poisoned") = Some(Instant::now());
             }
         }
     }

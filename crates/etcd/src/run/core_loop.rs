@@ -2,7 +2,7 @@
 //! which Core's outputs are dispatched.
 
 use super::deferred_commits::DeferredCommits;
-use super::inbox::{Inbox, Turn, Waiting};
+use super::inbox::{Batch, Consumer, Inbox, Wakeup};
 use super::keeper_loop::KeeperInput;
 use super::log_executor::{LogExecutor, LogJob};
 use super::raft_log::{self, RaftLogger};
@@ -49,7 +49,7 @@ pub struct Driver {
     core: Core,
     downstream: Downstream,
     /// The input of the next round.
-    pub batch: Waiting,
+    batch: Batch,
     outputs: Outputs,
     published: Arc<Status>,
     raft_log: RaftLogger,
@@ -64,31 +64,11 @@ impl Driver {
         Driver {
             core,
             downstream,
-            batch: Waiting::default(),
+            batch: Batch::default(),
             outputs: Outputs::default(),
             published,
             raft_log: RaftLogger::default(),
         }
-    }
-
-    pub fn round(&mut self) -> bool {
-        let Driver { core, batch, outputs, .. } = self;
-        batch.reports.drain(..).for_each(|input| core.step(input));
-        batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
-        batch.requests.drain(..).for_each(|input| core.step(input));
-        (batch.message_bytes, batch.request_bytes) = (0, 0);
-        core.take(outputs);
-        self.downstream.deferred_commits.set_pending(core.owes_commits());
-        self.publish_status();
-        self.dispatch_outputs()
-    }
-
-    pub fn raft_status(&self) -> raft::Status {
-        self.core.raft_status()
-    }
-
-    pub fn waits_for_applied(&self) -> bool {
-        self.core.waits_for_applied()
     }
 
     /// Dispatches Core's outputs. Returns false if Log or Store has stopped.
@@ -120,6 +100,32 @@ impl Driver {
         }
         // Logging comes last because it may be slow.
         raft_log::on_leader(before.leader, &self.published);
+    }
+}
+
+impl Consumer for Driver {
+    fn batch(&mut self) -> &mut Batch {
+        &mut self.batch
+    }
+
+    fn round(&mut self) -> bool {
+        let Driver { core, batch, outputs, .. } = self;
+        batch.reports.drain(..).for_each(|input| core.step(input));
+        batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
+        batch.requests.drain(..).for_each(|input| core.step(input));
+        (batch.message_bytes, batch.request_bytes) = (0, 0);
+        core.take(outputs);
+        self.downstream.deferred_commits.set_pending(core.owes_commits());
+        self.publish_status();
+        self.dispatch_outputs()
+    }
+
+    fn waits_for_applied(&self) -> bool {
+        self.core.waits_for_applied()
+    }
+
+    fn raft_status(&self) -> raft::Status {
+        self.core.raft_status()
     }
 }
 
@@ -177,7 +183,7 @@ impl Executor for Dispatcher<'_> {
 pub fn drive(inbox: &Inbox, tick: Duration) {
     let mut next_tick = Instant::now() + tick;
     loop {
-        let turn = inbox.wait(next_tick);
+        let wakeup = inbox.wait(next_tick);
         let now = Instant::now();
         if now >= next_tick {
             // Missed ticks are skipped. A paused process cannot tell whether its peers sent anything in the meantime.
@@ -186,10 +192,10 @@ pub fn drive(inbox: &Inbox, tick: Duration) {
             crate::metrics::ticked(is_late);
             inbox.report(Input::Tick);
         }
-        match turn {
-            Turn::Baton => inbox.work(),
-            Turn::Due => {}
-            Turn::Closed => return inbox.shut(),
+        match wakeup {
+            Wakeup::HandedOver => inbox.run(),
+            Wakeup::Deadline => {}
+            Wakeup::Closed => return inbox.shut_down(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The hub thread, and the watch streams that it feeds.
 
 use super::fail::Fatal;
-use super::hub_queue::{HubQueue, HubReceiver};
+use super::hub_queue::{HubInput, HubQueue, HubReceiver};
 use arc_swap::ArcSwap;
 use member::hub::{Hub, Response, Settings, StreamId};
 use proto::etcdserverpb::WatchCreateRequest;
@@ -10,24 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
-use store::Events;
 use tokio::sync::mpsc;
 
 type View = store::View<disk::OsDisk>;
-
-/// An input for Hub.
-pub enum HubInput {
-    Open(StreamId, mpsc::UnboundedSender<Response>),
-    Create(StreamId, Box<WatchCreateRequest>),
-    Cancel(StreamId, i64),
-    Progress(StreamId),
-    Credit(StreamId, usize, usize),
-    Close(StreamId),
-    Publish(View, Vec<Events>),
-    /// The queue has overflowed. [`HubReceiver::take_overflow`] returns the latest View.
-    Overflow,
-    Replaced(View),
-}
 
 /// Responses are sent after at most this many inputs, even if more are queued.
 const INPUTS_PER_ROUND: usize = 1_024;

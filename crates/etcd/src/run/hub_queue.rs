@@ -13,15 +13,31 @@
 //!                                       ╰─ stands for the latest View at the time Hub dequeues it
 //! ```
 
-use super::hub_loop::HubInput;
 use arc_swap::ArcSwap;
 use disk::OsDisk;
+use member::hub::{Response, StreamId};
 use member::limits;
+use proto::etcdserverpb::WatchCreateRequest;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard};
 use store::{Event, Events};
+use tokio::sync::mpsc::UnboundedSender;
 
 type View = store::View<OsDisk>;
+
+/// An input for Hub.
+pub enum HubInput {
+    Open(StreamId, UnboundedSender<Response>),
+    Create(StreamId, Box<WatchCreateRequest>),
+    Cancel(StreamId, i64),
+    Progress(StreamId),
+    Credit(StreamId, usize, usize),
+    Close(StreamId),
+    Publish(View, Vec<Events>),
+    /// The queue has overflowed. [`HubReceiver::take_overflow`] returns the latest View.
+    Overflow,
+    Replaced(View),
+}
 
 /// The sending side.
 #[derive(Clone)]

@@ -1,47 +1,40 @@
-//! Core's three inboxes, in order of rank: numbers, messages, requests; and
-//! the rule of who works on them.
+//! Core's executor. It has three queues, which are processed in this order: reports, messages, requests.
 //!
-//! What comes from below (durable, applied) never blocks and is never
-//! refused. At their bounds messages that raft repeats anyway are dropped and
-//! requests are turned away, so a slow disk makes a member slow, not deaf.
+//! Reports, such as durable and applied positions, never block and are never refused. When the other queues are full,
+//! messages with entries are dropped and requests are rejected. A member with a slow disk therefore still receives
+//! votes and heartbeats.
 //!
-//! *Who brings work does it.* Core belongs to whoever holds the baton, one
-//! thread at a time. A thread that puts something in while nobody holds it
-//! takes it and runs a round of Core itself: on an idle member a request
-//! reaches the disk and the wire without waking a thread. Whoever comes
-//! meanwhile leaves its work and goes. What has gathered during that round is
-//! handed to Core's own thread, so nobody is held for longer than
-//! [`ROUNDS_IN_PASSING`]; under load that thread works alone and every round
-//! takes all that waits.
+//! A thread that adds input while Core is idle runs Core itself (see [`super::combiner`]), so on an idle member a
+//! request reaches Log and the network without a thread switch. After [`INLINE_ROUNDS_MAX`] rounds it hands Core over
+//! to the core thread. Under load that thread does all the work, and each round takes all queued input.
 
-use super::core_loop::Driver;
+use super::combiner::{Combiner, Guard, Queue};
 use crate::line;
 use member::core::{Applied, Input, Proposal};
 use member::ids::ReadId;
 use member::limits;
 use raft::{Message, MessageKind};
 use std::cell::Cell;
-use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Instant;
 
-/// Rounds that a passing thread does before Core's own thread goes on.
-const ROUNDS_IN_PASSING: usize = 3;
+/// The number of rounds after which a thread hands Core over to the core thread.
+const INLINE_ROUNDS_MAX: usize = 3;
 
 thread_local! {
-    /// This thread is within [`Inbox::gather`].
+    /// Whether this thread is inside [`Inbox::gather`].
     static GATHERING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A request is turned away: too many wait.
+/// The request queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
-/// What waits for Core.
+/// The input for one round of Core.
 #[derive(Debug, Default)]
-pub struct Waiting {
-    /// From Log and Store, the clock, and reports about peers.
+pub struct Batch {
+    /// Positions from Log and Store, ticks, and reports about peers.
     pub reports: Vec<Input>,
-    /// From other members.
+    /// Messages from other members.
     pub messages: Vec<Message>,
     /// Proposals and reads.
     pub requests: Vec<Input>,
@@ -51,247 +44,244 @@ pub struct Waiting {
     pub request_bytes: usize,
 }
 
-#[derive(Debug, Default)]
-struct State {
-    waiting: Waiting,
-    /// Somebody holds the baton, or it lies ready for Core's own thread.
-    taken: bool,
-    /// It lies ready for Core's own thread.
-    handed_over: bool,
-    /// Core is waiting for Store to apply something.
-    urgent: bool,
-    closed: bool,
+/// Runs rounds of Core. Log, Store and Keeper report to the inbox, so it must not depend on the code that calls them.
+pub trait Consumer: Send {
+    /// The input buffer of the next round. The inbox swaps it with its queue, which reuses both allocations.
+    fn batch(&mut self) -> &mut Batch;
+    /// Drains the buffer into Core and dispatches the outputs. Returns false if Log or Store has stopped.
+    fn round(&mut self) -> bool;
+    /// Whether Core is waiting for Store to apply an entry.
+    fn waits_for_applied(&self) -> bool;
+    /// Raft's full status.
+    fn raft_status(&self) -> raft::Status;
 }
 
-impl State {
-    /// Whether there is more than numbers from Store that nobody waits for.
+#[derive(Default)]
+struct CoreQueue {
+    batch: Batch,
+    /// Core is waiting for Store to apply an entry.
+    waits_for_applied: bool,
+}
+
+impl Queue for CoreQueue {
+    /// An applied position alone does not justify a round, unless Core is waiting for it.
     fn has_work(&self) -> bool {
-        let waiting = &self.waiting;
-        let noted = |input: &Input| matches!(input, Input::Applied(applied) if applied.changes.is_empty());
-        !waiting.messages.is_empty()
-            || !waiting.requests.is_empty()
-            || waiting.reports.iter().any(|input| self.urgent || !noted(input))
-    }
-
-    /// Takes the baton if there is work that nobody does.
-    fn take_baton(&mut self) -> bool {
-        let take = !self.taken && !self.closed && self.has_work();
-        self.taken |= take;
-        take
+        let batch = &self.batch;
+        let is_position = |input: &Input| matches!(input, Input::Applied(applied) if applied.changes.is_empty());
+        !batch.messages.is_empty()
+            || !batch.requests.is_empty()
+            || batch.reports.iter().any(|input| self.waits_for_applied || !is_position(input))
     }
 }
 
-/// What Core's own thread is woken for.
+/// The reason why [`Inbox::wait`] has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
-    /// The baton was handed over.
-    Baton,
-    /// The deadline has come.
-    Due,
+pub enum Wakeup {
+    /// The core thread now owns Core, and must call [`Inbox::run`].
+    HandedOver,
+    /// The deadline has passed.
+    Deadline,
     /// The inbox is closed.
     Closed,
 }
 
-/// Whether `more` bytes may wait beside those that do: the first always may.
-fn has_room(waiting: usize, more: usize, bytes_max: usize) -> bool {
-    waiting == 0 || more == 0 || waiting + more <= bytes_max
+/// Whether `more` bytes fit into a queue. An empty queue accepts an item of any size.
+fn fits(queued: usize, more: usize, bytes_max: usize) -> bool {
+    queued == 0 || more == 0 || queued + more <= bytes_max
 }
 
-/// The door to Core.
-#[derive(Default)]
+/// Acquires Core if it is idle and has work. A closed inbox is not drained.
+fn try_acquire(queue: &mut Guard<'_, CoreQueue>) -> bool {
+    !queue.is_closed() && queue.try_acquire_for_work()
+}
+
+/// Queues input for Core and runs it.
 pub struct Inbox {
-    state: Mutex<State>,
-    ready: Condvar,
-    /// Core and what it reaches. Locked for each round, and to read raft's status.
-    driver: Mutex<Option<Driver>>,
+    combiner: Combiner<CoreQueue, Box<dyn Consumer>>,
+}
+
+impl Default for Inbox {
+    fn default() -> Inbox {
+        Inbox { combiner: Combiner::new(None) }
+    }
 }
 
 impl Inbox {
-    /// Puts Core behind the door. What came before waits for it.
-    pub fn open(&self, driver: Driver) {
-        *self.driver.lock().expect("no thread panics with Core") = Some(driver);
-        self.work_if_any();
+    /// Starts processing input, including any that is already queued.
+    pub fn open(&self, consumer: Box<dyn Consumer>) {
+        *self.combiner.component() = Some(consumer);
+        self.run_if_needed();
     }
 
-    /// A number from below.
+    /// Queues a report.
     pub fn report(&self, input: Input) {
-        self.put(|waiting| waiting.reports.push(input));
+        self.put(|batch| batch.reports.push(input));
     }
 
-    /// The same, by a thread that has better things to do than to run Core.
+    /// Queues a report, but never runs Core on the calling thread.
     pub fn report_without_running(&self, input: Input) {
-        let mut state = self.lock();
-        state.waiting.reports.push(input);
-        if state.take_baton() {
-            state.handed_over = true;
-            drop(state);
-            self.ready.notify_one();
+        let mut queue = self.combiner.lock();
+        queue.batch.reports.push(input);
+        if try_acquire(&mut queue) {
+            queue.hand_over();
         }
     }
 
-    /// Store has applied a batch. That is work only if Core waits for it;
-    /// else it hears with the next input, or tick.
+    /// Reports that Store has applied a batch. Unless Core is waiting for it or the membership has changed, it is
+    /// processed with the next input or tick.
     pub fn applied(&self, applied: Applied) {
         self.report(Input::Applied(applied));
     }
 
-    /// A message from a peer.
+    /// Queues a message from a peer.
     pub fn message(&self, message: Message) {
-        let bulky = matches!(message.kind, MessageKind::App | MessageKind::Prop);
+        let is_droppable = matches!(message.kind, MessageKind::App | MessageKind::Prop);
         let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
-        self.put(|waiting| {
-            let room = waiting.messages.len() < limits::MESSAGES_MAX
-                && has_room(waiting.message_bytes, bytes, limits::MESSAGE_BYTES_MAX);
-            if !bulky || room {
-                waiting.message_bytes += bytes;
-                waiting.messages.push(message);
+        self.put(|batch| {
+            let has_space = batch.messages.len() < limits::MESSAGES_MAX
+                && fits(batch.message_bytes, bytes, limits::MESSAGE_BYTES_MAX);
+            if !is_droppable || has_space {
+                batch.message_bytes += bytes;
+                batch.messages.push(message);
             }
         });
     }
 
-    /// A command for the log.
+    /// Queues a proposal.
     ///
     /// # Errors
-    /// When too many wait already.
+    /// If the request queue is full.
     pub fn propose(&self, proposal: Proposal) -> Result<(), Full> {
         self.request(Input::Propose(proposal))
     }
 
-    /// A read that wants a round.
+    /// Requests a read round.
     ///
     /// # Errors
-    /// When too many wait already.
+    /// If the request queue is full.
     pub fn read(&self, id: ReadId) -> Result<(), Full> {
         self.request(Input::Read(id))
     }
 
-    /// The same, of use only while this member leads.
+    /// Requests a read round that fails unless this member is the leader.
     ///
     /// # Errors
-    /// When too many wait already.
+    /// If the request queue is full.
     pub fn read_as_leader(&self, id: ReadId) -> Result<(), Full> {
         self.request(Input::ReadAsLeader(id))
     }
 
-    /// Anything else that is asked of Core.
+    /// Queues any request.
     ///
     /// # Errors
-    /// When too many wait already.
+    /// If the request queue is full.
     pub fn request(&self, input: Input) -> Result<(), Full> {
         let bytes = match &input {
             Input::Propose(proposal) => proposal.data.len(),
             _ => 0,
         };
-        self.put(|waiting| {
-            let room = waiting.requests.len() < limits::PROPOSALS_MAX
-                && has_room(waiting.request_bytes, bytes, limits::PROPOSAL_BYTES_MAX);
-            if !room {
+        self.put(|batch| {
+            let has_space = batch.requests.len() < limits::PROPOSALS_MAX
+                && fits(batch.request_bytes, bytes, limits::PROPOSAL_BYTES_MAX);
+            if !has_space {
                 return Err(Full);
             }
-            waiting.request_bytes += bytes;
-            waiting.requests.push(input);
+            batch.request_bytes += bytes;
+            batch.requests.push(input);
             Ok(())
         })
     }
 
-    /// Runs `work` and only then, in one round, Core for all that this thread
-    /// has put in meanwhile.
+    /// Runs `work`, then runs Core on all input that it has queued, as one batch.
     pub fn gather<R>(&self, work: impl FnOnce() -> R) -> R {
         let outermost = !GATHERING.replace(true);
         let done = work();
         if outermost {
             GATHERING.set(false);
-            self.work_if_any();
+            self.run_if_needed();
         }
         done
     }
 
-    /// Nothing more will be taken.
+    /// Stops processing input and wakes the core thread.
     pub fn close(&self) {
-        self.lock().closed = true;
-        self.ready.notify_one();
+        self.combiner.lock().close();
     }
 
-    /// Core's own thread: waits until `deadline`, the baton or the end.
-    pub fn wait(&self, deadline: Instant) -> Turn {
-        let mut state = self.lock();
+    /// Blocks the core thread until Core is handed over, `deadline` passes or the inbox is closed.
+    pub fn wait(&self, deadline: Instant) -> Wakeup {
+        let mut queue = self.combiner.lock();
         loop {
-            if state.closed {
-                return Turn::Closed;
+            if queue.is_closed() {
+                return Wakeup::Closed;
             }
-            if std::mem::take(&mut state.handed_over) {
-                return Turn::Baton;
+            if queue.accept_hand_over() {
+                return Wakeup::HandedOver;
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Turn::Due;
+                return Wakeup::Deadline;
             }
-            (state, _) = self.ready.wait_timeout(state, left).expect("no thread panics with the inbox");
+            queue = queue.wait_timeout(left);
         }
     }
 
-    /// What raft says of itself. Waits for the round that runs, and keeps the next one waiting for a moment.
+    /// Raft's full status. Waits for the running rounds, and briefly delays the next one.
     pub fn raft_status(&self) -> Option<raft::Status> {
-        self.driver.lock().expect("no thread panics with Core").as_ref().map(Driver::raft_status)
+        self.combiner.component().as_ref().map(|consumer| consumer.raft_status())
     }
 
-    /// Takes Core out, for good: its ends are dropped, and what is below stops.
-    pub fn shut(&self) {
-        let driver = self.driver.lock().expect("no thread panics with Core").take();
-        drop(driver);
+    /// Drops Core, which shuts down Log and Store.
+    pub fn shut_down(&self) {
+        let consumer = self.combiner.component().take();
+        drop(consumer);
     }
 
-    fn put<R>(&self, put: impl FnOnce(&mut Waiting) -> R) -> R {
-        let mut state = self.lock();
-        let result = put(&mut state.waiting);
-        let mine = !GATHERING.get() && state.take_baton();
-        drop(state);
-        if mine {
-            self.work();
+    fn put<R>(&self, put: impl FnOnce(&mut Batch) -> R) -> R {
+        let mut queue = self.combiner.lock();
+        let result = put(&mut queue.batch);
+        let acquired = !GATHERING.get() && try_acquire(&mut queue);
+        drop(queue);
+        if acquired {
+            self.run();
         }
         result
     }
 
-    fn work_if_any(&self) {
-        let mine = self.lock().take_baton();
-        if mine {
-            self.work();
+    fn run_if_needed(&self) {
+        let acquired = try_acquire(&mut self.combiner.lock());
+        if acquired {
+            self.run();
         }
     }
 
-    /// Runs a few rounds of Core. The caller has the baton; it is laid back if
-    /// nothing is left to do, else for Core's own thread.
+    /// Runs a few rounds of Core, which the caller must own. Then releases Core, or hands it over if work is left.
     ///
-    /// Clients that were answered meanwhile are written to when it is let go:
-    /// what runs on their connections may come back to the inbox.
-    pub fn work(&self) {
-        line::push_after(|| self.rounds());
+    /// Responses are written to clients only after that, because polling their connections may re-enter the inbox.
+    pub fn run(&self) {
+        line::push_after(|| self.run_rounds());
     }
 
-    fn rounds(&self) {
-        let mut driver = self.driver.lock().expect("no thread panics with Core");
-        let Some(driver) = driver.as_mut() else {
-            // Not there yet, or gone already.
-            self.lock().taken = false;
-            return;
+    fn run_rounds(&self) {
+        let mut consumer = self.combiner.component();
+        let Some(consumer) = consumer.as_mut() else {
+            // The inbox is not open yet, or has shut down. The component stays locked during the release, so that a
+            // concurrent `open` finds Core idle and processes the queue.
+            return self.combiner.lock().release();
         };
-        for _ in 0..ROUNDS_IN_PASSING {
-            std::mem::swap(&mut self.lock().waiting, &mut driver.batch);
-            let lives = driver.round();
-            let mut state = self.lock();
-            state.closed |= !lives;
-            state.urgent = driver.waits_for_applied();
-            if state.closed || !state.has_work() {
-                state.taken = false;
-                return;
+        for _ in 0..INLINE_ROUNDS_MAX {
+            std::mem::swap(consumer.batch(), &mut self.combiner.lock().batch);
+            let is_running = consumer.round();
+            let mut queue = self.combiner.lock();
+            if !is_running {
+                queue.close();
+            }
+            queue.waits_for_applied = consumer.waits_for_applied();
+            if queue.is_closed() || !queue.has_work() {
+                return queue.release();
             }
         }
-        self.lock().handed_over = true;
-        self.ready.notify_one();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread panics with the inbox")
+        self.combiner.lock().hand_over();
     }
 }
 
@@ -300,6 +290,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use raft::{Entry, EntryKind};
+    use std::sync::{Arc, mpsc};
 
     fn proposal(id: u64, data: &Bytes) -> Proposal {
         Proposal { id, data: data.clone(), only_in: None }
@@ -333,8 +324,63 @@ mod tests {
         for _ in 0..100 {
             inbox.message(append.clone());
         }
-        assert_eq!(inbox.lock().waiting.messages.len(), limits::MESSAGE_BYTES_MAX >> 20);
+        assert_eq!(inbox.combiner.lock().batch.messages.len(), limits::MESSAGE_BYTES_MAX >> 20);
         inbox.message(Message::new(MessageKind::Vote, 2));
-        assert_eq!(inbox.lock().waiting.messages.len(), (limits::MESSAGE_BYTES_MAX >> 20) + 1);
+        assert_eq!(inbox.combiner.lock().batch.messages.len(), (limits::MESSAGE_BYTES_MAX >> 20) + 1);
+    }
+
+    /// Passes the number of reports in each round to a closure.
+    struct FakeCore<F>(Batch, F);
+
+    impl<F: FnMut(usize) -> bool + Send> Consumer for FakeCore<F> {
+        fn batch(&mut self) -> &mut Batch {
+            &mut self.0
+        }
+
+        fn round(&mut self) -> bool {
+            (self.1)(std::mem::take(&mut self.0).reports.len())
+        }
+
+        fn waits_for_applied(&self) -> bool {
+            false
+        }
+
+        fn raft_status(&self) -> raft::Status {
+            unreachable!("no test reads the status")
+        }
+    }
+
+    #[test]
+    fn input_runs_inline_until_a_round_fails() {
+        let inbox = Inbox::default();
+        let (sender, rounds) = mpsc::channel();
+        inbox.report(Input::Tick);
+        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok())));
+        inbox.gather(|| (0..3).for_each(|_| inbox.report(Input::Tick)));
+        inbox.report(Input::Tick);
+        assert_eq!(rounds.try_iter().collect::<Vec<_>>(), [1, 3, 1]);
+        assert_eq!(inbox.wait(Instant::now()), Wakeup::Deadline);
+        drop(rounds);
+        inbox.report(Input::Tick);
+        assert_eq!(inbox.wait(Instant::now()), Wakeup::Closed);
+    }
+
+    #[test]
+    fn continuous_input_is_handed_over_to_the_core_thread() {
+        let inbox = Arc::new(Inbox::default());
+        let (sender, rounds) = mpsc::channel();
+        let producer = inbox.clone();
+        inbox.open(Box::new(FakeCore(Batch::default(), move |count| {
+            producer.report(Input::Tick);
+            sender.send(count).is_ok()
+        })));
+        inbox.report(Input::Tick);
+        assert_eq!(rounds.try_iter().count(), INLINE_ROUNDS_MAX);
+        inbox.report(Input::Tick);
+        assert_eq!(rounds.try_iter().count(), 0, "Core is reserved for the core thread");
+        assert_eq!(inbox.wait(Instant::now()), Wakeup::HandedOver);
+        inbox.run();
+        assert_eq!(rounds.try_recv(), Ok(2));
+        inbox.shut_down();
     }
 }

@@ -2,7 +2,7 @@
 
 use super::inbox::Inbox;
 use super::log_executor::LogExecutor;
-use crate::handle::{Error, Handle, Unavailable, View};
+use crate::handle::{Error, Unavailable, View, WeakHandle};
 use crate::peer::{BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -11,11 +11,8 @@ use member::boot::{self, Receipts};
 use member::core::Input;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use store::roster::Member;
-
-/// What is said until the edge is up.
-const STARTING: &str = "this member is starting";
 
 /// The parts of this member that the peer transport uses.
 pub struct LocalMember {
@@ -32,8 +29,8 @@ pub struct LocalMember {
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
-    /// Set once the edge is up; until then leases cannot be asked for.
-    pub handle: Arc<OnceLock<Handle>>,
+    /// Serves the lease, promotion and downgrade requests of peers.
+    pub handle: WeakHandle,
 }
 
 impl LocalMember {
@@ -118,7 +115,7 @@ impl Local for LocalMember {
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>> {
         let handle = self.handle.clone();
         Box::pin(async move {
-            let handle = handle.get().ok_or_else(|| STARTING.to_owned())?;
+            let handle = handle.upgrade().map_err(|error| error.to_string())?;
             handle.linearizable().await.map_err(|error| error.to_string())?;
             Ok(handle.view().roster().downgrade().is_some_and(|downgrade| downgrade.enabled))
         })
@@ -127,7 +124,7 @@ impl Local for LocalMember {
     fn promote(&self, id: u64) -> BoxFuture<Result<Vec<proto::etcdserverpb::Member>, PromoteError>> {
         let handle = self.handle.clone();
         Box::pin(async move {
-            let handle = handle.get().ok_or_else(|| PromoteError::Other(STARTING.to_owned()))?;
+            let handle = handle.upgrade().map_err(|error| PromoteError::Other(error.to_string()))?;
             handle.promote(id).await.map_err(|error| PromoteError::from(&error))
         })
     }
@@ -150,7 +147,7 @@ impl Local for LocalMember {
     fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>> {
         let handle = self.handle.clone();
         Box::pin(async move {
-            let handle = handle.get().ok_or_else(|| LeaseError::Other(STARTING.to_owned()))?;
+            let handle = handle.upgrade().map_err(|error| LeaseError::Other(error.to_string()))?;
             match handle.keep_alive_as_leader(id).await {
                 Ok(0) => Err(LeaseError::NotFound),
                 Ok(ttl) => Ok(ttl),
@@ -162,7 +159,7 @@ impl Local for LocalMember {
     fn time_to_live(&self, id: i64, keys: bool) -> BoxFuture<Result<RemainingLease, LeaseError>> {
         let handle = self.handle.clone();
         Box::pin(async move {
-            let handle = handle.get().ok_or_else(|| LeaseError::Other(STARTING.to_owned()))?;
+            let handle = handle.upgrade().map_err(|error| LeaseError::Other(error.to_string()))?;
             let left = handle.time_to_live_as_leader(id, keys).await.map_err(|error| lease_error(&error))?;
             if left.ttl < 0 {
                 return Err(LeaseError::NotFound);
@@ -242,7 +239,7 @@ mod tests {
             received: Arc::default(),
             removed: tokio::sync::watch::channel(false).0,
             has_run: tokio::sync::watch::channel(None).0,
-            handle: Arc::default(),
+            handle: WeakHandle::default(),
         }
     }
 

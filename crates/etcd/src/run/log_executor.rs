@@ -1,14 +1,13 @@
-//! The door to Log, and the rule of who writes: one write and one fdatasync
-//! for all that waits.
+//! Log's executor. It implements group commit: one write and one fdatasync for all queued appends.
 //!
-//! Jobs queue up in order, and whoever holds the baton writes, one thread at a
-//! time. Mostly that is Log's own thread: who serves clients or listens to
-//! members must not wait for a disk. But what a leader appends comes on a
-//! thread of its own, and heartbeats do not (see [`crate::peer`]): within
-//! [`LogExecutor::write_after`] that thread writes itself what is little, if nobody
-//! writes, nothing waits, and nobody has written just before. A lone entry is then read, written and
-//! acknowledged by one thread.
+//! Jobs run in order, on one thread at a time (see [`super::combiner`]). Usually that is the log thread, because
+//! threads that serve clients or receive heartbeats must not block on the disk.
+//!
+//! The exception is the thread that receives the leader's appends (see [`crate::peer`]). Inside
+//! [`LogExecutor::write_after`] it writes small appends inline if the queue is empty and Log has been idle for a while.
+//! A single entry is then received, written and acknowledged by one thread.
 
+use super::combiner::{Closed, Combiner, Queue};
 use super::fail::{Fatal, LogKind};
 use super::inbox::Inbox;
 use disk::{Disk, OsDisk};
@@ -20,26 +19,25 @@ use member::log::Log;
 use raft::{Append, AppendMark};
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Up to so many bytes are little: more wait longer for the disk than for a
-/// thread, which takes with them what has come meanwhile.
+/// The size limit of an inline append. For larger ones the disk costs more than the switch to the log thread, which
+/// can also batch them with later appends.
 const INLINE_BYTES_MAX: usize = 4 << 10;
-/// And only what comes so long after the last write: where others follow at its
-/// heels, who reads them on while the disk works writes more of them together.
-const QUIET: Duration = Duration::from_micros(100);
-/// Of what has come since a thread promised to write, it takes so much that is
-/// little.
-const LITTLE_APPENDS: usize = 4;
+/// How long Log must have been idle before an inline write. If appends arrive faster, the receiving thread should keep
+/// reading while the disk is busy, which gives larger batches.
+const MIN_IDLE: Duration = Duration::from_micros(100);
+/// An inline write takes no further jobs once it has this many appends.
+const INLINE_APPENDS_MAX: usize = 4;
 
 /// Work for Log.
 #[derive(Debug)]
 pub enum LogJob {
-    /// Write these, then say so.
+    /// Write these appends, then report the durable position.
     Append(Vec<Append>),
-    /// Entries up to here may be forgotten.
+    /// Entries up to this index may be deleted.
     Release(Index),
 }
 
@@ -49,131 +47,115 @@ impl LogJob {
         appends.iter().flat_map(|append| &append.entries).map(|entry| entry.data.len() + 64).sum()
     }
 
-    fn is_little(&self) -> bool {
+    fn is_small(&self) -> bool {
         matches!(self, LogJob::Append(_)) && self.bytes() <= INLINE_BYTES_MAX
     }
 }
 
-/// Log has gone: the member is stopping.
+/// Whether the current thread may write inline, with the address of the executor that this applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Closed;
-
-/// Whether a thread that brings a job may write it, and behind which door.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Willing {
-    No,
-    Yes(usize),
-    /// It has the baton, and writes when it has let go of everything else.
-    Promised(usize),
+enum Inline {
+    Forbidden,
+    Allowed(usize),
+    /// The thread owns Log. It writes at the end of [`LogExecutor::write_after`], when it no longer owns Core.
+    Acquired(usize),
 }
 
 thread_local! {
-    static WILLING: Cell<Willing> = const { Cell::new(Willing::No) };
+    static INLINE: Cell<Inline> = const { Cell::new(Inline::Forbidden) };
 }
 
 #[derive(Default)]
-struct State {
+struct LogQueue {
     jobs: VecDeque<LogJob>,
-    /// Somebody holds the baton.
-    taken: bool,
-    closed: bool,
-    /// When it was last laid back.
+    /// When Log was last released.
     idle_since: Option<Instant>,
 }
 
-/// See the module's essay.
+impl Queue for LogQueue {
+    fn has_work(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+}
+
+/// Queues jobs for Log and runs them.
 pub struct LogExecutor<D: Disk = OsDisk> {
-    state: Mutex<State>,
-    /// Log's own thread is told of jobs that nobody works on, and of the end.
-    ready: Condvar,
-    /// Until the end. Locked only by who holds the baton.
-    log: Mutex<Option<Log<D>>>,
+    combiner: Combiner<LogQueue, Log<D>>,
     inbox: Arc<Inbox>,
     fatal: Fatal,
     min_idle: Duration,
 }
 
-/// The right to write. Dropping it lays it back; a thread that panics with it
-/// leaves a log that nobody goes on with.
-struct Baton<'a, D: Disk>(&'a LogExecutor<D>);
+/// Ownership of Log, released on drop. A panic of the owner closes the executor.
+struct Owner<'a, D: Disk>(&'a LogExecutor<D>);
 
-impl<D: Disk> Drop for Baton<'_, D> {
+impl<D: Disk> Drop for Owner<'_, D> {
     fn drop(&mut self) {
-        let mut state = self.0.lock();
-        state.taken = false;
-        state.idle_since = Some(Instant::now());
-        state.closed |= thread::panicking();
-        if state.closed || !state.jobs.is_empty() {
-            self.0.ready.notify_one();
+        let mut queue = self.0.combiner.lock();
+        queue.idle_since = Some(Instant::now());
+        if thread::panicking() {
+            queue.close();
         }
+        queue.release();
     }
 }
 
 impl<D: Disk> LogExecutor<D> {
-    /// A door with Log behind it.
+    /// An executor that reports durable positions to `inbox`.
     pub fn new(log: Log<D>, inbox: Arc<Inbox>, fatal: Fatal) -> LogExecutor<D> {
-        LogExecutor {
-            state: Mutex::default(),
-            ready: Condvar::new(),
-            log: Mutex::new(Some(log)),
-            inbox,
-            fatal,
-            min_idle: QUIET,
-        }
+        LogExecutor { combiner: Combiner::new(Some(log)), inbox, fatal, min_idle: MIN_IDLE }
     }
 
-    /// Queues a job. Never waits.
+    /// Queues a job. Never blocks on the disk.
     ///
     /// # Errors
-    /// When Log has gone.
+    /// If the executor is closed.
     pub fn put(&self, job: LogJob) -> Result<(), Closed> {
-        let mine = WILLING.get() == Willing::Yes(self.address()) && job.is_little();
-        let mut state = self.lock();
-        if state.closed {
-            return Err(Closed);
+        let may_inline = INLINE.get() == Inline::Allowed(self.address()) && job.is_small();
+        let mut queue = self.combiner.lock_open()?;
+        if may_inline
+            && queue.is_idle()
+            && !queue.has_work()
+            && queue.idle_since.is_none_or(|since| since.elapsed() >= self.min_idle)
+            && queue.try_acquire()
+        {
+            INLINE.set(Inline::Acquired(self.address()));
         }
-        let is_quiet = || state.idle_since.is_none_or(|since| since.elapsed() >= self.min_idle);
-        if mine && !state.taken && state.jobs.is_empty() && is_quiet() {
-            WILLING.set(Willing::Promised(self.address()));
-            state.taken = true;
-        }
-        state.jobs.push_back(job);
-        if !state.taken {
-            self.ready.notify_one();
-        }
+        queue.jobs.push_back(job);
+        queue.wake_if_idle();
         Ok(())
     }
 
-    /// Runs `work`, and then writes what it has brought, if that is little and
-    /// nobody else does. Waits for the disk: the caller must be a thread that
-    /// nobody waits for, and hold nothing.
+    /// Runs `work`, then writes the appends that it has queued, if they qualify for an inline write.
+    ///
+    /// This blocks on the disk. The caller must hold no lock, own no component, and have no urgent work.
     pub fn write_after<R>(&self, work: impl FnOnce() -> R) -> R {
-        /// What was promised, also when `work` panics.
-        struct Promise<'a, D: Disk>(&'a LogExecutor<D>);
-        impl<'a, D: Disk> Promise<'a, D> {
-            fn baton(&self) -> Option<Baton<'a, D>> {
-                let promised = WILLING.replace(Willing::No) == Willing::Promised(self.0.address());
-                promised.then(|| Baton(self.0))
+        /// Resets `INLINE` and releases Log, even if `work` panics.
+        struct Scope<'a, D: Disk>(&'a LogExecutor<D>);
+        impl<'a, D: Disk> Scope<'a, D> {
+            fn take_owner(&self) -> Option<Owner<'a, D>> {
+                let acquired = INLINE.replace(Inline::Forbidden) == Inline::Acquired(self.0.address());
+                acquired.then(|| Owner(self.0))
             }
         }
-        impl<D: Disk> Drop for Promise<'_, D> {
+        impl<D: Disk> Drop for Scope<'_, D> {
             fn drop(&mut self) {
-                drop(self.baton());
+                drop(self.take_owner());
             }
         }
-        assert_eq!(WILLING.replace(Willing::Yes(self.address())), Willing::No, "one door at a time");
-        let promise = Promise(self);
+        assert_eq!(INLINE.replace(Inline::Allowed(self.address())), Inline::Forbidden, "write_after is not nested");
+        let scope = Scope(self);
         let done = work();
-        if let Some(baton) = promise.baton() {
-            self.write_here(baton);
+        if let Some(owner) = scope.take_owner() {
+            self.write_inline(owner);
         }
         done
     }
 
-    /// Log's own thread: writes until the door is closed and nothing is left.
+    /// The log thread. Runs until the executor is closed and drained.
     pub fn drive(&self) {
         let mut batch: Vec<Append> = Vec::new();
-        while let Some((baton, release)) = self.wait(&mut batch) {
+        while let Some((owner, release)) = self.wait(&mut batch) {
             let mark = match self.fatal.retry_while_full(LogKind::WriteAhead, || self.write(&batch)) {
                 Ok(mark) => mark,
                 Err(fault) => return self.fatal.stop(&fault),
@@ -184,42 +166,34 @@ impl<D: Disk> LogExecutor<D> {
             {
                 return self.fatal.stop(&fault);
             }
-            drop(baton);
+            drop(owner);
             let Some(mark) = mark else { continue };
-            if self.lock().jobs.is_empty() {
+            if self.combiner.lock().jobs.is_empty() {
                 self.inbox.report(Input::Appended(mark));
             } else {
-                // The next batch does not wait for Core.
+                // Running Core on this thread would delay the next batch.
                 self.inbox.report_without_running(Input::Appended(mark));
             }
         }
-        if let Some(log) = self.log().take()
+        if let Some(log) = self.combiner.component().take()
             && let Err(fault) = log.close()
         {
-            tracing::warn!(error = %fault, "the write-ahead log was not closed in order; nothing is lost");
+            tracing::warn!(error = %fault, "the write-ahead log was not closed cleanly; nothing is lost");
         }
     }
 
-    /// Nothing more will be taken; what waits is written yet.
+    /// Rejects further jobs. Queued jobs are still written.
     pub fn close(&self) {
-        self.lock().closed = true;
-        self.ready.notify_one();
+        self.combiner.lock().close();
     }
 
-    /// Takes the baton and what waits: appends, as many as fit into a batch,
-    /// and up to where entries may be forgotten behind them. None at the end.
-    fn wait(&self, batch: &mut Vec<Append>) -> Option<(Baton<'_, D>, Option<Index>)> {
-        let mut state = self.lock();
-        while state.taken || state.jobs.is_empty() {
-            if state.closed && !state.taken {
-                return None;
-            }
-            state = self.ready.wait(state).expect("no thread panics with the door");
-        }
-        state.taken = true;
+    /// Waits for jobs, acquires Log and fills `batch`. Also returns the index up to which entries may be deleted after
+    /// the write. Returns `None` at shutdown.
+    fn wait(&self, batch: &mut Vec<Append>) -> Option<(Owner<'_, D>, Option<Index>)> {
+        let mut queue = self.combiner.wait_for_work()?;
         let (mut bytes, mut release) = (0, None);
         while bytes < limits::LOG_BATCH_BYTES_MAX
-            && let Some(job) = state.jobs.pop_front()
+            && let Some(job) = queue.jobs.pop_front()
         {
             bytes += job.bytes();
             match job {
@@ -227,31 +201,31 @@ impl<D: Disk> LogExecutor<D> {
                 LogJob::Release(index) => release = Some(index),
             }
         }
-        Some((Baton(self), release))
+        Some((Owner(self), release))
     }
 
-    /// Writes what comes first and is little, once.
-    fn write_here(&self, baton: Baton<'_, D>) {
+    /// Writes one batch of small appends from the front of the queue.
+    fn write_inline(&self, owner: Owner<'_, D>) {
         let mut batch = Vec::new();
-        let mut state = self.lock();
-        while let Some(job) = state.jobs.pop_front_if(|job| job.is_little() && batch.len() < LITTLE_APPENDS) {
+        let mut queue = self.combiner.lock();
+        while let Some(job) = queue.jobs.pop_front_if(|job| job.is_small() && batch.len() < INLINE_APPENDS_MAX) {
             if let LogJob::Append(appends) = job {
                 batch.extend(appends);
             }
         }
-        drop(state);
+        drop(queue);
         match self.write(&batch) {
             Ok(mark) => {
-                drop(baton);
+                drop(owner);
                 mark.into_iter().for_each(|mark| self.inbox.report(Input::Appended(mark)));
             }
-            // Until there is room Log's own thread waits, not this one.
-            Err(fault) if fault.is_full() => self.lock().jobs.push_front(LogJob::Append(batch)),
+            // Only the log thread may wait for free space.
+            Err(fault) if fault.is_full() => self.combiner.lock().jobs.push_front(LogJob::Append(batch)),
             Err(fault) => self.fatal.stop(&fault),
         }
     }
 
-    /// One write, and one sync.
+    /// Appends a batch with one write and one sync.
     fn write(&self, batch: &[Append]) -> Result<Option<AppendMark>, Fault> {
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
@@ -263,20 +237,12 @@ impl<D: Disk> LogExecutor<D> {
         })
     }
 
-    /// For who holds the baton.
+    /// The caller must own Log.
     fn with_log<R>(&self, act: impl FnOnce(&mut Log<D>) -> R) -> R {
-        act(self.log().as_mut().expect("Log is there as long as there are batons"))
+        act(self.combiner.component().as_mut().expect("Log is not closed while it has an owner"))
     }
 
-    fn log(&self) -> MutexGuard<'_, Option<Log<D>>> {
-        self.log.lock().expect("no thread panics with Log")
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread panics with the door")
-    }
-
-    /// Tells doors apart.
+    /// Identifies this executor among those in the process.
     fn address(&self) -> usize {
         std::ptr::from_ref(self).addr()
     }

@@ -1,169 +1,165 @@
-//! The door to Store, and the rule of who works behind it.
+//! Store's executor, and the store and sync threads.
 //!
-//! Jobs queue up in order. As with Core (see [`super::inbox`]) whoever holds
-//! the baton works, one thread at a time: a thread that brings entries which
-//! are applied briefly, and finds nobody and nothing before it, applies them
-//! itself, so that the answer to a lone write needs no other thread.
-//! Everything else (long requests, snapshots, sweeps, whatever may wait for
-//! the disk) is Store's own thread's: who passes has other members to listen
-//! to.
+//! Jobs run in order, on one thread at a time (see [`super::combiner`]). If Store is idle, the thread that runs Core
+//! applies cheap entries inline, so a single write is answered without a thread switch. That thread must stay
+//! responsive to peers. Large requests, snapshots, sweeps and anything else that may block on the disk are therefore
+//! left to the store thread.
 
+use super::combiner::{Closed, Combiner, Queue};
 use super::deferred_commits::DeferredCommits;
-use super::store_loop::{StoreJob, Worker};
+use super::fail::Fatal;
+use super::inbox::Inbox;
+use super::store_loop::{FLUSH_EVERY, SWEEP_PAUSE, StoreJob, Worker};
+use disk::{DiskFile, OsFile};
+use member::boot;
+use member::core::Input;
+use member::store_driver::Sync;
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
-/// A longer sleep than this is cut short when a commit is owed; and so often a
-/// thread that is due looks whether the baton is free.
-const SHORT: Duration = Duration::from_millis(1);
+/// The shortest sleep of the store thread, and its polling interval if Store is busy when its timeout expires. A
+/// deferred commit interrupts any longer sleep.
+const SHORT_SLEEP: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
-struct State {
+struct StoreQueue {
     jobs: VecDeque<StoreJob>,
-    /// Somebody holds the baton.
-    taken: bool,
-    /// Store's own thread has ended, or not begun.
-    closed: bool,
-    /// Store's own thread sleeps so long that a commit that is owed would be
-    /// told late.
-    sleeps: bool,
+    /// The store thread must be woken for a deferred commit, or it would send the commit too late.
+    in_long_sleep: bool,
 }
 
-/// See the module's essay.
+impl Queue for StoreQueue {
+    fn has_work(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+}
+
+/// Queues jobs for Store and runs them.
 // RENAME: StoreExecutor
 pub struct StoreDoor {
-    state: Mutex<State>,
-    /// Store's own thread is told of jobs that nobody works on.
-    ready: Condvar,
-    /// Locked only by who holds the baton.
-    worker: Mutex<Option<Worker>>,
+    combiner: Combiner<StoreQueue, Worker>,
     deferred_commits: Arc<DeferredCommits>,
 }
 
-/// Store has gone: the member is stopping.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Closed;
-
-/// What Store's own thread is woken for.
-pub enum Turn {
-    /// It has the baton and this job.
-    Job(StoreJob),
-    /// It has the baton and nothing that must be done.
-    Idle,
-}
-
 impl StoreDoor {
-    /// A door with nothing behind it yet: what comes is queued.
-    pub fn new(deferred_commits: Arc<DeferredCommits>) -> StoreDoor {
-        StoreDoor { state: Mutex::default(), ready: Condvar::new(), worker: Mutex::new(None), deferred_commits }
+    /// An executor whose thread also polls `deferred_commits`.
+    pub fn new(worker: Worker, deferred_commits: Arc<DeferredCommits>) -> Self {
+        Self { combiner: Combiner::new(Some(worker)), deferred_commits }
     }
 
-    /// Puts Store behind the door.
-    pub fn open(&self, worker: Worker) {
-        *self.worker() = Some(worker);
-    }
-
-    /// Queues a job for Store's own thread.
+    /// Queues a job for the store thread.
     ///
     /// # Errors
-    /// When Store has gone.
+    /// If Store has stopped.
     pub fn put(&self, job: StoreJob) -> Result<(), Closed> {
-        let mut state = self.lock();
-        if state.closed {
-            return Err(Closed);
-        }
-        state.jobs.push_back(job);
-        if !state.taken {
-            self.ready.notify_one();
-        }
+        let mut queue = self.combiner.lock_open()?;
+        queue.jobs.push_back(job);
+        queue.wake_if_idle();
         Ok(())
     }
 
-    /// Does a job at once if it is brief and nothing is before it; else queues
-    /// it.
+    /// Runs a job inline if it is cheap, Store is idle and the queue is empty. Otherwise queues it.
     ///
     /// # Errors
-    /// When Store has gone.
+    /// If Store has stopped.
     pub fn run_or_put(&self, job: StoreJob) -> Result<(), Closed> {
-        let mut state = self.lock();
-        if state.closed {
-            return Err(Closed);
-        }
-        if state.taken || !state.jobs.is_empty() {
-            state.jobs.push_back(job);
+        let mut queue = self.combiner.lock_open()?;
+        if queue.has_work() || !queue.try_acquire() {
+            // The store thread was already woken for the earlier jobs, or the owner will wake it.
+            queue.jobs.push_back(job);
             return Ok(());
         }
-        state.taken = true;
-        drop(state);
-        let left = match self.worker().as_mut() {
+        drop(queue);
+        let declined = match self.combiner.component().as_mut() {
             Some(worker) => worker.try_inline(job),
             None => Some(job),
         };
-        let mut state = self.lock();
-        if let Some(job) = left {
-            state.jobs.push_front(job);
+        let mut queue = self.combiner.lock();
+        if let Some(job) = declined {
+            queue.jobs.push_front(job);
         }
-        self.lay_back(&mut state);
-        if state.sleeps && self.deferred_commits.needs_polling() {
-            self.ready.notify_one();
+        queue.release();
+        if queue.in_long_sleep && self.deferred_commits.needs_polling() {
+            queue.wake();
         }
         Ok(())
     }
 
-    /// Store's own thread: takes the baton, for the next job or, when none has
-    /// come for `patience` or others are to hear of a commit soon, without
-    /// one. Give it back with [`StoreDoor::done`].
-    pub fn wait(&self, patience: Duration) -> Turn {
-        let mut state = self.lock();
-        // Looked at under the lock: what is owed before counts here, and who
-        // owes later finds a sleeper to wake.
-        let deadline = Instant::now() + self.deferred_commits.limit_timeout(patience);
+    /// The store thread. Runs until it receives [`StoreJob::End`].
+    pub fn drive(&self, inbox: &Inbox) {
+        let mut timeout = FLUSH_EVERY;
+        let (mut flushed, mut swept) = (Instant::now(), Instant::now());
+        loop {
+            let job = self.wait(timeout);
+            let is_last = matches!(job, Some(StoreJob::End));
+            if let Some(worker) = self.combiner.component().as_mut() {
+                match job {
+                    Some(job) => worker.work(job),
+                    // Deferred commits wake this thread early. Keep the pause, to leave CPU time for other threads.
+                    None if swept.elapsed() >= SWEEP_PAUSE => {
+                        worker.sweep();
+                        swept = Instant::now();
+                    }
+                    None => {}
+                }
+                if flushed.elapsed() >= FLUSH_EVERY {
+                    worker.flush();
+                    flushed = Instant::now();
+                }
+                timeout = worker.idle_timeout();
+            }
+            self.combiner.lock().release();
+            if self.deferred_commits.is_due() {
+                inbox.report(Input::TellCommits);
+            }
+            if is_last {
+                break;
+            }
+        }
+        self.combiner.lock().close();
+        let worker = self.combiner.component().take();
+        if let Some(worker) = worker {
+            worker.shut_down();
+        }
+    }
+
+    /// Acquires Store and returns the next job. Returns `None` after `timeout`, or earlier if deferred commits need
+    /// polling. The caller must release Store in both cases.
+    fn wait(&self, timeout: Duration) -> Option<StoreJob> {
+        let mut queue = self.combiner.lock();
+        // This is read under the lock. A commit deferred earlier shortens the timeout, and for a later one
+        // `run_or_put` sees `in_long_sleep`.
+        let deadline = Instant::now() + self.deferred_commits.limit_timeout(timeout);
         loop {
             let now = Instant::now();
-            if !state.taken {
-                if let Some(job) = state.jobs.pop_front() {
-                    state.taken = true;
-                    return Turn::Job(job);
-                }
-                if now >= deadline || (state.sleeps && self.deferred_commits.needs_polling()) {
-                    state.taken = true;
-                    state.sleeps = false;
-                    return Turn::Idle;
-                }
+            if queue.try_acquire_for_work() {
+                return queue.jobs.pop_front();
+            }
+            let is_due = now >= deadline || (queue.in_long_sleep && self.deferred_commits.needs_polling());
+            if is_due && queue.try_acquire() {
+                queue.in_long_sleep = false;
+                return None;
             }
             let left = deadline.saturating_duration_since(now);
-            state.sleeps = left > SHORT;
-            (state, _) = self.ready.wait_timeout(state, left.max(SHORT)).expect("no thread panics with the door");
+            queue.in_long_sleep = left > SHORT_SLEEP;
+            queue = queue.wait_timeout(left.max(SHORT_SLEEP));
         }
     }
+}
 
-    /// Gives the baton back.
-    pub fn done(&self) {
-        let mut state = self.lock();
-        self.lay_back(&mut state);
-    }
-
-    /// Nothing more will be taken. Returns Store.
-    pub fn close(&self) -> Option<Worker> {
-        self.lock().closed = true;
-        self.worker().take()
-    }
-
-    /// Store and what it reaches, for who holds the baton.
-    pub fn worker(&self) -> MutexGuard<'_, Option<Worker>> {
-        self.worker.lock().expect("no thread panics with Store")
-    }
-
-    fn lay_back(&self, state: &mut State) {
-        state.taken = false;
-        if !state.jobs.is_empty() {
-            self.ready.notify_one();
+/// The sync thread: syncs the revision log, so that applying entries does not wait for it. Exits when Store stops.
+pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreDoor, fatal: &Fatal) {
+    while let Ok(job) = jobs.recv() {
+        let started = Instant::now();
+        if let Err(source) = job.0.sync() {
+            return fatal.stop(&store::Fault::disk(boot::dirs::STORE, source).into());
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread panics with the door")
+        crate::metrics::disk::saved(started);
+        if executor.put(StoreJob::Synced(job)).is_err() {
+            return;
+        }
     }
 }
 
@@ -175,14 +171,14 @@ mod tests {
     #[test]
     fn commit_deferred_before_the_wait_shortens_the_timeout() {
         let deferred_commits = Arc::new(DeferredCommits::default());
-        let door = Arc::new(StoreDoor::new(deferred_commits.clone()));
+        let executor = StoreDoor { combiner: Combiner::new(None), deferred_commits: deferred_commits.clone() };
         deferred_commits.set_pending(true);
-        let (turned, turn) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || {
-            let idle = matches!(door.wait(Duration::from_secs(3_600)), Turn::Idle);
-            turned.send(idle)
+            let idle = executor.wait(Duration::from_secs(3_600)).is_none();
+            sender.send(idle)
         });
-        let idle = turn.recv_timeout(Duration::from_secs(10)).expect("the wait ends early");
+        let idle = receiver.recv_timeout(Duration::from_secs(10)).expect("the wait ends early");
         assert!(idle, "no job was queued");
     }
 }

@@ -1,22 +1,20 @@
 //! Runs Store's jobs and executes the resulting effects. `member/src/store_driver.rs` decides the effects and their
 //! order.
 
-use super::deferred_commits::DeferredCommits;
 use super::fail::{Fatal, LogKind};
 use super::hub_queue::HubQueue;
 use super::inbox::Inbox;
 use super::keeper_loop::KeeperInput;
-use super::store_door::{StoreDoor, Turn};
 use super::waiters::AllWaiters;
 use crate::line;
 use arc_swap::ArcSwap;
-use disk::{DiskFile, OsDisk, OsFile};
+use disk::{OsDisk, OsFile};
 use member::core::{Apply, Input};
 use member::corruption::Adoption;
 use member::store_driver::{Effect, StoreDriver, Sync};
 use member::{Fault, boot, limits};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender};
+use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use store::View;
 use tokio::sync::oneshot;
@@ -33,20 +31,6 @@ pub enum StoreJob {
     Defragment(oneshot::Sender<()>),
     /// Core has stopped. This is the last job.
     End,
-}
-
-/// The sync thread: syncs the revision log, so that applying entries does not wait for it. Exits when Store stops.
-pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, done: &StoreDoor, fatal: &Fatal) {
-    while let Ok(job) = jobs.recv() {
-        let started = Instant::now();
-        if let Err(source) = job.0.sync() {
-            return fatal.stop(&store::Fault::disk(boot::dirs::STORE, source).into());
-        }
-        crate::metrics::disk::saved(started);
-        if done.put(StoreJob::Synced(job)).is_err() {
-            return;
-        }
-    }
 }
 
 /// The dependencies and settings of the worker.
@@ -67,9 +51,9 @@ pub struct Context {
 /// Bytes that one sweep step scans. This takes a few milliseconds.
 const SWEEP_BYTES: u64 = 512 << 10;
 /// The pause between sweep steps while Store is idle.
-const SWEEP_PAUSE: Duration = Duration::from_millis(2);
+pub const SWEEP_PAUSE: Duration = Duration::from_millis(2);
 /// The interval at which buffered frames are written. A full buffer is written immediately.
-const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_EVERY_MS);
+pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_EVERY_MS);
 
 /// Store and its context. The executor ensures that only one thread at a time runs it.
 pub struct Worker {
@@ -101,7 +85,7 @@ impl Worker {
     }
 
     /// Runs a job. A fault exits the process.
-    fn work(&mut self, job: StoreJob) {
+    pub fn work(&mut self, job: StoreJob) {
         let result = match job {
             StoreJob::Apply(Apply::Entries(entries)) => self.apply(&entries),
             StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
@@ -164,7 +148,7 @@ impl Worker {
     }
 
     /// Writes the buffered frames.
-    fn flush(&mut self) {
+    pub fn flush(&mut self) {
         let started = Instant::now();
         let flushed = self.driver.store_mut().flush();
         crate::metrics::disk::flushed(started, &self.driver.store().stats());
@@ -175,7 +159,7 @@ impl Worker {
     }
 
     /// Runs one step of reclaiming disk space. Called while Store is idle.
-    fn sweep(&mut self) {
+    pub fn sweep(&mut self) {
         if !self.driver.store().wants_sweep() {
             if !self.defragmenting.is_empty() {
                 self.driver.store_mut().end_defragmentation();
@@ -199,8 +183,15 @@ impl Worker {
         }
     }
 
+    /// Makes all applied entries durable, and drops Store.
+    pub fn shut_down(mut self) {
+        if let Err(fault) = self.driver.store_mut().sync() {
+            self.context.fatal.stop(&fault.into());
+        }
+    }
+
     /// How long the store thread may wait for a job.
-    fn idle_timeout(&self) -> Duration {
+    pub fn idle_timeout(&self) -> Duration {
         if self.driver.store().wants_sweep() { SWEEP_PAUSE } else { FLUSH_EVERY }
     }
 }
@@ -230,44 +221,6 @@ impl Context {
             // The sync thread outlives the worker.
             Effect::Sync(sync) => drop(self.syncs.send(sync)),
         }
-    }
-}
-
-/// The store thread. Runs until Core has stopped.
-pub fn drive(door: &StoreDoor, inbox: &Inbox, deferred_commits: &DeferredCommits) {
-    let mut idle_timeout = FLUSH_EVERY;
-    let (mut flushed, mut swept) = (Instant::now(), Instant::now());
-    loop {
-        let turn = door.wait(idle_timeout);
-        let end = matches!(turn, Turn::Job(StoreJob::End));
-        if let Some(worker) = door.worker().as_mut() {
-            match turn {
-                Turn::Job(job) => worker.work(job),
-                // The thread also wakes up for deferred commits. Keep the pause, so that sweeping leaves CPU time for
-                // other threads.
-                Turn::Idle if swept.elapsed() >= SWEEP_PAUSE => {
-                    worker.sweep();
-                    swept = Instant::now();
-                }
-                Turn::Idle => {}
-            }
-            if flushed.elapsed() >= FLUSH_EVERY {
-                worker.flush();
-                flushed = Instant::now();
-            }
-            idle_timeout = worker.idle_timeout();
-        }
-        door.done();
-        if deferred_commits.is_due() {
-            inbox.report(Input::TellCommits);
-        }
-        if end {
-            break;
-        }
-    }
-    let Some(mut worker) = door.close() else { return };
-    if let Err(fault) = worker.driver.store_mut().sync() {
-        worker.context.fatal.stop(&fault.into());
     }
 }
 

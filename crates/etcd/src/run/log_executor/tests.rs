@@ -133,14 +133,14 @@ fn inline_write_takes_only_a_bounded_prefix_of_small_appends() {
         executor.put(append(3, 10)).unwrap();
     });
     assert_eq!(syncs(&executor), 1);
-    let queued: Vec<usize> = executor.lock().jobs.iter().map(LogJob::bytes).collect();
+    let queued: Vec<usize> = executor.combiner.lock().jobs.iter().map(LogJob::bytes).collect();
     assert_eq!(queued, [INLINE_BYTES_MAX + 64, 10 + 64]);
     assert_eq!(drain(executor, &disk), [1, 2, 3]);
 
     let disk = healthy_disk();
     let executor = self::executor(&disk);
     executor.write_after(|| (1..=6).for_each(|index| executor.put(append(index, 10)).unwrap()));
-    assert_eq!(executor.lock().jobs.len(), 2, "an inline write takes at most four appends");
+    assert_eq!(executor.combiner.lock().jobs.len(), 2, "an inline write takes at most four appends");
     assert_eq!(drain(executor, &disk), [1, 2, 3, 4, 5, 6]);
 }
 
