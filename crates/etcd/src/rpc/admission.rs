@@ -1,24 +1,25 @@
-//! Whether a call may be made: etcd's interceptors, in their order.
+//! Admission checks for calls, equivalent to etcd's interceptors.
 //!
-//! Stopping; not ready (no cluster version yet); learner; the client's API version, which is only counted; a client
-//! that insists on a leader. None of it looks at what a call asks, save that a learner takes serializable ranges.
+//! A call is refused if the member is stopping, has no cluster version yet, is a learner, or has no leader although the
+//! client requires one. The client's API version is counted. No check reads the request, except that a learner serves
+//! serializable ranges.
 
 use super::answer::{refused, status_of};
 use crate::grpc::{Code, Metadata, Status};
 use crate::handle::{Handle, Unavailable};
 use crate::metrics;
-use member::core::Status as Numbers;
+use member::core::Status as CoreStatus;
 use proto::etcdserverpb::RangeRequest;
 use std::sync::atomic::{AtomicBool, Ordering};
 use store::Refusal;
 
 pub(super) struct Admission {
     handle: Handle,
-    /// The cluster version was seen; it never goes away again.
+    /// Caches that the cluster has a version. The version is never unset.
     ready: AtomicBool,
 }
 
-/// Whether keys or leases are in what is answered there.
+/// Whether the method at `path` exposes keys or leases.
 fn serves_state(path: &str) -> bool {
     let services =
         ["/etcdserverpb.KV/", "/etcdserverpb.Watch/", "/etcdserverpb.Lease/", "/v3lockpb.", "/v3electionpb."];
@@ -30,27 +31,27 @@ impl Admission {
         Admission { handle, ready: AtomicBool::new(false) }
     }
 
-    /// For every call but a range.
-    pub(super) fn check(&self, metadata: &Metadata, learner_takes_it: bool) -> Result<(), Status> {
-        self.decide(metadata, learner_takes_it)
+    /// Checks any call except a range.
+    pub(super) fn check(&self, metadata: &Metadata, allowed_on_learner: bool) -> Result<(), Status> {
+        self.decide(metadata, allowed_on_learner)
     }
 
-    /// A learner takes a range if it may be stale.
+    /// Checks a range. A learner serves it only if it is serializable.
     pub(super) fn check_range(&self, metadata: &Metadata, request: &RangeRequest) -> Result<(), Status> {
         self.decide(metadata, request.serializable)
     }
 
-    /// Who is named by a CORRUPT alarm, or when nobody in particular is, serves nothing that keys or leases are in. What an
-    /// operator needs goes on. (Writes are refused by everybody while there is such an alarm: that is the log's doing.)
-    pub(super) fn check_sound(&self, path: &str) -> Result<(), Status> {
+    /// Refuses calls that expose keys or leases if a CORRUPT alarm names this member or no specific member. Maintenance
+    /// calls still work. Independently of this, Store refuses writes on all members during the alarm.
+    pub(super) fn check_not_corrupt(&self, path: &str) -> Result<(), Status> {
         if self.handle.is_corrupt() && serves_state(path) {
             return Err(refused(Refusal::Corrupt));
         }
         Ok(())
     }
 
-    /// A stream that was admitted ends in the same words when such an alarm comes.
-    pub(super) async fn becomes_unsound(&self, path: &str) -> Status {
+    /// Resolves with the same error when such an alarm is raised, to end an open stream.
+    pub(super) async fn until_corrupt(&self, path: &str) -> Status {
         if !serves_state(path) {
             return std::future::pending().await;
         }
@@ -58,7 +59,7 @@ impl Admission {
         refused(Refusal::Corrupt)
     }
 
-    /// Counts the version a client says it speaks.
+    /// Counts the API version that the client reports.
     pub(super) fn check_api_version(&self, metadata: &Metadata, stream: bool) -> Result<(), Status> {
         let version = match &metadata.client_api_version {
             None => "unknown",
@@ -69,14 +70,14 @@ impl Admission {
         Ok(())
     }
 
-    fn decide(&self, metadata: &Metadata, learner_takes_it: bool) -> Result<(), Status> {
+    fn decide(&self, metadata: &Metadata, allowed_on_learner: bool) -> Result<(), Status> {
         if self.handle.is_stopping() {
             return Err(status_of(&Unavailable::Stopped.into()));
         }
         if !self.is_ready() {
             return Err(Status::new(Code::FailedPrecondition, "etcdserver: not capable"));
         }
-        judge(&self.handle.status(), metadata.require_leader, learner_takes_it)
+        check_status(&self.handle.status(), metadata.require_leader, allowed_on_learner)
     }
 
     fn is_ready(&self) -> bool {
@@ -91,12 +92,12 @@ impl Admission {
     }
 }
 
-/// The part that needs only numbers.
-fn judge(numbers: &Numbers, require_leader: bool, learner_takes_it: bool) -> Result<(), Status> {
-    if numbers.is_learner && !learner_takes_it {
+/// The checks that depend only on Core's status.
+fn check_status(core_status: &CoreStatus, require_leader: bool, allowed_on_learner: bool) -> Result<(), Status> {
+    if core_status.is_learner && !allowed_on_learner {
         return Err(Status::new(Code::FailedPrecondition, "etcdserver: rpc not supported for learner"));
     }
-    if require_leader && numbers.leader == 0 {
+    if require_leader && core_status.leader == 0 {
         return Err(status_of(&Unavailable::NoLeader.into()));
     }
     Ok(())
@@ -106,8 +107,8 @@ fn judge(numbers: &Numbers, require_leader: bool, learner_takes_it: bool) -> Res
 mod tests {
     use super::*;
 
-    fn numbers(leader: u64, is_learner: bool) -> Numbers {
-        Numbers {
+    fn core_status(leader: u64, is_learner: bool) -> CoreStatus {
+        CoreStatus {
             id: 1,
             leader,
             role: raft::Role::Follower,
@@ -124,18 +125,18 @@ mod tests {
     }
 
     #[test]
-    fn learners_take_little() {
-        assert_eq!(judge(&numbers(2, true), false, true), Ok(()));
-        let status = judge(&numbers(2, true), false, false).unwrap_err();
+    fn learner_refuses_unsupported_calls() {
+        assert_eq!(check_status(&core_status(2, true), false, true), Ok(()));
+        let status = check_status(&core_status(2, true), false, false).unwrap_err();
         assert_eq!(status.code(), Code::FailedPrecondition);
         assert_eq!(status.message(), "etcdserver: rpc not supported for learner");
     }
 
     #[test]
-    fn only_who_insists_is_refused_without_a_leader() {
-        assert_eq!(judge(&numbers(0, false), false, false), Ok(()));
-        assert_eq!(judge(&numbers(2, false), true, false), Ok(()));
-        let status = judge(&numbers(0, false), true, false).unwrap_err();
+    fn missing_leader_refuses_only_calls_that_require_one() {
+        assert_eq!(check_status(&core_status(0, false), false, false), Ok(()));
+        assert_eq!(check_status(&core_status(2, false), true, false), Ok(()));
+        let status = check_status(&core_status(0, false), true, false).unwrap_err();
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
     }
 }

@@ -1,4 +1,4 @@
-//! What all services do alike: decode, ask the log, put failures into words, keep long work off the edge's threads.
+//! Helpers for all services: decoding, proposing, converting errors, and moving slow work off the edge's threads.
 
 use crate::grpc::{Code, Status};
 use crate::handle::{Error, Handle, Unavailable};
@@ -9,26 +9,26 @@ use std::borrow::Cow;
 use std::future::Future;
 use store::{Fault, Header, ReadError, Refusal, Reply, nested};
 
-/// The request in a message.
+/// Decodes a request.
 pub(super) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
-    M::decode(message).map_err(unreadable)
+    M::decode(message).map_err(decode_error)
 }
 
-/// A txn, with others in it.
+/// Decodes a txn, which may be deeply nested.
 pub(super) fn decode_txn(message: Bytes) -> Result<TxnRequest, Status> {
-    nested::decode(message).map_err(unreadable)
+    nested::decode(message).map_err(decode_error)
 }
 
-fn unreadable(error: DecodeError) -> Status {
+fn decode_error(error: DecodeError) -> Status {
     Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
 }
 
-/// The bytes of a response that is no Reply of the store.
+/// Encodes a response that is not a [`Reply`] of the store.
 pub(super) fn encoded(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// The header as a message of its own.
+/// Converts a header to its protobuf message.
 pub(super) fn wire_header(header: &Header) -> ResponseHeader {
     ResponseHeader {
         cluster_id: header.cluster_id,
@@ -38,20 +38,20 @@ pub(super) fn wire_header(header: &Header) -> ResponseHeader {
     }
 }
 
-/// Puts a client's command into the log; the bytes of the response. The wait is boxed: a command has room for every kind of
-/// request, and each future around it would be as large.
+/// Proposes a client's command and returns the encoded response. The inner future is boxed, because its size would
+/// otherwise be added to every enclosing future.
 pub(super) fn propose(
     handle: &Handle,
     request: InternalRaftRequest,
 ) -> impl Future<Output = Result<Bytes, Status>> + Send + '_ {
     let waiting_bytes = handle.would_wait(&request).then(|| request.encoded_len());
-    let proposed = commanded(handle, request);
+    let proposed = propose_raw(handle, request);
     async move {
         if let Some(bytes) = waiting_bytes {
             handle.wait_for_space(bytes).await.map_err(|error| status_of(&error))?;
         }
         let reply = proposed.await.map_err(|error| status_of(&error))?;
-        // The reply has the revision that belongs to it; what has none gets the present one.
+        // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.
         let header = handle.header(match &reply {
             Reply::Members(_) | Reply::MemberAdd(_) => 0,
             _ => handle.view().revision(),
@@ -60,20 +60,20 @@ pub(super) fn propose(
     }
 }
 
-/// Puts a command into the log; what came of it.
-pub(super) fn commanded(
+/// Proposes a command and returns its outcome.
+pub(super) fn propose_raw(
     handle: &Handle,
     request: InternalRaftRequest,
 ) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
     Box::pin(handle.propose(request))
 }
 
-/// Waits until the View is as new as this moment.
+/// Waits until the View contains all writes committed before this call.
 pub(super) async fn linearizable(handle: &Handle) -> Result<(), Status> {
     Box::pin(handle.linearizable()).await.map_err(|error| status_of(&error))
 }
 
-/// An error in gRPC's terms.
+/// Converts an error to a gRPC status.
 pub(super) fn status_of(error: &Error) -> Status {
     let message = match error.message() {
         Cow::Borrowed(text) => text.to_owned(),
@@ -82,46 +82,49 @@ pub(super) fn status_of(error: &Error) -> Status {
     Status::new(Code::from_number(error.code()), message)
 }
 
-/// An error as the services say it that etcd's server builds on its own client: the words are kept, the code is lost.
-/// Only of a member that stops, or whose disk is full, the code tells the client to go elsewhere.
-pub(super) fn uncoded(error: &Error) -> Status {
+/// Converts an error for the lock and election services. etcd builds them on its own client, which keeps the message
+/// but turns the code into Unknown. The code is kept for a stopping member or a full disk, so that the client fails
+/// over.
+pub(super) fn without_code(error: &Error) -> Status {
     match error {
         Error::Unavailable(Unavailable::Stopped | Unavailable::DiskFull) => status_of(error),
         _ => Status::new(Code::Unknown, error.message().into_owned()),
     }
 }
 
-/// A refusal in gRPC's terms.
+/// Converts a refusal to a gRPC status.
 pub(super) fn refused(refusal: Refusal) -> Status {
     Status::new(Code::from_number(refusal.code()), refusal.message())
 }
 
-/// A read that failed, in gRPC's terms. A fault does not come back.
-pub(super) fn unread(error: ReadError) -> Status {
+/// Converts a read error to a gRPC status. A fault exits the process.
+pub(super) fn read_error(error: ReadError) -> Status {
     match error {
         ReadError::Refusal(refusal) => refused(refusal),
         ReadError::Fault(fault) => end(&fault),
     }
 }
 
-/// What is on disk cannot be trusted: say so and end the process. A restart, with the log, is the recovery.
+/// Logs that the data on disk is corrupt, and panics, which exits the process. A restart recovers from the write-ahead
+/// log.
+// RENAME: exit_on_fault
 pub(super) fn end(fault: &Fault) -> ! {
-    tracing::error!(error = %fault, "a read found the data damaged; the member stops");
-    panic!("a read found the data damaged: {fault}");
+    tracing::error!(error = %fault, "a read found corrupt data; this member is exiting");
+    panic!("a read found corrupt data: {fault}");
 }
 
-/// Runs work here or, if it takes long, as [`blocking`] does.
-pub(super) async fn aside_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
+/// Runs `work` through [`blocking`] if `is_long`, and inline otherwise.
+pub(super) async fn blocking_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
     if is_long { blocking(work).await } else { work() }
 }
 
-/// Runs work that takes long on a thread made for it.
+/// Runs slow work on the blocking thread pool.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(outcome) => outcome,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is going; whoever asked goes with it.
+            // The runtime is shutting down, and will drop the caller.
             Err(_) => std::future::pending().await,
         },
     }

@@ -1,6 +1,6 @@
-//! `etcdserverpb.Auth`, as far as a cluster needs it that has no authentication: it is off, and says so.
+//! The part of `etcdserverpb.Auth` that reports that authentication is disabled.
 //!
-//! A client with a name and a password asks for a token before anything else, and goes on without one when it hears this.
+//! A client with credentials first requests a token. On this error it continues without one.
 
 use super::answer::{encoded, linearizable, refused, wire_header};
 use crate::grpc::Status;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proto::etcdserverpb::{AuthStatusResponse, AuthenticateRequest};
 use store::Refusal;
 
-/// The revision of an auth store in which nothing was ever changed, as our snapshots tell it too.
+/// The revision of an unmodified auth store. Snapshots contain the same value.
 const UNCHANGED: u64 = 1;
 
 pub(super) async fn status(handle: &Handle) -> Result<Bytes, Status> {
@@ -18,7 +18,7 @@ pub(super) async fn status(handle: &Handle) -> Result<Bytes, Status> {
     Ok(encoded(&AuthStatusResponse { header, enabled: false, auth_revision: UNCHANGED }))
 }
 
-/// Whoever it is, and whatever the password.
+/// Fails for all credentials.
 pub(super) async fn authenticate(handle: &Handle, _: AuthenticateRequest) -> Result<Bytes, Status> {
     linearizable(handle).await?;
     Err(refused(Refusal::AuthNotEnabled))

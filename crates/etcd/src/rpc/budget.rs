@@ -1,10 +1,12 @@
-//! Memory for answers: what is long is made in pieces, and what cannot be waits for its turn.
+//! Bounds the memory of responses. Large responses are built in pieces where possible, and otherwise wait for memory.
 //!
-//! An answer up to [`INLINE_BYTES_MAX`] is made at once and lies in its connection until the client takes it. A longer
-//! range is measured and then written in pieces of [`PIECE_BYTES`] ([`LongAnswer`]). A txn's answer, and what a deletion or
-//! a put has replaced, come from the log and are there as a whole ([`WholeAnswer`]). Both set aside what they hold at most,
-//! out of [`BUDGET_BYTES`] for the whole process, wait while it is used up, and give back what they no longer need while the
-//! client reads: one that does not read slows others' long answers down, until it is given up, and never their short ones.
+//! A response up to [`INLINE_BYTES_MAX`] is built at once and buffered in its connection. A larger range is measured
+//! and then written in pieces of [`PIECE_BYTES`] ([`StreamedRange`]). The result of a txn and the previous values of a
+//! deletion or put exist as a whole ([`BufferedResponse`]).
+//!
+//! Both kinds reserve their peak memory from [`BUDGET_BYTES`], wait while it is exhausted, and release what they no
+//! longer need. A client that stops reading delays the large responses of others until it times out. It never delays
+//! small ones.
 
 use super::answer::{blocking, end};
 use crate::grpc::{Answer, Code, LongMessage, Piece, Status, held_by_all};
@@ -18,23 +20,23 @@ use std::time::Instant;
 use store::{Header, LongRange};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// An answer up to this length is made at once,
+/// A response up to this size is built at once.
 pub const INLINE_BYTES_MAX: usize = 1 << 20;
-/// unless clients have left so much unread;
+/// When clients have this many unread bytes in total, [`INLINE_BYTES_MIN`] applies instead.
 pub const UNREAD_BYTES_MAX: usize = 64 << 20;
-/// then only up to this length.
+/// A response up to this size is built at once even under memory pressure.
 pub const INLINE_BYTES_MIN: usize = 4 << 10;
-/// A long answer is written in pieces of this length. Two are in memory, and a value may be longer than that.
+/// The size of the pieces of a large response. Two are in memory at a time, and a single value may exceed this size.
 pub const PIECE_BYTES: usize = 256 << 10;
-/// What all long answers together may hold.
+/// The total memory for large responses.
 pub const BUDGET_BYTES: usize = 128 << 20;
-/// A txn, deletion or put whose answer would be longer is refused before anything happens.
-pub const FROM_LOG_BYTES_MAX: usize = BUDGET_BYTES / 2;
+/// A txn, deletion or put with a larger response is refused before it is proposed.
+pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
 
-/// The budget is counted in this unit.
+/// Bytes per permit of the semaphore.
 const UNIT_BYTES: usize = 1 << 10;
 
-/// What is left for long answers. Cloning gives another handle to the same.
+/// The memory available for large responses. Clones share it.
 #[derive(Clone)]
 pub struct Budget(Arc<Semaphore>);
 
@@ -45,19 +47,19 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// Sets bytes aside. What is more than the whole budget gets all of it, alone.
-    async fn take(&self, bytes: usize) -> Share {
-        let taken = self.0.clone().acquire_many_owned(units(bytes) as u32).await;
-        Share(taken.expect("nobody closes the budget"))
+    /// Waits until `bytes` can be reserved. A request above the total reserves the whole budget.
+    async fn reserve(&self, bytes: usize) -> Reservation {
+        let permit = self.0.clone().acquire_many_owned(units(bytes) as u32).await;
+        Reservation(permit.expect("the semaphore is never closed"))
     }
 }
 
-/// Bytes that are set aside. Dropped, they are there for others.
+/// Reserved memory, released on drop.
 #[derive(Debug)]
-pub(super) struct Share(OwnedSemaphorePermit);
+pub(super) struct Reservation(OwnedSemaphorePermit);
 
-impl Share {
-    /// Gives back what is more than so many bytes.
+impl Reservation {
+    /// Shrinks the reservation to at most `bytes`.
     fn shrink(&mut self, bytes: usize) {
         let more = self.0.num_permits().saturating_sub(units(bytes));
         drop(self.0.split(more));
@@ -68,25 +70,35 @@ fn units(bytes: usize) -> usize {
     bytes.div_ceil(UNIT_BYTES).min(BUDGET_BYTES / UNIT_BYTES)
 }
 
-/// How long an answer may be that is made at once.
+/// The current size limit for a response that is built at once.
 pub(super) fn inline_bytes_max() -> usize {
     if held_by_all() < UNREAD_BYTES_MAX { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
 }
 
-/// Measures a long range, and answers with it. What is in another order than that of keys is held key by key.
+/// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
+/// each key.
 pub(super) async fn long_range(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
-    let (range, share) = measured(handle, request).await?;
+    let (range, reservation) = measured(handle, request).await?;
     let header = handle.header(range.numbers().revision);
     let size_bytes = range.encoded_len(&header);
     let _reading = metrics::Now::reading();
-    Ok(Answer::Long(Box::new(LongAnswer { range: Some(range), header, size_bytes, _share: share, _reading })))
+    Ok(Answer::Long(Box::new(StreamedRange {
+        range: Some(range),
+        header,
+        size_bytes,
+        _reservation: reservation,
+        _reading,
+    })))
 }
 
-/// A range of which two pieces may be in memory, and the share of the budget that goes with it.
-pub(super) async fn measured(handle: &Handle, request: RangeRequest) -> Result<(LongRange<OsDisk>, Share), Status> {
+/// Measures a range, and reserves memory for two pieces and for sorting.
+pub(super) async fn measured(
+    handle: &Handle,
+    request: RangeRequest,
+) -> Result<(LongRange<OsDisk>, Reservation), Status> {
     let sorted = handle.view().sorted_bytes(&request);
-    let mut share = handle.budget().take(2 * PIECE_BYTES + sorted).await;
-    // A View is taken only now: while it is held, so is what it sees.
+    let mut reservation = handle.budget().reserve(2 * PIECE_BYTES + sorted).await;
+    // Take the View after waiting for memory, because a View pins its data.
     let view = handle.view();
     let measured = blocking(move || {
         let started = Instant::now();
@@ -94,29 +106,29 @@ pub(super) async fn measured(handle: &Handle, request: RangeRequest) -> Result<(
         metrics::ranged(started.elapsed(), range.is_ok());
         range
     });
-    let range = measured.await.map_err(super::answer::unread)?;
-    share.shrink(2 * PIECE_BYTES + range.held_bytes());
-    Ok((range, share))
+    let range = measured.await.map_err(super::answer::read_error)?;
+    reservation.shrink(2 * PIECE_BYTES + range.held_bytes());
+    Ok((range, reservation))
 }
 
-/// A range that is written while the client takes it.
-struct LongAnswer {
-    /// None while a piece is being made.
+/// A range response that is encoded as the client reads it.
+struct StreamedRange {
+    /// `None` while a piece is being encoded.
     range: Option<LongRange<OsDisk>>,
     header: Header,
     size_bytes: usize,
-    _share: Share,
+    _reservation: Reservation,
     _reading: metrics::Now,
 }
 
-impl LongMessage for LongAnswer {
+impl LongMessage for StreamedRange {
     fn size_bytes(&self) -> usize {
         self.size_bytes
     }
 
     fn next(&mut self) -> Piece<'_> {
         Box::pin(async {
-            let mut range = self.range.take().expect("one piece is made after the other");
+            let mut range = self.range.take().expect("pieces are encoded one at a time");
             let header = self.header;
             let (range, piece) = blocking(move || {
                 let piece = range.next_piece(&header, PIECE_BYTES);
@@ -129,47 +141,47 @@ impl LongMessage for LongAnswer {
     }
 }
 
-/// The share of what is held for a moment, if it is much.
-pub(super) async fn share_for(handle: &Handle, bytes: usize) -> Option<Share> {
-    if is_little(bytes) { None } else { Some(handle.budget().take(bytes).await) }
+/// Reserves temporary memory, unless the amount is small.
+pub(super) async fn reserve_temporary(handle: &Handle, bytes: usize) -> Option<Reservation> {
+    if is_small(bytes) { None } else { Some(handle.budget().reserve(bytes).await) }
 }
 
-/// The share of an answer that will come from the log as a whole, if it is long: twice its length, because it is there
-/// decoded and encoded for a moment. None for a short one.
-pub(super) async fn share_of(handle: &Handle, bytes: usize) -> Result<Option<Share>, Status> {
-    if bytes > FROM_LOG_BYTES_MAX {
+/// Reserves memory for a response that is built as a whole, unless it is small. The reservation is twice its size,
+/// because the decoded and encoded forms briefly coexist.
+pub(super) async fn reserve_response(handle: &Handle, bytes: usize) -> Result<Option<Reservation>, Status> {
+    if bytes > WHOLE_BYTES_MAX {
         let text = format!(
-            "etcdserver: the answer would have {bytes} bytes, and no more than {FROM_LOG_BYTES_MAX} come from the log; \
-             ask for less, or with a range of its own"
+            "etcdserver: the response would have {bytes} bytes, which exceeds the limit of {WHOLE_BYTES_MAX} for a txn, put or delete; \
+             request less data, or use a separate range request"
         );
         return Err(Status::new(Code::ResourceExhausted, text));
     }
-    Ok(if is_little(bytes) { None } else { Some(handle.budget().take(2 * bytes).await) })
+    Ok(if is_small(bytes) { None } else { Some(handle.budget().reserve(2 * bytes).await) })
 }
 
-fn is_little(bytes: usize) -> bool {
+fn is_small(bytes: usize) -> bool {
     bytes <= INLINE_BYTES_MIN || (bytes <= INLINE_BYTES_MAX / 8 && inline_bytes_max() == INLINE_BYTES_MAX)
 }
 
-/// Joins an answer, which is encoded now, with its share.
-pub(super) fn with_share(message: Bytes, share: Option<Share>) -> Answer {
-    match share {
+/// Attaches a reservation to an encoded response.
+pub(super) fn with_reservation(message: Bytes, reservation: Option<Reservation>) -> Answer {
+    match reservation {
         None => Answer::Whole(message),
-        Some(mut share) => {
-            share.shrink(message.len());
-            Answer::Long(Box::new(WholeAnswer { size_bytes: message.len(), message, _share: share }))
+        Some(mut reservation) => {
+            reservation.shrink(message.len());
+            Answer::Long(Box::new(BufferedResponse { size_bytes: message.len(), message, _reservation: reservation }))
         }
     }
 }
 
-/// An answer that is there, given out in pieces so that its share is known to be free.
-struct WholeAnswer {
+/// A fully encoded response. It is sent in pieces, so that its reservation lasts until the client has read it.
+struct BufferedResponse {
     size_bytes: usize,
     message: Bytes,
-    _share: Share,
+    _reservation: Reservation,
 }
 
-impl LongMessage for WholeAnswer {
+impl LongMessage for BufferedResponse {
     fn size_bytes(&self) -> usize {
         self.size_bytes
     }
@@ -185,27 +197,27 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_answer_that_waits_for_its_client_holds_its_own_bytes_and_no_more() {
+    async fn unread_response_reserves_only_its_encoded_size() {
         let budget = Budget::default();
         let free = || budget.0.available_permits() * UNIT_BYTES;
-        let share = budget.take(BUDGET_BYTES).await;
-        assert_eq!(free(), 0, "it is decoded and encoded");
-        let mut answer = with_share(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(share));
-        assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - UNIT_BYTES, "it is encoded");
-        let Answer::Long(message) = &mut answer else { panic!("it has a share") };
+        let reservation = budget.reserve(BUDGET_BYTES).await;
+        assert_eq!(free(), 0, "the peak size is reserved");
+        let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation));
+        assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - UNIT_BYTES, "only the encoded size is reserved");
+        let Answer::Long(message) = &mut answer else { panic!("the response has a reservation") };
         let mut pieces = Vec::new();
         while let Some(piece) = message.next().await.unwrap() {
             pieces.push(piece.len());
         }
         assert_eq!(pieces, [PIECE_BYTES, 1]);
         drop(answer);
-        assert_eq!(free(), BUDGET_BYTES, "it has gone");
+        assert_eq!(free(), BUDGET_BYTES, "the reservation is released");
 
-        let mut share = budget.take(10 * UNIT_BYTES).await;
-        share.shrink(20 * UNIT_BYTES);
-        assert_eq!(free(), BUDGET_BYTES - 10 * UNIT_BYTES, "a share does not grow");
-        let whole = budget.take(usize::MAX);
-        drop(share);
+        let mut reservation = budget.reserve(10 * UNIT_BYTES).await;
+        reservation.shrink(20 * UNIT_BYTES);
+        assert_eq!(free(), BUDGET_BYTES - 10 * UNIT_BYTES, "a reservation never grows");
+        let whole = budget.reserve(usize::MAX);
+        drop(reservation);
         drop(whole.await);
         assert_eq!(free(), BUDGET_BYTES);
     }

@@ -1,4 +1,4 @@
-//! `etcdserverpb.Cluster`: who belongs to it.
+//! `etcdserverpb.Cluster`: listing and changing members.
 
 use super::answer::{linearizable, refused, status_of};
 use crate::config::url::{self, Url};
@@ -28,7 +28,7 @@ pub(super) async fn member_remove(handle: &Handle, request: MemberRemoveRequest)
 }
 
 pub(super) async fn member_update(handle: &Handle, request: MemberUpdateRequest) -> Result<Bytes, Status> {
-    // etcd takes any text. A member that is not there is not found all the same.
+    // etcd does not validate these URLs, so "member not found" takes precedence over invalid URLs.
     let is_known = handle.view().roster().get(request.id).is_some();
     let not_found = |status| if is_known { status } else { refused(Refusal::MemberNotFound) };
     let urls = peer_urls(&request.peer_urls).map_err(not_found)?;
@@ -44,7 +44,7 @@ fn members(handle: &Handle, members: Result<Vec<Member>, Error>) -> Result<Bytes
     Ok(MembersReply { members }.encode(&handle.header(0)).into())
 }
 
-/// URLs at which other members can reach one, sorted.
+/// Validates and sorts peer URLs.
 fn peer_urls(texts: &[String]) -> Result<Vec<String>, Status> {
     let urls: Result<Vec<Url>, String> = texts.iter().map(|text| Url::parse(text)).collect();
     let mut urls = urls.ok().filter(|urls| !urls.is_empty()).ok_or_else(|| refused(Refusal::MemberBadUrls))?;

@@ -1,8 +1,8 @@
-//! `v3electionpb.Election`: who leads under a name, and what the leader says. The waiting is [`queue`]'s.
+//! `v3electionpb.Election`: leader election under a name, and the leader's value. [`queue`] implements the waiting.
 
-use super::answer::{encoded, uncoded, unread, wire_header};
-use super::kv::look;
-use super::queue::{self, Candidate, Prize, Queue, Session, decoded};
+use super::answer::{encoded, read_error, wire_header, without_code};
+use super::kv::read_range;
+use super::queue::{self, Candidate, Purpose, Queue, Session, decoded};
 use super::streams::{Messages, Responses};
 use crate::grpc::{Code, Status};
 use crate::handle::{Handle, Unavailable, View};
@@ -22,10 +22,13 @@ use store::{ReadError, Refusal};
 
 pub(super) async fn campaign(handle: &Handle, request: CampaignRequest) -> Result<Bytes, Status> {
     let CampaignRequest { name, lease, value } = request;
-    let candidate = Candidate { name: name.clone(), lease, prize: Prize::Election(value) };
-    let won = queue::win(handle, candidate).await?;
-    let leader = LeaderKey { name, key: won.key, rev: won.created, lease: won.lease };
-    Ok(encoded(&CampaignResponse { header: Some(wire_header(&handle.header(won.revision))), leader: Some(leader) }))
+    let candidate = Candidate { name: name.clone(), lease, purpose: Purpose::Election(value) };
+    let acquired = queue::acquire(handle, candidate).await?;
+    let leader = LeaderKey { name, key: acquired.key, rev: acquired.created, lease: acquired.lease };
+    Ok(encoded(&CampaignResponse {
+        header: Some(wire_header(&handle.header(acquired.revision))),
+        leader: Some(leader),
+    }))
 }
 
 pub(super) async fn proclaim(handle: &Handle, request: ProclaimRequest) -> Result<Bytes, Status> {
@@ -41,62 +44,63 @@ pub(super) async fn proclaim(handle: &Handle, request: ProclaimRequest) -> Resul
     Ok(encoded(&ProclaimResponse { header: Some(wire_header(&handle.header(revision))) }))
 }
 
-/// Succeeds also for who does not lead, as with etcd.
+/// As in etcd, this also succeeds if the caller is not the leader.
 pub(super) async fn resign(handle: &Handle, request: ResignRequest) -> Result<Bytes, Status> {
     let leader = request.leader.ok_or_else(no_leader_key)?;
     let delete = DeleteRangeRequest { key: leader.key.clone(), ..Default::default() };
     let deleted =
         queue::if_created(handle, &[(&leader.key, leader.rev)], Request::RequestDeleteRange(delete), None).await;
-    let reply = deleted.map_err(|error| uncoded(&error))?;
+    let reply = deleted.map_err(|error| without_code(&error))?;
     Ok(encoded(&ResignResponse { header: Some(wire_header(&handle.header(reply.revision))) }))
 }
 
 pub(super) async fn leader(handle: &Handle, request: LeaderRequest) -> Result<Bytes, Status> {
-    handle.linearizable().await.map_err(|error| uncoded(&error))?;
+    handle.linearizable().await.map_err(|error| without_code(&error))?;
     let view = handle.view();
     let revision = view.revision();
-    match oldest(view, &Queue::new(&request.name), revision).await.map_err(unread)? {
+    match oldest(view, &Queue::new(&request.name), revision).await.map_err(read_error)? {
         Some(kv) => Ok(response(handle, revision, kv)),
         None => Err(Status::new(Code::Unknown, "election: no leader")),
     }
 }
 
-/// Every leader from now on, once and in their order, and all that each of them proclaims, until the client leaves.
+/// Streams each leader and each value that it proclaims, once and in order, until the client disconnects.
 pub(super) async fn observe(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
     let Some(LeaderRequest { name }) = messages.inbound.next().await? else {
         return Err(Status::new(Code::Unknown, "EOF"));
     };
-    handle.linearizable().await.map_err(|error| uncoded(&error))?;
-    let mut observer = Observer { handle, outbound: &messages.outbound, queue: Queue::new(&name), told: 0 };
+    handle.linearizable().await.map_err(|error| without_code(&error))?;
+    let mut observer = Observer { handle, outbound: &messages.outbound, queue: Queue::new(&name), last_sent: 0 };
     let mut now = handle.view().revision();
     loop {
-        now = match observer.reign(now).await? {
+        now = match observer.follow_leader(now).await? {
             End::Deleted(revision) => revision,
             End::Compacted => handle.view().revision(),
         };
     }
 }
 
-/// One client that looks on.
+/// The state of one `Observe` call.
 struct Observer<'a, 'm> {
     handle: &'a Handle,
     outbound: &'a Responses<'m>,
     queue: Queue,
-    /// The revision of what was told last, which after a compaction may be found again.
-    told: i64,
+    /// The revision of the last value sent. It prevents a duplicate after a compaction.
+    last_sent: i64,
 }
 
-/// How a reign ended, as far as it was seen.
+/// The reason why following a leader has ended.
 enum End {
     /// The leader's key was deleted in this revision.
     Deleted(i64),
-    /// A compaction has taken what would have come next.
+    /// The next events have been compacted.
     Compacted,
 }
 
 impl Observer<'_, '_> {
-    /// Tells of the leader that there is after `now`, or of the next one there will be, until it goes.
-    async fn reign(&mut self, now: i64) -> Result<End, Status> {
+    /// Streams the values of the leader at revision `now`, or of the next leader if there is none, until its key is
+    /// deleted.
+    async fn follow_leader(&mut self, now: i64) -> Result<End, Status> {
         let (kv, now) = match oldest(self.handle.view(), &self.queue, now).await {
             Ok(Some(kv)) => (kv, now),
             Ok(None) => match self.first_after(now).await? {
@@ -104,11 +108,11 @@ impl Observer<'_, '_> {
                 None => return Ok(End::Compacted),
             },
             Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Compacted),
-            Err(error) => return Err(unread(error)),
+            Err(error) => return Err(read_error(error)),
         };
         let mut watching = self.handle.watch();
         watching.create(WatchCreateRequest { key: kv.key.clone(), start_revision: now + 1, ..Default::default() });
-        self.tell(now, kv).await?;
+        self.send_value(now, kv).await?;
         loop {
             let Some(Response { revision, events, .. }) = self.next(&mut watching).await? else {
                 return Ok(End::Compacted);
@@ -116,14 +120,14 @@ impl Observer<'_, '_> {
             for event in events {
                 let kv = decoded(&event.kv);
                 match event.kind {
-                    EventKind::Put => self.tell(revision, kv).await?,
+                    EventKind::Put => self.send_value(revision, kv).await?,
                     EventKind::Delete => return Ok(End::Deleted(kv.mod_revision)),
                 }
             }
         }
     }
 
-    /// The first candidate of a queue that was empty; `None` if a compaction has come in between.
+    /// Waits for the first candidate of an empty queue. Returns `None` if a compaction cancels the watch.
     async fn first_after(&self, now: i64) -> Result<Option<KeyValue>, Status> {
         let mut watching = self.handle.watch();
         watching.create(WatchCreateRequest {
@@ -137,12 +141,13 @@ impl Observer<'_, '_> {
         Ok(response.map(|response| decoded(&response.events[0].kv)))
     }
 
-    /// The next response with events, taken only when the client has room; `None` when the watch has ended.
+    /// Waits until the client can receive, then returns the next response with events. Returns `None` if the watch is
+    /// canceled.
     async fn next(&self, watching: &mut WatchStream) -> Result<Option<Response>, Status> {
         self.outbound.ready().await?;
         loop {
             match watching.next().await {
-                None => return Err(uncoded(&Unavailable::Stopped.into())),
+                None => return Err(without_code(&Unavailable::Stopped.into())),
                 Some(response) if response.canceled => return Ok(None),
                 Some(response) if response.events.is_empty() => {}
                 Some(response) => return Ok(Some(response)),
@@ -150,17 +155,17 @@ impl Observer<'_, '_> {
         }
     }
 
-    async fn tell(&mut self, revision: i64, kv: KeyValue) -> Result<(), Status> {
-        if kv.mod_revision == self.told {
+    async fn send_value(&mut self, revision: i64, kv: KeyValue) -> Result<(), Status> {
+        if kv.mod_revision == self.last_sent {
             return Ok(());
         }
-        self.told = kv.mod_revision;
+        self.last_sent = kv.mod_revision;
         self.outbound.ready().await?;
         self.outbound.send(response(self.handle, revision, kv))
     }
 }
 
-/// Who was in front after `revision`.
+/// The first candidate in the queue at `revision`.
 async fn oldest(view: View, queue: &Queue, revision: i64) -> Result<Option<KeyValue>, ReadError> {
     let request = RangeRequest {
         key: queue.from.clone(),
@@ -171,7 +176,7 @@ async fn oldest(view: View, queue: &Queue, revision: i64) -> Result<Option<KeyVa
         limit: 1,
         ..Default::default()
     };
-    Ok(look(view, request).await?.kvs.first().map(decoded))
+    Ok(read_range(view, request).await?.kvs.first().map(decoded))
 }
 
 fn response(handle: &Handle, revision: i64, kv: KeyValue) -> Bytes {

@@ -1,4 +1,4 @@
-//! `grpc.health.v1.Health`: only the server as a whole, under the empty name.
+//! `grpc.health.v1.Health`. It reports only the server as a whole, under the empty service name.
 
 use super::answer::encoded;
 use super::streams::Messages;
@@ -24,7 +24,7 @@ pub(super) fn list() -> HealthListResponse {
     HealthListResponse { statuses: BTreeMap::from([(String::new(), answer(ServingStatus::Serving))]) }
 }
 
-/// Nothing changes after the first answer, until the client leaves.
+/// Sends one response and keeps the stream open. The status never changes.
 pub(super) async fn watch(messages: &mut Messages<'_>) -> Result<(), Status> {
     let request = messages.inbound.next::<HealthCheckRequest>().await?;
     let Some(request) = request else { return Err(Status::new(Code::Unknown, "EOF")) };

@@ -1,7 +1,7 @@
 //! `etcdserverpb.KV`: keys and values.
 
-use super::answer::{aside_if, end, linearizable, propose, refused, unread};
-use super::budget::{inline_bytes_max, long_range, share_for, share_of, with_share};
+use super::answer::{blocking_if, end, linearizable, propose, read_error, refused};
+use super::budget::{inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation};
 use crate::grpc::{Answer, Status};
 use crate::handle::{Handle, View};
 use crate::metrics;
@@ -15,10 +15,10 @@ use store::check;
 use store::keys::KeyRange;
 use store::{RangeReply, ReadError, Refusal};
 
-/// A range that may return more keys than this is read on a thread of its own, so that the edge goes on meanwhile.
+/// A range that may return more keys is read on the blocking pool, so that it does not stall the edge thread.
 pub(super) const KEYS_INLINE_MAX: usize = 1000;
 
-/// The answer of a range that has to wait for nothing: it may be stale, and is short. `None` for any other.
+/// The fast path for a small serializable range. Returns `None` for any other range.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
     if !request.serializable {
         return None;
@@ -33,7 +33,7 @@ pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Resul
     Some(answer)
 }
 
-/// The answer of any range.
+/// Serves any range.
 pub(super) async fn range(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
     let timed = metrics::Reading::begin(metrics::Read::Range);
     let answer = range_untimed(handle, request).await;
@@ -48,26 +48,26 @@ async fn range_untimed(handle: &Handle, request: RangeRequest) -> Result<Answer,
     }
     let view = handle.view();
     let (is_long, reader) = (is_long(&view, &request), handle.clone());
-    let (whole, request) = aside_if(is_long, move || (read(&reader, &view, &request), request)).await;
+    let (whole, request) = blocking_if(is_long, move || (read(&reader, &view, &request), request)).await;
     match whole? {
         Some(message) => Ok(Answer::Whole(message)),
         None => long_range(handle, request).await,
     }
 }
 
-/// What a View has, for other services.
-pub(super) async fn look(view: View, request: RangeRequest) -> Result<RangeReply, ReadError> {
-    aside_if(is_long(&view, &request), move || view.range(&request)).await
+/// Reads a range from a View, for other services.
+pub(super) async fn read_range(view: View, request: RangeRequest) -> Result<RangeReply, ReadError> {
+    blocking_if(is_long(&view, &request), move || view.range(&request)).await
 }
 
-/// The answer, if it is short. Counted only then: a long one is read again.
+/// Returns the encoded response if it is small. A large one is read again, and is counted in the metrics then.
 fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
     let started = Instant::now();
     let reply = view.range_within(request, inline_bytes_max());
     if !matches!(reply, Ok(None)) {
         metrics::ranged(started.elapsed(), reply.is_ok());
     }
-    let reply = reply.map_err(unread)?;
+    let reply = reply.map_err(read_error)?;
     Ok(reply.map(|reply| reply.encode(&handle.header(reply.revision)).into()))
 }
 
@@ -75,14 +75,14 @@ pub(super) async fn put(handle: &Handle, request: PutRequest) -> Result<Answer, 
     check::put(&request).map_err(refused)?;
     let bytes = if request.prev_kv { handle.view().replaced_bytes(&request) } else { 0 };
     let command = InternalRaftRequest { put: Some(request), ..Default::default() };
-    from_log(handle, command, bytes).await
+    propose_with_budget(handle, command, bytes).await
 }
 
 pub(super) async fn delete_range(handle: &Handle, request: DeleteRangeRequest) -> Result<Answer, Status> {
     check::delete_range(&request).map_err(refused)?;
     let (bytes, request) = if request.prev_kv { deleted_bytes(handle, request).await } else { (0, request) };
     let command = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-    from_log(handle, command, bytes).await
+    propose_with_budget(handle, command, bytes).await
 }
 
 pub(super) async fn txn(handle: &Handle, request: TxnRequest) -> Result<Answer, Status> {
@@ -94,45 +94,45 @@ pub(super) async fn txn(handle: &Handle, request: TxnRequest) -> Result<Answer, 
         return answer;
     }
     if handle.view().would_diverge(&request) {
-        // The alarm may have been taken back through another member.
+        // The alarm may have been disarmed through another member.
         linearizable(handle).await?;
         if handle.view().would_diverge(&request) {
             return Err(refused(Refusal::NoSpace));
         }
     }
     let (bytes, request) = txn_bytes(handle, request).await;
-    from_log(handle, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
+    propose_with_budget(handle, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
 }
 
-/// Puts a command into the log whose answer will have about so many bytes.
-async fn from_log(handle: &Handle, command: InternalRaftRequest, bytes: usize) -> Result<Answer, Status> {
+/// Proposes a command whose response has an estimated size of `bytes`.
+async fn propose_with_budget(handle: &Handle, command: InternalRaftRequest, bytes: usize) -> Result<Answer, Status> {
     let proposed = propose(handle, command);
     if bytes == 0 {
         return Ok(Answer::Whole(proposed.await?));
     }
-    let share = Box::pin(share_of(handle, bytes)).await?;
-    Ok(with_share(proposed.await?, share))
+    let reservation = Box::pin(reserve_response(handle, bytes)).await?;
+    Ok(with_reservation(proposed.await?, reservation))
 }
 
-/// Bytes of what a deletion answers. The request comes back.
+/// Estimates the response size of a deletion, and passes the request back.
 async fn deleted_bytes(handle: &Handle, request: DeleteRangeRequest) -> (usize, DeleteRangeRequest) {
     let view = handle.view();
     let is_long = view.count(KeyRange::from_wire(&request.key, &request.range_end)) > KEYS_INLINE_MAX;
-    aside_if(is_long, move || (view.deleted_bytes(&request), request)).await
+    blocking_if(is_long, move || (view.deleted_bytes(&request), request)).await
 }
 
-/// Bytes of what a txn answers. The request comes back.
+/// Estimates the response size of a txn, and passes the request back.
 async fn txn_bytes(handle: &Handle, request: TxnRequest) -> (usize, TxnRequest) {
-    // What has to be sorted to know that is held meanwhile.
+    // The estimate may need memory for sorting.
     let sorted = handle.view().txn_sorted_bytes(&request);
-    let _share = Box::pin(share_for(handle, sorted)).await;
+    let _reservation = Box::pin(reserve_temporary(handle, sorted)).await;
     let view = handle.view();
     let is_long = has_long(&view, &request);
-    let (bytes, request) = aside_if(is_long, move || (view.txn_answer_bytes(&request), request)).await;
+    let (bytes, request) = blocking_if(is_long, move || (view.txn_answer_bytes(&request), request)).await;
     (bytes.unwrap_or_else(|fault| end(&fault)), request)
 }
 
-/// Whether a txn looks at many keys in one of its ranges or deletions.
+/// Whether any range or deletion in a txn scans many keys.
 fn has_long(view: &View, request: &TxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|operation| match &operation.request {
         Some(Request::RequestRange(range)) => is_long(view, range),
@@ -149,16 +149,16 @@ async fn read_only_txn(handle: &Handle, request: TxnRequest) -> Result<Answer, S
         linearizable(handle).await?;
     }
     let (bytes, request) = txn_bytes(handle, request).await;
-    let share = Box::pin(share_of(handle, bytes)).await?;
+    let reservation = Box::pin(reserve_response(handle, bytes)).await?;
     let view = handle.view();
     let is_long = has_long(&view, &request);
     let handle = handle.clone();
     let read = move || {
-        let reply = view.txn(&request).map_err(unread)?;
+        let reply = view.txn(&request).map_err(read_error)?;
         metrics::txn_read(request.compare.len() + reply.responses.len());
         Ok(Bytes::from(reply.encode(&handle.header(reply.revision))))
     };
-    Ok(with_share(aside_if(is_long, read).await?, share))
+    Ok(with_reservation(blocking_if(is_long, read).await?, reservation))
 }
 
 pub(super) async fn compact(handle: &Handle, request: CompactionRequest) -> Result<Bytes, Status> {
@@ -166,7 +166,7 @@ pub(super) async fn compact(handle: &Handle, request: CompactionRequest) -> Resu
     propose(handle, command).await
 }
 
-/// Whether a range may take long: many keys to return, or to look at for a sort or a filter.
+/// Whether a range may be slow because it returns, sorts or filters many keys.
 fn is_long(view: &View, request: &RangeRequest) -> bool {
     let keys = KeyRange::from_wire(&request.key, &request.range_end);
     if matches!(keys, KeyRange::One(_)) {
@@ -178,10 +178,10 @@ fn is_long(view: &View, request: &RangeRequest) -> bool {
         && request.max_mod_revision == 0
         && request.min_create_revision == 0
         && request.max_create_revision == 0;
-    let is_present = request.revision <= 0;
-    if is_plain && is_present && (request.count_only || (1..=KEYS_INLINE_MAX as i64).contains(&request.limit)) {
+    let is_latest = request.revision <= 0;
+    if is_plain && is_latest && (request.count_only || (1..=KEYS_INLINE_MAX as i64).contains(&request.limit)) {
         return false;
     }
-    // The past may have had more keys than there are now.
-    !is_present || view.count(keys) > KEYS_INLINE_MAX
+    // An earlier revision may have had more keys than the current one.
+    !is_latest || view.count(keys) > KEYS_INLINE_MAX
 }

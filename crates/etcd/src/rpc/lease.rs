@@ -12,7 +12,7 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 
-/// So many renewals of one stream are under way at once.
+/// The limit on concurrent renewals per stream.
 const RENEWALS_MAX: usize = 64;
 
 pub(super) async fn grant(handle: &Handle, mut request: LeaseGrantRequest) -> Result<Bytes, Status> {
@@ -26,19 +26,19 @@ pub(super) async fn revoke(handle: &Handle, request: LeaseRevokeRequest) -> Resu
     propose(handle, InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
 }
 
-/// One answer for each request, in their order; a lease that does not exist has TTL 0 and ends nothing. What a stream has
-/// brought by then shares a read round.
+/// Sends one response per request, in order. An unknown lease gets TTL 0 and does not end the stream. Requests that
+/// arrive together share a read round.
 pub(super) async fn keep_alive(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
     let Messages { inbound, outbound } = messages;
     let mut renewals = FuturesOrdered::new();
-    // What comes after the last request that can be read, once it is known.
+    // The final status of the stream, set when no more requests can be read.
     let mut end = None;
     loop {
-        // A follower asks the leader for each over a connection that nobody else has meanwhile.
-        let at_once = if handle.leads() { RENEWALS_MAX } else { 1 };
+        // On a follower, each forwarded renewal occupies a connection to the leader.
+        let concurrency = if handle.leads() { RENEWALS_MAX } else { 1 };
         tokio::select! {
             biased;
-            request = inbound.next::<LeaseKeepAliveRequest>(), if end.is_none() && renewals.len() < at_once => match request {
+            request = inbound.next::<LeaseKeepAliveRequest>(), if end.is_none() && renewals.len() < concurrency => match request {
                 Ok(Some(request)) => renewals.push_back(renew(handle, request.id)),
                 Ok(None) => end = Some(Ok(())),
                 Err(status) => end = Some(Err(status)),
@@ -54,7 +54,7 @@ pub(super) async fn keep_alive(handle: &Handle, messages: &mut Messages<'_>) -> 
 }
 
 async fn renew(handle: &Handle, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
-    // The header is of the moment before the lease was renewed, as in etcd.
+    // As in etcd, the header has the revision from before the renewal.
     let header = handle.header(handle.view().revision());
     let ttl = handle.keep_alive(id).await.map_err(|error| status_of(&error))?;
     Ok(LeaseKeepAliveResponse { header: Some(wire_header(&header)), id, ttl })

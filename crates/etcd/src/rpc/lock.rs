@@ -1,7 +1,7 @@
-//! `v3lockpb.Lock`: who holds a name. The work is [`queue`]'s.
+//! `v3lockpb.Lock`: named locks, implemented by [`queue`].
 
-use super::answer::{commanded, encoded, uncoded, wire_header};
-use super::queue::{self, Candidate, Prize};
+use super::answer::{encoded, propose_raw, wire_header, without_code};
+use super::queue::{self, Candidate, Purpose};
 use crate::grpc::Status;
 use crate::handle::Handle;
 use bytes::Bytes;
@@ -10,18 +10,18 @@ use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use store::{Reply, check};
 
 pub(super) async fn lock(handle: &Handle, request: LockRequest) -> Result<Bytes, Status> {
-    let candidate = Candidate { name: request.name, lease: request.lease, prize: Prize::Lock };
-    let won = queue::win(handle, candidate).await?;
-    Ok(encoded(&LockResponse { header: Some(wire_header(&handle.header(won.revision))), key: won.key }))
+    let candidate = Candidate { name: request.name, lease: request.lease, purpose: Purpose::Lock };
+    let acquired = queue::acquire(handle, candidate).await?;
+    Ok(encoded(&LockResponse { header: Some(wire_header(&handle.header(acquired.revision))), key: acquired.key }))
 }
 
-/// Deletes the key, whoever asks and whatever it is, as etcd does.
+/// Like etcd, deletes the key without checking the caller or that it is a lock key.
 pub(super) async fn unlock(handle: &Handle, request: UnlockRequest) -> Result<Bytes, Status> {
     let delete = DeleteRangeRequest { key: request.key, ..Default::default() };
-    check::delete_range(&delete).map_err(|refusal| uncoded(&refusal.into()))?;
+    check::delete_range(&delete).map_err(|refusal| without_code(&refusal.into()))?;
     let command = InternalRaftRequest { delete_range: Some(delete), ..Default::default() };
-    let Reply::DeleteRange(deleted) = commanded(handle, command).await.map_err(|error| uncoded(&error))? else {
-        unreachable!("a deletion is answered as one");
+    let Reply::DeleteRange(deleted) = propose_raw(handle, command).await.map_err(|error| without_code(&error))? else {
+        unreachable!("a deletion has a DeleteRange reply");
     };
     Ok(encoded(&UnlockResponse { header: Some(wire_header(&handle.header(deleted.revision))) }))
 }

@@ -1,6 +1,6 @@
-//! `etcdserverpb.Maintenance`: what operators ask of one member.
+//! `etcdserverpb.Maintenance`: administration of one member.
 
-use super::answer::{blocking, encoded, end, propose, status_of, unread, wire_header};
+use super::answer::{blocking, encoded, end, propose, read_error, status_of, wire_header};
 use crate::grpc::{Code, Status};
 use crate::handle::Handle;
 use crate::metrics;
@@ -21,23 +21,23 @@ pub(super) async fn alarm(handle: &Handle, request: AlarmRequest) -> Result<Byte
 
 pub(super) fn status(handle: &Handle) -> Bytes {
     let view = handle.view();
-    let numbers = handle.status();
+    let core_status = handle.status();
     let roster = view.roster();
-    let no_leader = (numbers.leader == 0).then(|| "etcdserver: no leader".to_owned());
+    let no_leader = (core_status.leader == 0).then(|| "etcdserver: no leader".to_owned());
     let full = handle.is_full().then(|| FULL.to_owned());
     let downgrade = roster.downgrade().cloned().unwrap_or_default();
     encoded(&StatusResponse {
         header: Some(wire_header(&handle.header(view.revision()))),
         version: version::SERVER.to_owned(),
         db_size: bytes_on_wire(view.size_bytes()),
-        leader: numbers.leader,
-        raft_index: numbers.commit,
-        raft_term: numbers.term,
-        raft_applied_index: numbers.applied,
+        leader: core_status.leader,
+        raft_index: core_status.commit,
+        raft_term: core_status.term,
+        raft_applied_index: core_status.applied,
         errors: no_leader.into_iter().chain(full).chain(view.alarms().iter().map(alarm_text)).collect(),
         db_size_in_use: bytes_on_wire(view.size_in_use_bytes()),
-        is_learner: numbers.is_learner,
-        // Our data has no version of its own; it follows the cluster's.
+        is_learner: core_status.is_learner,
+        // The storage format has no separate version, so the cluster version is reported.
         storage_version: roster.cluster_version().unwrap_or_default().to_owned(),
         db_size_quota: handle.settings().quota_bytes.map_or(-1, bytes_on_wire),
         downgrade_info: Some(DowngradeInfo { enabled: downgrade.enabled, target_version: downgrade.target_version }),
@@ -58,7 +58,7 @@ pub(super) async fn hash_kv(handle: &Handle, request: HashKvRequest) -> Result<B
     let header = handle.header(view.revision());
     let revision = request.revision;
     let started = Instant::now();
-    let hashed = blocking(move || view.hash_kv(revision)).await.map_err(unread)?;
+    let hashed = blocking(move || view.hash_kv(revision)).await.map_err(read_error)?;
     metrics::hashed(started, true);
     Ok(encoded(&HashKvResponse {
         header: Some(wire_header(&header)),
@@ -68,13 +68,13 @@ pub(super) async fn hash_kv(handle: &Handle, request: HashKvRequest) -> Result<B
     }))
 }
 
-/// The answer has no header, as with etcd.
+/// As in etcd, the response has no header.
 pub(super) async fn move_leader(handle: &Handle, request: MoveLeaderRequest) -> Result<Bytes, Status> {
     handle.move_leader(request.target_id).await.map_err(|error| status_of(&error))?;
     Ok(encoded(&MoveLeaderResponse::default()))
 }
 
-/// The answer has no header, as with etcd.
+/// As in etcd, the response has no header.
 pub(super) async fn defragment(handle: &Handle) -> Result<Bytes, Status> {
     handle.defragment().await.map_err(|error| status_of(&error))?;
     Ok(encoded(&DefragmentResponse::default()))
@@ -82,7 +82,7 @@ pub(super) async fn defragment(handle: &Handle) -> Result<Bytes, Status> {
 
 pub(super) async fn downgrade(handle: &Handle, request: DowngradeRequest) -> Result<Bytes, Status> {
     let version = match DowngradeAction::try_from(request.action) {
-        Ok(DowngradeAction::Validate) => handle.check_downgrade(&request.version).await.map(|(present, _)| present),
+        Ok(DowngradeAction::Validate) => handle.check_downgrade(&request.version).await.map(|(current, _)| current),
         Ok(DowngradeAction::Enable) => handle.begin_downgrade(&request.version).await,
         Ok(DowngradeAction::Cancel) => handle.cancel_downgrade().await,
         Err(_) => return Err(Status::new(Code::Unknown, "etcdserver: unknown method")),
@@ -92,7 +92,7 @@ pub(super) async fn downgrade(handle: &Handle, request: DowngradeRequest) -> Res
     Ok(encoded(&DowngradeResponse { header, version: format!("{major}.{minor}") }))
 }
 
-/// As etcd prints an alarm among a status's errors.
+/// Formats an alarm as etcd does in the errors of a status response.
 fn alarm_text(alarm: Alarm) -> String {
     format!("memberID:{} alarm:{}", alarm.member, alarm_name(alarm.kind.0))
 }

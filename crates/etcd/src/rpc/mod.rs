@@ -1,11 +1,11 @@
-//! The services: what each RPC does, over decoded messages.
+//! The gRPC services.
 //!
-//! One file per service, and every method there is three steps: check the shape, ask the [`Handle`], wrap the answer.
-//! Whether a call may be made at all is decided once, in [`admission`]. Here [`Router`] finds the method of a path,
-//! decodes, counts, and is what the gRPC edge calls.
+//! Each service has one file, and each method has three steps: validate the request, call the [`Handle`], and encode
+//! the response. [`admission`] decides whether a call is allowed. [`Router`] is the entry point: it maps a path to its
+//! method, decodes the request and records metrics.
 //!
-//! Nothing here may know HTTP/2, sockets or the edge that brought a message; and nothing here decides what is true of a
-//! key: that is Store's.
+//! This module must not depend on HTTP/2, sockets or the transport of a message. All decisions about keys are left to
+//! Store.
 
 mod admission;
 mod answer;
@@ -63,8 +63,8 @@ impl Router {
     async fn answer(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let handle = &self.handle;
         self.admission.check_api_version(metadata, false)?;
-        self.admission.check_sound(path)?;
-        // A range is the one call that a learner may or may not take, so it is decoded before the question.
+        self.admission.check_not_corrupt(path)?;
+        // Whether a learner serves a range depends on the request, so it is decoded before admission.
         if path == path::RANGE {
             let request = decode(message)?;
             self.admission.check_range(metadata, &request)?;
@@ -74,26 +74,26 @@ impl Router {
             };
         }
         self.admission.check(metadata, path == path::STATUS)?;
-        self.others(path, message)?.await
+        self.dispatch(path, message)?.await
     }
 
-    /// Each call's future is boxed by itself: inside one future for all methods, every call would be moved about as
-    /// the largest of them.
-    fn others(&self, path: &'static str, message: Bytes) -> Result<Pending<'_, Answer>, Status> {
+    /// Dispatches a unary call other than a range. Each future is boxed separately, because a combined future would be
+    /// as large as that of the largest method.
+    fn dispatch(&self, path: &'static str, message: Bytes) -> Result<Pending<'_, Answer>, Status> {
         let handle = &self.handle;
         Ok(match path {
             path::PUT => Box::pin(kv::put(handle, decode(message)?)),
             path::DELETE_RANGE => Box::pin(kv::delete_range(handle, decode(message)?)),
             path::TXN => Box::pin(kv::txn(handle, decode_txn(message)?)),
             _ => {
-                let answer = self.short(path, message)?;
+                let answer = self.dispatch_small(path, message)?;
                 Box::pin(async move { answer.await.map(Answer::Whole) })
             }
         })
     }
 
-    /// Those whose answer is short.
-    fn short(&self, path: &'static str, message: Bytes) -> Result<Pending<'_, Bytes>, Status> {
+    /// Dispatches the methods whose responses are always small.
+    fn dispatch_small(&self, path: &'static str, message: Bytes) -> Result<Pending<'_, Bytes>, Status> {
         let handle = &self.handle;
         Ok(match path {
             path::COMPACT => Box::pin(kv::compact(handle, decode(message)?)),
@@ -141,11 +141,11 @@ impl Router {
                 let HealthListRequest {} = decode(message)?;
                 Box::pin(ready(Ok(encoded(&health::list()))))
             }
-            _ => return Err(not_yet(path)),
+            _ => return Err(not_implemented(path)),
         })
     }
 
-    async fn converse(
+    async fn serve_stream(
         &self,
         path: &'static str,
         metadata: &Metadata,
@@ -154,7 +154,7 @@ impl Router {
         let handle = &self.handle;
         self.admission.check_api_version(metadata, true)?;
         self.admission.check(metadata, path == path::SNAPSHOT)?;
-        self.admission.check_sound(path)?;
+        self.admission.check_not_corrupt(path)?;
         let served = async {
             match path {
                 path::WATCH => watch::watch(handle, messages).await,
@@ -164,27 +164,27 @@ impl Router {
                 path::ELECTION_OBSERVE => Box::pin(election::observe(handle, messages)).await,
                 path::REFLECTION | path::REFLECTION_V1ALPHA => reflection::reflect(messages).await,
                 path::HEALTH_WATCH => health::watch(messages).await,
-                _ => Err(not_yet(path)),
+                _ => Err(not_implemented(path)),
             }
         };
         tokio::select! {
             ended = served => ended,
-            status = self.admission.becomes_unsound(path) => Err(status),
+            status = self.admission.until_corrupt(path) => Err(status),
             reason = handle.stream_ends(metadata.require_leader) => Err(status_of(&reason.into())),
         }
     }
 }
 
-/// An answer that may have to be waited for.
+/// The boxed future of a response.
 type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> + Send + 'a>>;
 
-/// Known to etcd, not yet to us.
-fn not_yet(path: &str) -> Status {
+/// The error for a method of etcd that is not implemented.
+fn not_implemented(path: &str) -> Status {
     let name = path.rsplit('/').next().unwrap_or(path);
     Status::new(Code::Unimplemented, format!("etcdserver: {name} is not implemented yet"))
 }
 
-/// What grpc-go says of a path that leads nowhere.
+/// grpc-go's error for an unknown path.
 fn unknown(path: &str) -> Status {
     let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
         return Status::new(Code::Unimplemented, format!("malformed method name: {path:?}"));
@@ -229,7 +229,7 @@ impl Service for Router {
     ) -> Result<(), Status> {
         let counted = Counted::begin(method.index, metadata.deadline);
         let mut messages = Messages::new(inbound, outbound, &counted);
-        let ended = self.converse(METHODS[method.index].path, &metadata, &mut messages).await;
+        let ended = self.serve_stream(METHODS[method.index].path, &metadata, &mut messages).await;
         drop(messages);
         counted.end(ended.as_ref().err());
         ended

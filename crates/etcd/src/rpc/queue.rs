@@ -1,23 +1,23 @@
-//! The queue behind every lock and election: the keys under one prefix, the oldest in front (etcd's recipe in
-//! `client/v3/concurrency`, which its server runs too).
+//! The wait queue of a lock or election: the keys under one prefix, ordered by creation. This is etcd's recipe from
+//! `client/v3/concurrency`, which its server also uses.
 //!
 //! ```text
-//!   name/5f   created at 7   has the turn
-//!   name/3a   created at 9   waits for name/5f to go
-//!   name/c1   created at 12  waits for name/3a to go
+//!   name/5f   created at 7   holds the lock
+//!   name/3a   created at 9   waits for name/5f to be deleted
+//!   name/c1   created at 12  waits for name/3a to be deleted
 //! ```
 //!
-//! A place is a key named after its lease, and goes with the lease. Everybody waits for the one key in front of the own
-//! one, so a key that goes wakes one waiter, and a waiter is a watch on two keys and a task.
+//! Each entry is a key that is named after its lease and attached to it. A waiter waits only for its predecessor, so a
+//! deletion wakes one waiter. A waiter costs one task and a watch on two keys.
 //!
-//! To look who is in front takes no quorum: all that is older than a key has been applied here when that key was, and
-//! what has gone never comes back older. So a waiter outlives the loss of a leader. Only who has waited asks the quorum
-//! once, whether the own key is still there.
+//! Finding the predecessor needs no quorum: all older keys were applied before the waiter's own key, and a deleted key
+//! can only return with a newer revision. Waiters therefore survive the loss of a leader. After waiting, one
+//! linearizable read confirms that the waiter's key still exists.
 //!
-//! A place is never left behind. Its call runs as a task of its own, which takes the key away when the client has gone.
+//! Each call runs in its own task, which deletes the key if the client disconnects.
 
-use super::answer::{aside_if, commanded, uncoded};
 use super::kv::KEYS_INLINE_MAX;
+use super::sender::{blocking_if, propose_raw, without_code};
 use crate::grpc::{Code, Status};
 use crate::handle::{Error, Handle, Unavailable, View};
 use bytes::Bytes;
@@ -37,98 +37,98 @@ use store::{OpReply, Reply, TxnReply};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Seconds of a lease that the server makes because the client named none (etcd's default).
+/// The TTL of the lease that the server grants if the client specifies none (etcd's default).
 const SESSION_TTL_SECONDS: i64 = 60;
-/// Tries to take a place away after the first, which fails when nobody leads for long.
-const LEAVE_AGAIN_MAX: usize = 10;
-/// Time between them, unless the place goes by itself.
+/// How often removing an entry is retried. It fails if there is no leader for a long time.
+const LEAVE_RETRIES_MAX: usize = 10;
+/// The pause between these retries. It ends early if the key is deleted.
 const LEAVE_PAUSE: Duration = Duration::from_millis(500);
 
-/// Who wants a place, in which queue.
+/// A request to join a queue.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     /// The name, without the slash.
     pub(super) name: Bytes,
-    /// 0 has the server make one.
+    /// If 0, the server grants a lease.
     pub(super) lease: i64,
-    pub(super) prize: Prize,
+    pub(super) purpose: Purpose,
 }
 
 /// What the queue is for.
 #[derive(Clone, Debug)]
-pub(super) enum Prize {
+pub(super) enum Purpose {
     Lock,
-    /// With what to proclaim.
+    /// Holds the value to proclaim.
     Election(Bytes),
 }
 
-/// A place in front of its queue.
+/// An entry that has reached the front of its queue.
 #[derive(Debug)]
-pub(super) struct Won {
+pub(super) struct Acquired {
     pub(super) key: Bytes,
     /// The revision that created the key.
     pub(super) created: i64,
     pub(super) lease: i64,
-    /// For the header.
+    /// The revision for the response header.
     pub(super) revision: i64,
 }
 
-/// A lease, and whether it was made for this call.
+/// A lease, and whether the server granted it for this call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Session {
     pub(super) lease: i64,
-    is_ours: bool,
+    is_implicit: bool,
 }
 
-/// All keys of a queue.
+/// The key range of a queue.
 #[derive(Clone, Debug)]
 pub(super) struct Queue {
     pub(super) from: Bytes,
     pub(super) end: Bytes,
 }
 
-struct Place {
+struct Entry {
     queue: Queue,
     key: Bytes,
     created: i64,
-    /// What the key held when it was found; the candidate's own value if it is new.
+    /// The value of the existing key, or the candidate's value if the key is new.
     value: Bytes,
-    /// This call has created it.
+    /// Whether this call created the key.
     is_new: bool,
-    /// The store's revision then.
+    /// The store's revision when the candidate joined.
     revision: i64,
     session: Session,
 }
 
-/// Waits for a place in front of the queue. When the client leaves, the place is given up.
-pub(super) async fn win(handle: &Handle, candidate: Candidate) -> Result<Won, Status> {
-    let (answer, answered) = oneshot::channel();
-    tokio::spawn(stand(handle.clone(), candidate, answer));
-    answered.await.unwrap_or_else(|_| Err(uncoded(&Unavailable::Stopped.into())))
+/// Joins the queue and waits to reach its front. The entry is removed if the client disconnects.
+pub(super) async fn acquire(handle: &Handle, candidate: Candidate) -> Result<Acquired, Status> {
+    let (sender, receiver) = oneshot::channel();
+    tokio::spawn(run_candidate(handle.clone(), candidate, sender));
+    receiver.await.unwrap_or_else(|_| Err(without_code(&Unavailable::Stopped.into())))
 }
 
-async fn stand(handle: Handle, candidate: Candidate, mut answer: oneshot::Sender<Result<Won, Status>>) {
-    let place = match join(&handle, &candidate).await {
-        Ok(place) => place,
-        // Whoever asked may have gone; then nobody is owed the reason.
-        Err(status) => return drop(answer.send(Err(status))),
+async fn run_candidate(handle: Handle, candidate: Candidate, mut sender: oneshot::Sender<Result<Acquired, Status>>) {
+    let entry = match join(&handle, &candidate).await {
+        Ok(entry) => entry,
+        // The client may have disconnected.
+        Err(status) => return drop(sender.send(Err(status))),
     };
     let outcome = tokio::select! {
-        outcome = Box::pin(wait(&handle, &candidate.prize, &place)) => outcome,
-        () = answer.closed() => Err(Status::canceled()),
+        outcome = Box::pin(wait(&handle, &candidate.purpose, &entry)) => outcome,
+        () = sender.closed() => Err(Status::canceled()),
     };
     match outcome {
         Ok(revision) => {
-            let Place { key, created, session: Session { lease, .. }, .. } = &place;
-            let won = Won { key: key.clone(), created: *created, lease: *lease, revision };
-            // A key that was there before belongs to whoever was told so then.
-            if answer.send(Ok(won)).is_err() && place.is_new {
-                leave(&handle, &place, true).await;
+            let Entry { key, created, session: Session { lease, .. }, .. } = &entry;
+            let acquired = Acquired { key: key.clone(), created: *created, lease: *lease, revision };
+            // An existing key stays, because an earlier call may have acquired it.
+            if sender.send(Ok(acquired)).is_err() && entry.is_new {
+                leave(&handle, &entry, true).await;
             }
         }
         Err(status) => {
-            leave(&handle, &place, answer.is_closed()).await;
-            drop(answer.send(Err(status)));
+            leave(&handle, &entry, sender.is_closed()).await;
+            drop(sender.send(Err(status)));
         }
     }
 }
@@ -149,25 +149,25 @@ impl Session {
     /// The client's lease, or a new one.
     pub(super) async fn open(handle: &Handle, lease: i64) -> Result<Session, Status> {
         if lease != 0 {
-            return Ok(Session { lease, is_ours: false });
+            return Ok(Session { lease, is_implicit: false });
         }
         let grant = LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: handle.next_lease_id() };
         let command = InternalRaftRequest { lease_grant: Some(grant), ..Default::default() };
-        commanded(handle, command).await.map_err(|error| uncoded(&error))?;
-        Ok(Session { lease: grant.id, is_ours: true })
+        propose_raw(handle, command).await.map_err(|error| without_code(&error))?;
+        Ok(Session { lease: grant.id, is_implicit: true })
     }
 
-    /// Ends a lease that was made for a call that has failed. If that fails too, its time will end it.
+    /// After a failed call, revokes the lease if the server granted it. If that fails too, the lease expires.
     pub(super) async fn discard(self, handle: &Handle) {
-        if self.is_ours {
+        if self.is_implicit {
             let revoke = LeaseRevokeRequest { id: self.lease };
             let command = InternalRaftRequest { lease_revoke: Some(revoke), ..Default::default() };
-            drop(commanded(handle, command).await);
+            drop(propose_raw(handle, command).await);
         }
     }
 }
 
-/// A txn that does one thing if each of these keys is what it was: created at this revision, 0 if it must not exist.
+/// Runs `then` in a txn if each key has the given create revision (0: the key does not exist), and `otherwise` if not.
 pub(super) async fn if_created(
     handle: &Handle,
     keys: &[(&Bytes, i64)],
@@ -188,74 +188,74 @@ pub(super) async fn if_created(
         failure: otherwise.map(op).into_iter().collect(),
     };
     store::check::txn(&txn, handle.settings().max_txn_ops)?;
-    match commanded(handle, InternalRaftRequest { txn: Some(txn), ..Default::default() }).await? {
+    match propose_raw(handle, InternalRaftRequest { txn: Some(txn), ..Default::default() }).await? {
         Reply::Txn(reply) => Ok(reply),
-        reply => unreachable!("a txn is answered as one, not with {reply:?}"),
+        reply => unreachable!("unexpected reply to a txn: {reply:?}"),
     }
 }
 
-/// Takes the place that the lease has already, or the last one.
-async fn join(handle: &Handle, candidate: &Candidate) -> Result<Place, Status> {
+/// Returns the lease's existing entry, or appends a new one.
+async fn join(handle: &Handle, candidate: &Candidate) -> Result<Entry, Status> {
     let session = Session::open(handle, candidate.lease).await?;
     let joined = join_with(handle, candidate, session).await;
     if joined.is_err() {
         session.discard(handle).await;
     }
-    joined.map_err(|error| uncoded(&error))
+    joined.map_err(|error| without_code(&error))
 }
 
-async fn join_with(handle: &Handle, candidate: &Candidate, session: Session) -> Result<Place, Error> {
+async fn join_with(handle: &Handle, candidate: &Candidate, session: Session) -> Result<Entry, Error> {
     let queue = Queue::new(&candidate.name);
     let key = Bytes::from([&queue.from, hex(session.lease).as_bytes()].concat());
-    let value = match &candidate.prize {
-        Prize::Lock => Bytes::new(),
-        Prize::Election(value) => value.clone(),
+    let value = match &candidate.purpose {
+        Purpose::Lock => Bytes::new(),
+        Purpose::Election(value) => value.clone(),
     };
     let put = PutRequest { key: key.clone(), value: value.clone(), lease: session.lease, ..Default::default() };
     let get = RangeRequest { key: key.clone(), ..Default::default() };
     let reply = if_created(handle, &[(&key, 0)], Request::RequestPut(put), Some(Request::RequestRange(get))).await?;
     let revision = reply.revision;
-    let new = Place { queue, key, created: revision, value, is_new: true, revision, session };
+    let new = Entry { queue, key, created: revision, value, is_new: true, revision, session };
     if reply.succeeded {
         return Ok(new);
     }
-    let [OpReply::Range(found)] = &reply.responses[..] else { unreachable!("one range is asked for") };
+    let [OpReply::Range(found)] = &reply.responses[..] else { unreachable!("the failure branch is one range") };
     let found = decoded(&found.kvs[0]);
-    Ok(Place { created: found.create_revision, value: found.value, is_new: false, ..new })
+    Ok(Entry { created: found.create_revision, value: found.value, is_new: false, ..new })
 }
 
-/// A key-value of a View.
+/// Decodes a stored key-value.
 pub(super) fn decoded(kv: &Bytes) -> KeyValue {
     KeyValue::decode(&kv[..]).expect("a stored key-value can be read")
 }
 
-/// As Go prints a number in hexadecimal: a negative one has its sign in front.
+/// Formats a number like Go's `%x`, which prints negative numbers with a minus sign.
 fn hex(lease: i64) -> String {
     let sign = if lease < 0 { "-" } else { "" };
     format!("{sign}{:x}", lease.unsigned_abs())
 }
 
-/// Waits for the turn; the revision for the header.
-async fn wait(handle: &Handle, prize: &Prize, place: &Place) -> Result<i64, Status> {
-    if let Prize::Election(value) = prize
-        && place.value != *value
+/// Waits until the entry is at the front. Returns the revision for the response header.
+async fn wait(handle: &Handle, purpose: &Purpose, entry: &Entry) -> Result<i64, Status> {
+    if let Purpose::Election(value) = purpose
+        && entry.value != *value
     {
-        proclaim(handle, &place.key, place.created, value.clone(), place.session.lease).await?;
+        proclaim(handle, &entry.key, entry.created, value.clone(), entry.session.lease).await?;
     }
-    if let Some(ahead) = look(handle, prize, place).await? {
-        wait_behind(handle, prize, place, ahead).await?;
-        // This member may be late: the lease may have ended since.
-        handle.linearizable().await.map_err(|error| uncoded(&error))?;
+    if let Some(predecessor) = check_position(handle, purpose, entry).await? {
+        wait_behind(handle, purpose, entry, predecessor).await?;
+        // This member may be lagging, and the lease may have expired.
+        handle.linearizable().await.map_err(|error| without_code(&error))?;
         let view = handle.view();
-        still_there(&view, prize, place)?;
-        if matches!(prize, Prize::Lock) {
+        check_exists(&view, purpose, entry)?;
+        if matches!(purpose, Purpose::Lock) {
             return Ok(view.revision());
         }
     }
-    Ok(place.revision)
+    Ok(entry.revision)
 }
 
-/// Changes what a candidate's key says.
+/// Updates the value of a candidate's key.
 pub(super) async fn proclaim(
     handle: &Handle,
     key: &Bytes,
@@ -265,7 +265,7 @@ pub(super) async fn proclaim(
 ) -> Result<i64, Status> {
     let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
     let reply = if_created(handle, &[(key, created)], Request::RequestPut(put), None).await;
-    match reply.map_err(|error| uncoded(&error))? {
+    match reply.map_err(|error| without_code(&error))? {
         reply if reply.succeeded => Ok(reply.revision),
         _ => Err(not_leader()),
     }
@@ -275,52 +275,52 @@ fn not_leader() -> Status {
     Status::new(Code::Unknown, "election: not leader")
 }
 
-/// A key in front of a place.
-struct Ahead {
+/// The key directly before an entry in the queue.
+struct Predecessor {
     key: Bytes,
     created: i64,
-    /// The moment in which it was there.
+    /// The revision at which the key was observed.
     seen: i64,
 }
 
-/// Who is just in front of this place, as far as this member knows.
-async fn look(handle: &Handle, prize: &Prize, place: &Place) -> Result<Option<Ahead>, Status> {
+/// Checks that the entry still exists and returns its predecessor, both in the local View.
+async fn check_position(handle: &Handle, purpose: &Purpose, entry: &Entry) -> Result<Option<Predecessor>, Status> {
     let view = handle.view();
-    still_there(&view, prize, place)?;
-    Ok(ahead(view, place).await)
+    check_exists(&view, purpose, entry)?;
+    Ok(predecessor(view, entry).await)
 }
 
-async fn ahead(view: View, place: &Place) -> Option<Ahead> {
-    let (queue, before) = (place.queue.clone(), place.created);
+async fn predecessor(view: View, entry: &Entry) -> Option<Predecessor> {
+    let (queue, before) = (entry.queue.clone(), entry.created);
     let is_long = view.count(queue.keys()) > KEYS_INLINE_MAX;
     let find = move || {
         let (key, created) = view.created_before(queue.keys(), before)?;
-        Some(Ahead { key, created, seen: view.revision() })
+        Some(Predecessor { key, created, seen: view.revision() })
     };
-    aside_if(is_long, find).await
+    blocking_if(is_long, find).await
 }
 
-/// Whether the own key is what it was. Without it there is nothing to wait for.
-fn still_there(view: &View, prize: &Prize, place: &Place) -> Result<(), Status> {
-    if view.created(&place.key) == Some(place.created) {
+/// Fails if the entry's key was deleted or recreated.
+fn check_exists(view: &View, purpose: &Purpose, entry: &Entry) -> Result<(), Status> {
+    if view.created(&entry.key) == Some(entry.created) {
         return Ok(());
     }
-    Err(match prize {
-        Prize::Lock => Status::new(Code::Unknown, "mutex: session is expired"),
-        Prize::Election(_) => not_leader(),
+    Err(match purpose {
+        Purpose::Lock => Status::new(Code::Unknown, "mutex: session is expired"),
+        Purpose::Election(_) => not_leader(),
     })
 }
 
-async fn wait_behind(handle: &Handle, prize: &Prize, place: &Place, first: Ahead) -> Result<(), Status> {
+async fn wait_behind(handle: &Handle, purpose: &Purpose, entry: &Entry, first: Predecessor) -> Result<(), Status> {
     let mut next = Some(first);
-    while let Some(ahead) = next {
-        until_deleted(handle, &[&ahead.key, &place.key], ahead.seen + 1).await?;
-        next = look(handle, prize, place).await?;
+    while let Some(predecessor) = next {
+        until_deleted(handle, &[&predecessor.key, &entry.key], predecessor.seen + 1).await?;
+        next = check_position(handle, purpose, entry).await?;
     }
     Ok(())
 }
 
-/// Waits until one of them is deleted at this revision or later, or a compaction has come in between so that nobody can tell.
+/// Waits until one of `keys` is deleted at revision `from` or later, or a compaction cancels the watch.
 async fn until_deleted(handle: &Handle, keys: &[&Bytes], from: i64) -> Result<(), Status> {
     let mut watching = handle.watch();
     for &key in keys {
@@ -333,7 +333,7 @@ async fn until_deleted(handle: &Handle, keys: &[&Bytes], from: i64) -> Result<()
     }
     loop {
         let Some(Response { events, canceled, .. }) = watching.next().await else {
-            return Err(uncoded(&Unavailable::Stopped.into()));
+            return Err(without_code(&Unavailable::Stopped.into()));
         };
         if canceled || !events.is_empty() {
             return Ok(());
@@ -341,38 +341,41 @@ async fn until_deleted(handle: &Handle, keys: &[&Bytes], from: i64) -> Result<()
     }
 }
 
-/// Takes the place away, if it is still the one that was taken.
+/// Removes the entry, unless its key has been recreated.
 ///
-/// Who has come back with the same lease has the same key, and may have been told already that its turn has come. So
-/// only a place that this call has made goes at once, whatever is in front of it. One that was found, or that could not
-/// be taken away in the moment when the client left, goes only while somebody else is in front.
-async fn leave(handle: &Handle, place: &Place, is_gone: bool) {
-    // With the lease goes the key, unless somebody has written it since.
-    place.session.discard(handle).await;
-    let own = (&place.key, place.created);
-    let mut seen = place.created;
-    for again in 0..=if is_gone { LEAVE_AGAIN_MAX } else { 0 } {
-        if again > 0 {
-            // What seemed to fail may still be done, and its lease may end.
-            let gone = timeout(LEAVE_PAUSE, until_deleted(handle, &[&place.key], seen + 1)).await;
+/// A client that retries with the same lease gets the same key, and may already have acquired it. The key is therefore
+/// deleted unconditionally only if this call created it, and only on the first attempt. In all other cases it is
+/// deleted only while it has a predecessor.
+async fn leave(handle: &Handle, entry: &Entry, is_disconnected: bool) {
+    // Revoking the lease deletes the key, unless the key has been overwritten.
+    entry.session.discard(handle).await;
+    let own = (&entry.key, entry.created);
+    let mut seen = entry.created;
+    for attempt in 0..=if is_disconnected { LEAVE_RETRIES_MAX } else { 0 } {
+        if attempt > 0 {
+            // The failed deletion may still be applied, or the lease may expire.
+            let gone = timeout(LEAVE_PAUSE, until_deleted(handle, &[&entry.key], seen + 1)).await;
             if gone.is_ok_and(|gone| gone.is_err()) {
-                return; // This member stops.
+                return; // This member is stopping.
             }
         }
         let view = handle.view();
         seen = view.revision();
-        if view.created(&place.key) != Some(place.created) {
+        if view.created(&entry.key) != Some(entry.created) {
             return;
         }
-        let in_front = match again == 0 && place.is_new {
+        let in_front = match attempt == 0 && entry.is_new {
             true => None,
-            false => match ahead(view, place).await {
-                Some(ahead) => Some(ahead),
+            false => match predecessor(view, entry).await {
+                Some(predecessor) => Some(predecessor),
                 None => return,
             },
         };
-        let keys: Vec<_> = [own].into_iter().chain(in_front.iter().map(|ahead| (&ahead.key, ahead.created))).collect();
-        let delete = DeleteRangeRequest { key: place.key.clone(), ..Default::default() };
+        let keys: Vec<_> = [own]
+            .into_iter()
+            .chain(in_front.iter().map(|predecessor| (&predecessor.key, predecessor.created)))
+            .collect();
+        let delete = DeleteRangeRequest { key: entry.key.clone(), ..Default::default() };
         if if_created(handle, &keys, Request::RequestDeleteRange(delete), None).await.is_ok_and(|reply| reply.succeeded)
         {
             return;

@@ -1,12 +1,12 @@
-//! `etcdserverpb.KV.RangeStream` (3.7): the answer of a range in parts, none of which is large.
+//! `etcdserverpb.KV.RangeStream` (3.7): a range response in parts of bounded size.
 //!
-//! All parts come from one View, so a compaction in the middle takes nothing away. A part is read when the client has
-//! taken the one before it, so a stream holds one part, whatever the range holds. Only the last part has a header,
-//! `more` and `count`; merged, the parts are the answer of a Range.
+//! All parts come from one View, so a concurrent compaction does not affect them. Parts are read at the pace of the
+//! client, so a stream buffers one part regardless of the size of the range. Only the last part has a header, `more`
+//! and `count`. Merging the parts gives the response of a Range.
 
-use super::answer::{aside_if, blocking, end, linearizable, refused, unread};
+use super::answer::{blocking, blocking_if, end, linearizable, read_error, refused};
 use super::budget::measured;
-use super::kv::look;
+use super::kv::read_range;
 use super::streams::Messages;
 use super::watch_wire::{delimited_len, put_delimited};
 use crate::grpc::{Code, Limits, Status};
@@ -17,10 +17,10 @@ use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use store::{RangePart, RangeReply, check};
 use tokio::time::timeout;
 
-/// A part ends with the key that makes it this long. With one more value of the default `--max-request-bytes` it stays
-/// below the 4 MiB that gRPC clients take if they are not told otherwise.
+/// A part ends when it reaches this size. Even with a last value of the default `--max-request-bytes`, it stays below
+/// the default limit of gRPC clients, 4 MiB.
 const PART_BYTES: usize = 512 * 1024;
-/// Keys of the first part, which so comes soon (as etcd's).
+/// As in etcd, the first part has few keys, so that it arrives quickly.
 const FIRST_PART_KEYS: usize = 10;
 
 pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
@@ -39,8 +39,9 @@ pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -
     let mut left = limit.unwrap_or(usize::MAX);
     let mut from = request.key.clone();
     let mut keys_max = FIRST_PART_KEYS;
-    // The revision asked for is checked, and the keys counted, before the first part is on its way.
-    let counted = look(view.clone(), RangeRequest { count_only: true, ..request.clone() }).await.map_err(unread)?;
+    // Validate the revision and count the keys before sending the first part.
+    let counted =
+        read_range(view.clone(), RangeRequest { count_only: true, ..request.clone() }).await.map_err(read_error)?;
     loop {
         let RangePart { kvs, rest } = if request.count_only {
             RangePart::default()
@@ -48,7 +49,7 @@ pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -
             let (view, request, keys_max) = (view.clone(), request.clone(), keys_max.min(left));
             let is_short = keys_max <= FIRST_PART_KEYS && request.revision <= 0;
             let read = move || view.range_part(&request, &from, keys_max, PART_BYTES);
-            aside_if(!is_short, read).await.map_err(unread)?
+            blocking_if(!is_short, read).await.map_err(read_error)?
         };
         left -= kvs.len();
         messages.outbound.ready().await?;
@@ -67,10 +68,9 @@ pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -
     }
 }
 
-/// The parts of an answer in another order than that of keys. It is brought into its order as a whole: etcd does so with
-/// each part.
+/// Streams a range that is not in key order. The whole range is sorted, whereas etcd sorts each part.
 async fn sorted(handle: &Handle, request: RangeRequest, messages: &mut Messages<'_>) -> Result<(), Status> {
-    let (mut range, _share) = measured(handle, request).await?;
+    let (mut range, _reservation) = measured(handle, request).await?;
     let _reading = crate::metrics::Now::reading();
     loop {
         let kvs;
@@ -91,7 +91,7 @@ async fn sorted(handle: &Handle, request: RangeRequest, messages: &mut Messages<
     }
 }
 
-/// As a Range, and then what etcd does not stream, with its words.
+/// Validates the request as a Range, then refuses the options that etcd does not stream, with etcd's messages.
 fn check_stream(request: &RangeRequest) -> Result<(), Status> {
     check::range(request).map_err(refused)?;
     let by_key = request.sort_target() == SortTarget::Key && request.sort_order() == SortOrder::Ascend;
@@ -110,7 +110,7 @@ fn check_stream(request: &RangeRequest) -> Result<(), Status> {
 const RANGE_RESPONSE: u32 = 1;
 const KVS: u32 = 2;
 
-/// A part that is not the last: encoded KeyValues and nothing else.
+/// Encodes a part other than the last. It contains only key-values.
 fn part(kvs: &[Bytes]) -> Bytes {
     let length = kvs.iter().map(|kv| delimited_len(kv.len())).sum();
     let mut out = Vec::with_capacity(delimited_len(length));

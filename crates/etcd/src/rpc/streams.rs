@@ -1,4 +1,4 @@
-//! Both sides of a streaming call, counted and decoded.
+//! Both directions of a streaming call, with decoding and metrics.
 
 use crate::grpc::{Code, Inbound, Outbound, Status};
 use crate::metrics::calls::Counted;
@@ -10,13 +10,13 @@ pub(super) struct Messages<'a> {
     pub(super) outbound: Responses<'a>,
 }
 
-/// What the client says.
+/// The requests from the client.
 pub(super) struct Requests<'a> {
     inbound: &'a mut Inbound,
     counted: &'a Counted,
 }
 
-/// What the client is told.
+/// The responses to the client.
 pub(super) struct Responses<'a> {
     outbound: Outbound,
     counted: &'a Counted,
@@ -29,12 +29,12 @@ impl<'a> Messages<'a> {
 }
 
 impl Requests<'_> {
-    /// The next request; `None` after the last. May be dropped and asked again.
+    /// The next request, or `None` after the last. Cancel safe.
     pub(super) async fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
         let next = self.inbound.next().await.inspect_err(|status| self.counted.broke(status));
         let Some(message) = next? else { return Ok(None) };
         self.counted.received(message.len());
-        // Other words than for a single request: they are grpc-go's.
+        // grpc-go uses a different message here than for unary requests.
         let unreadable = |error| format!("grpc: failed to unmarshal the received message: {error}");
         let decoded = M::decode(message).map_err(|error| Status::new(Code::Internal, unreadable(error)));
         decoded.map(Some).inspect_err(|status| self.counted.broke(status))
@@ -42,7 +42,7 @@ impl Requests<'_> {
 }
 
 impl Responses<'_> {
-    /// Waits until the client has room.
+    /// Waits until flow control allows another response.
     pub(super) async fn ready(&self) -> Result<(), Status> {
         self.outbound.ready().await
     }

@@ -1,32 +1,32 @@
-//! Paths: what leads where, and what is said of those that lead nowhere.
+//! Tests of routing and its errors.
 
-use super::{Router, not_yet, unknown};
+use super::{Router, not_implemented, unknown};
 use crate::grpc::{Code, Metadata, Method, Service};
 use bytes::Bytes;
 use proto::methods::path;
 
 #[test]
-fn paths_that_lead_nowhere() {
+fn unknown_paths_are_unimplemented() {
     let cases = [
         ("/etcdserverpb.KV/Rangez", "unknown method Rangez for service etcdserverpb.KV"),
         ("/etcdserverpb.KVx/Range", "unknown service etcdserverpb.KVx"),
         ("/", "malformed method name: \"/\""),
         ("/etcdserverpb", "malformed method name: \"/etcdserverpb\""),
     ];
-    for (path, words) in cases {
+    for (path, message) in cases {
         let status = unknown(path);
-        assert_eq!((status.code(), status.message()), (Code::Unimplemented, words));
+        assert_eq!((status.code(), status.message()), (Code::Unimplemented, message));
     }
 }
 
 #[test]
 fn methods_that_are_missing_are_named() {
-    let status = not_yet(path::USER_ADD);
+    let status = not_implemented(path::USER_ADD);
     assert_eq!(status.code(), Code::Unimplemented);
     assert_eq!(status.message(), "etcdserver: UserAdd is not implemented yet");
 }
 
-/// Every call of a connection is moved into its set of calls whole, so its size is paid for by each.
+/// Each call's future is moved into its connection's set of calls, so its size is a cost of every call.
 #[test]
 fn a_call_is_small() {
     fn size<'a, F>(_: impl FnOnce(&'a Router, Metadata, Bytes) -> F) -> usize {

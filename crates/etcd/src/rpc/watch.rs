@@ -1,8 +1,8 @@
 //! `etcdserverpb.Watch`: one stream, many watchers.
 //!
-//! The Hub decides what is said and in which order. Here it is only put into bytes, one response at a time and only
-//! when the client has room: a response that is not taken from the Hub gives it no credit, so a slow client falls
-//! behind there; and while answers wait for it, its next request is not read.
+//! Hub decides the responses and their order. This module encodes them one at a time, when flow control allows it. Hub
+//! gets no credit for unread responses, so the watchers of a slow client fall behind there. While too many responses
+//! are queued, the client's next request is not read.
 
 use super::answer::status_of;
 use super::streams::Messages;
@@ -15,45 +15,45 @@ use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use std::time::Instant;
 
-/// Answers that may wait for a client before its next request is read.
-const ANSWERS_WAITING_MAX: usize = 64;
+/// Reading requests pauses while this many responses are queued.
+const QUEUED_RESPONSES_MAX: usize = 64;
 
-enum Turn {
-    Asked(Option<WatchRequest>),
-    HasRoom,
-    Told(Option<Response>),
+enum Step {
+    Request(Option<WatchRequest>),
+    Writable,
+    Response(Option<Response>),
 }
 
 pub(super) async fn watch(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
     let mut watching = handle.watch();
     let Messages { inbound, outbound } = messages;
-    // A client that has said its last goes on listening.
-    let mut is_asking = true;
-    let mut has_room = false;
+    // A client that has closed its sending side still receives events.
+    let mut is_inbound_open = true;
+    let mut is_writable = false;
     loop {
-        let turn = tokio::select! {
-            // Who does not read the answers is not asked for more.
-            request = inbound.next(), if is_asking && watching.waiting() < ANSWERS_WAITING_MAX => Turn::Asked(request?),
-            ready = outbound.ready(), if !has_room => { ready?; Turn::HasRoom }
-            response = watching.next(), if has_room => Turn::Told(response),
+        let step = tokio::select! {
+            // Backpressure for a client that does not read its responses.
+            request = inbound.next(), if is_inbound_open && watching.waiting() < QUEUED_RESPONSES_MAX => Step::Request(request?),
+            ready = outbound.ready(), if !is_writable => { ready?; Step::Writable }
+            response = watching.next(), if is_writable => Step::Response(response),
         };
-        match turn {
-            Turn::Asked(None) => is_asking = false,
-            Turn::Asked(Some(request)) => match request.request_union {
+        match step {
+            Step::Request(None) => is_inbound_open = false,
+            Step::Request(Some(request)) => match request.request_union {
                 Some(RequestUnion::CreateRequest(create)) => watching.create(create),
                 Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
                 Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
-                // etcd ignores what it does not know.
+                // etcd ignores unknown requests.
                 None => {}
             },
-            Turn::HasRoom => has_room = true,
-            Turn::Told(Some(response)) => {
-                has_room = false;
+            Step::Writable => is_writable = true,
+            Step::Response(Some(response)) => {
+                is_writable = false;
                 let started = Instant::now();
                 outbound.send(encode(&handle.header(response.revision), &response))?;
                 metrics::told(started, &response);
             }
-            Turn::Told(None) => return Err(status_of(&Unavailable::Stopped.into())),
+            Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
     }
 }

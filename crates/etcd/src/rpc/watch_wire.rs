@@ -1,5 +1,5 @@
-//! The bytes of a `WatchResponse`. Its key-values come encoded and are copied once, from where they lie into the
-//! message; a response is measured first, so one allocation holds it.
+//! Encodes a `WatchResponse`. Its key-values are already encoded and are copied once. The size is computed first, so
+//! one allocation is enough.
 
 use super::answer::wire_header;
 use bytes::{BufMut, Bytes};
@@ -22,7 +22,7 @@ const EVENT_PREV_KV: u32 = 3;
 /// `mvccpb.Event.EventType`.
 const DELETE: u64 = 1;
 
-/// The message, under this header.
+/// Encodes `response` with `header`.
 pub(super) fn encode(header: &Header, response: &Response) -> Bytes {
     let header = wire_header(header);
     let scalars = [
@@ -53,7 +53,7 @@ pub(super) fn encode(header: &Header, response: &Response) -> Bytes {
         put_delimited(EVENTS, event_len(event), &mut out);
         put_event(event, &mut out);
     }
-    assert_eq!(out.len(), length, "a response is as long as it was measured");
+    assert_eq!(out.len(), length, "the computed size is exact");
     out.into()
 }
 
@@ -84,7 +84,7 @@ fn scalar_len(value: u64) -> usize {
     if value == 0 { 0 } else { 1 + encoded_len_varint(value) }
 }
 
-/// Bytes of a field below 16 that is `length` bytes long, with what stands before them.
+/// The encoded size of a field with `length` bytes and a number below 16, including its key and length prefix.
 pub(super) fn delimited_len(length: usize) -> usize {
     1 + encoded_len_varint(length as u64) + length
 }
@@ -96,7 +96,7 @@ fn put_scalar(field: u32, value: u64, out: &mut Vec<u8>) {
     }
 }
 
-/// What stands before the bytes of a field.
+/// Writes the key and length prefix of a field.
 pub(super) fn put_delimited(field: u32, length: usize, out: &mut Vec<u8>) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(length as u64, out);
