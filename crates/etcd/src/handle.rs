@@ -3,6 +3,7 @@
 //! It assigns request ids, registers waiters, enforces the request timeout and maps failures to etcd's errors. All
 //! decisions about keys are left to Store.
 
+pub mod budget;
 mod error;
 mod lease;
 mod maintenance;
@@ -15,7 +16,6 @@ pub use retry_buffer::RetryBuffer;
 use crate::config::Config;
 use crate::metrics;
 use crate::peer::Peers;
-use crate::rpc::Budget;
 use crate::run::fail::Fatal;
 use crate::run::hub_loop::WatchStream;
 use crate::run::hub_queue::HubQueue;
@@ -24,6 +24,7 @@ use crate::run::keeper_loop::KeeperInput;
 use crate::run::store_door::StoreDoor;
 use crate::run::waiters::{AllWaiters, ProposalAnswer, Ticket};
 use arc_swap::ArcSwap;
+use budget::Budget;
 use disk::OsDisk;
 use member::core::{Input, Proposal, Status, TurnedBack};
 use member::corruption;

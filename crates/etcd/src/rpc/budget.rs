@@ -11,14 +11,13 @@
 use super::answer::{blocking, end};
 use crate::grpc::{Answer, Code, LongMessage, Piece, Status, held_by_all};
 use crate::handle::Handle;
+use crate::handle::budget::{BUDGET_BYTES, Reservation};
 use crate::metrics;
 use bytes::Bytes;
 use disk::OsDisk;
 use proto::etcdserverpb::RangeRequest;
-use std::sync::Arc;
 use std::time::Instant;
 use store::{Header, LongRange};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A response up to this size is built at once.
 pub const INLINE_BYTES_MAX: usize = 1 << 20;
@@ -28,47 +27,8 @@ pub const UNREAD_BYTES_MAX: usize = 64 << 20;
 pub const INLINE_BYTES_MIN: usize = 4 << 10;
 /// The size of the pieces of a large response. Two are in memory at a time, and a single value may exceed this size.
 pub const PIECE_BYTES: usize = 256 << 10;
-/// The total memory for large responses.
-pub const BUDGET_BYTES: usize = 128 << 20;
 /// A txn, deletion or put with a larger response is refused before it is proposed.
 pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
-
-/// Bytes per permit of the semaphore.
-const UNIT_BYTES: usize = 1 << 10;
-
-/// The memory available for large responses. Clones share it.
-#[derive(Clone)]
-pub struct Budget(Arc<Semaphore>);
-
-impl Default for Budget {
-    fn default() -> Budget {
-        Budget(Arc::new(Semaphore::new(BUDGET_BYTES / UNIT_BYTES)))
-    }
-}
-
-impl Budget {
-    /// Waits until `bytes` can be reserved. A request above the total reserves the whole budget.
-    async fn reserve(&self, bytes: usize) -> Reservation {
-        let permit = self.0.clone().acquire_many_owned(units(bytes) as u32).await;
-        Reservation(permit.expect("the semaphore is never closed"))
-    }
-}
-
-/// Reserved memory, released on drop.
-#[derive(Debug)]
-pub(super) struct Reservation(OwnedSemaphorePermit);
-
-impl Reservation {
-    /// Shrinks the reservation to at most `bytes`.
-    fn shrink(&mut self, bytes: usize) {
-        let more = self.0.num_permits().saturating_sub(units(bytes));
-        drop(self.0.split(more));
-    }
-}
-
-fn units(bytes: usize) -> usize {
-    bytes.div_ceil(UNIT_BYTES).min(BUDGET_BYTES / UNIT_BYTES)
-}
 
 /// The current size limit for a response that is built at once.
 pub(super) fn inline_bytes_max() -> usize {
@@ -195,11 +155,12 @@ impl LongMessage for BufferedResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::handle::budget::{Budget, UNIT_BYTES};
 
     #[tokio::test]
     async fn unread_response_reserves_only_its_encoded_size() {
         let budget = Budget::default();
-        let free = || budget.0.available_permits() * UNIT_BYTES;
+        let free = || budget.free_bytes();
         let reservation = budget.reserve(BUDGET_BYTES).await;
         assert_eq!(free(), 0, "the peak size is reserved");
         let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation));

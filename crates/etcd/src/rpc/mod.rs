@@ -45,7 +45,6 @@ use std::future::{Future, ready};
 use std::pin::Pin;
 use streams::Messages;
 
-pub use budget::Budget;
 pub(crate) use maintenance::alarm_name;
 
 /// All services of one member.
