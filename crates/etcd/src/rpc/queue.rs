@@ -16,8 +16,8 @@
 //!
 //! Each call runs in its own task, which deletes the key if the client disconnects.
 
+use super::answer::{blocking_if, propose_raw, without_code};
 use super::kv::KEYS_INLINE_MAX;
-use super::sender::{blocking_if, propose_raw, without_code};
 use crate::grpc::{Code, Status};
 use crate::handle::{Error, Handle, Unavailable, View};
 use bytes::Bytes;
