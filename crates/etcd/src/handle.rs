@@ -128,9 +128,10 @@ pub struct Parts {
     pub latest_status: Arc<ArcSwap<Status>>,
     pub status: watch::Receiver<Arc<Status>>,
     pub roster_changes: watch::Receiver<u64>,
+    pub peers: Peers,
+    /// Dropped after the fields that hold a View, so that the hub thread frees the keys and shutdown need not wait.
     pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
-    pub peers: Peers,
     pub ids: Arc<Mutex<IdMaker>>,
     pub stream_ids: Arc<AtomicU64>,
     pub fatal: Fatal,
