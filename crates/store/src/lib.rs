@@ -58,6 +58,7 @@ mod txn;
 mod view;
 mod write;
 
+pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
 pub use apply::understood;
 pub use entry::{Entry, EntryKind};
