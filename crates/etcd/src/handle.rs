@@ -110,7 +110,7 @@ impl Settings {
             heartbeat_interval: config.heartbeat_interval,
             strict_reconfig_check: config.strict_reconfig_check,
             raft_timeouts: config.raft_timeouts,
-            request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
+            request_timeout: member::limits::request_timeout(config.election_timeout),
         }
     }
 }

@@ -86,10 +86,9 @@ impl Driver {
         if status == *self.published {
             return;
         }
-        let leads = |status: &Status| (status.role == raft::Role::Leader).then_some(status.term);
-        if leads(&status) != leads(&self.published) {
+        if status.leader_term() != self.published.leader_term() {
             // Keeper expires leases only while this member is the leader.
-            let _ = self.downstream.keeper.send(KeeperInput::Leads(leads(&status)));
+            let _ = self.downstream.keeper.send(KeeperInput::Leads(status.leader_term()));
         }
         let leadership = |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role);
         let leadership_changed = leadership(&status) != leadership(&self.published);

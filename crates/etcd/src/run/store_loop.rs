@@ -48,8 +48,6 @@ pub struct Context {
     pub slow_threshold: Duration,
 }
 
-/// Bytes that one sweep step scans. This takes a few milliseconds.
-const SWEEP_BYTES: u64 = 512 << 10;
 /// The pause between sweep steps while Store is idle.
 pub const SWEEP_PAUSE: Duration = Duration::from_millis(2);
 /// The interval at which buffered frames are written. A full buffer is written immediately.
@@ -171,7 +169,7 @@ impl Worker {
             return self.context.fatal.warn_if_unreclaimable(self.driver.store().held());
         }
         let started = Instant::now();
-        if let Err(fault) = self.driver.store_mut().sweep(SWEEP_BYTES) {
+        if let Err(fault) = self.driver.store_mut().sweep(limits::SWEEP_BYTES) {
             return self.context.fatal.stop(&fault.into());
         }
         crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());

@@ -212,7 +212,7 @@ async fn a_log_that_lost_acknowledged_entries_stops_the_member() {
     let status = cluster.members[dead].ended().await;
     assert!(!status.success(), "it stops with {status}");
     let output = cluster.members[dead].output()[output_before..].to_owned();
-    assert!(output.contains("must be removed and added anew"), "{output}");
+    assert!(output.contains("must be removed and added again"), "{output}");
     let client = cluster.client_of(&cluster.others(dead));
     load::expect_all(&client, "load", &acknowledged).await;
 }
