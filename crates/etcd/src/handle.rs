@@ -21,7 +21,7 @@ use crate::run::hub_loop::WatchStream;
 use crate::run::hub_queue::HubQueue;
 use crate::run::inbox::{Full, Inbox};
 use crate::run::keeper_loop::KeeperInput;
-use crate::run::store_door::StoreDoor;
+use crate::run::store_executor::StoreDoor;
 use crate::run::waiters::{AllWaiters, ProposalAnswer, Ticket};
 use arc_swap::ArcSwap;
 use budget::Budget;

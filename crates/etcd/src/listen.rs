@@ -9,9 +9,9 @@
 //! earlier if many new connections arrive.
 
 mod accept;
-pub(crate) mod first;
 mod limits;
 mod pages;
+pub(crate) mod protocol;
 pub(crate) mod rejected;
 mod shutdown;
 
@@ -19,11 +19,11 @@ use crate::edge::Edge;
 use crate::grpc::{self, Limits};
 use crate::handle::Handle;
 use crate::http::{Listener, serve_non_grpc};
-use crate::line::Line;
+use crate::inline_poll::Line;
 use crate::rpc::Router;
 use crate::slow;
 use accept::accept;
-use first::Accepted;
+use protocol::Accepted;
 use shutdown::shutdown_signal;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -31,8 +31,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 pub use accept::Endpoint;
-pub use first::Speech;
 pub(crate) use limits::client_limits;
+pub use protocol::Speech;
 
 /// Serves clients until `stopped` is true or its sender is dropped.
 pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {

@@ -21,8 +21,8 @@ mod log_executor;
 mod raft_log;
 #[cfg(test)]
 pub(crate) mod scratch;
-pub mod store_door;
-pub mod store_loop;
+pub mod store_executor;
+pub mod store_worker;
 pub mod waiters;
 mod wiring;
 

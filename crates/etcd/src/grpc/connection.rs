@@ -19,7 +19,7 @@ use super::exchange::exchange;
 use super::message::{Framed, PartialBytes, UnsentBytes};
 use super::socket::{Flusher, Socket, buffered};
 use super::{Limits, Service};
-use crate::line::is_pushing;
+use crate::inline_poll::is_pushing;
 
 /// The flow-control windows of one stream and of one connection.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
@@ -220,7 +220,7 @@ enum Accepted {
 mod tests {
     use super::super::{Answer, HttpBody, Inbound, Metadata, Method, Outbound, Status};
     use super::*;
-    use crate::line::{Line, leave, push_after};
+    use crate::inline_poll::{Line, leave, push_after};
     use h2::client;
     use std::pin::Pin;
     use tokio::net::TcpStream;

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use super::header_filter::HeaderFilter;
-use crate::line::is_pushing;
+use crate::inline_poll::is_pushing;
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -206,7 +206,7 @@ mod tests {
     /// Only the connection's task reads input.
     #[tokio::test]
     async fn an_inline_poll_does_not_read() {
-        use crate::line::{Line, leave, push_after};
+        use crate::inline_poll::{Line, leave, push_after};
         use std::thread::{self, current};
         let (near, mut far) = tokio::io::duplex(10);
         let (mut socket, _outlet) = buffered(near, Bytes::new());

@@ -1,7 +1,7 @@
 //! Maintenance operations: defragmentation, the quota alarm and downgrades.
 
 use super::{Error, Handle, Unavailable};
-use crate::run::store_loop::StoreJob;
+use crate::run::store_worker::StoreJob;
 use crate::version::Version;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;

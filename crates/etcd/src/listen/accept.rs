@@ -1,12 +1,12 @@
 //! The accept loop. Each connection moves to an edge thread, which detects its protocol.
 
-use super::first::{Accepted, Speech, detect};
+use super::protocol::{Accepted, Speech, detect};
 use super::rejected::Rejections;
 use super::shutdown::shutdown_signal;
 use crate::edge::Edge;
 use crate::logging::throttle::Throttle;
 use crate::metrics;
-use crate::undecided::Undecided;
+use crate::pending_connections::Undecided;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

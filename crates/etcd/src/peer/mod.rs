@@ -64,7 +64,7 @@ pub use remote::{Counters, PIPELINE_QUEUE_MAX};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use crate::dial::Dialer;
-use crate::line::{self, Line};
+use crate::inline_poll::{self, Line};
 use crate::logging::throttle::Throttle;
 use crate::secure::Secured;
 use crate::write_timeout::WriteTimeout;
@@ -166,7 +166,7 @@ impl Peers {
             return;
         }
         let remotes = self.transport.remotes.load();
-        let ((), woken) = line::woken_by(|| self.queue(&remotes, messages));
+        let ((), woken) = inline_poll::woken_by(|| self.queue(&remotes, messages));
         woken.iter().for_each(Line::push);
     }
 

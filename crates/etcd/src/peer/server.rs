@@ -32,12 +32,12 @@ use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
 use super::{admission, pipeline, promotion, refusals, wire};
-use crate::line::Line;
+use crate::inline_poll::Line;
 use crate::listen::Speech;
-use crate::listen::first::open;
+use crate::listen::protocol::open;
 use crate::listen::rejected::Rejections;
+use crate::pending_connections::Undecided;
 use crate::secure::Secured;
-use crate::undecided::Undecided;
 use crate::version;
 use crate::write_timeout::WriteTimeout;
 

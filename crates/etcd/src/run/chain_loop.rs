@@ -3,8 +3,8 @@
 //! A diverged member gets a CORRUPT alarm through the log, as in etcd. From then on all members reject writes, and the
 //! corrupt member also rejects reads.
 
-use super::store_door::StoreDoor;
-use super::store_loop::StoreJob;
+use super::store_executor::StoreDoor;
+use super::store_worker::StoreJob;
 use crate::handle::Handle;
 use member::chain_driver::{ChainDriver, Effect};
 use member::limits::{CHAIN_CHECK_INTERVAL_MS, CHAIN_REPORT_TIMEOUT_MS};

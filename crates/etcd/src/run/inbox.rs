@@ -9,7 +9,7 @@
 //! to the core thread. Under load that thread does all the work, and each round takes all queued input.
 
 use super::combiner::{Combiner, Guard, Queue};
-use crate::line;
+use crate::inline_poll;
 use member::core::{Applied, Input, Proposal};
 use member::ids::ReadId;
 use member::limits;
@@ -259,7 +259,7 @@ impl Inbox {
     ///
     /// Responses are written to clients only after that, because polling their connections may re-enter the inbox.
     pub fn run(&self) {
-        line::push_after(|| self.run_rounds());
+        inline_poll::push_after(|| self.run_rounds());
     }
 
     fn run_rounds(&self) {

@@ -7,9 +7,9 @@ use super::inbox::Inbox;
 use super::keeper_loop::{self, KeeperInput};
 use super::local::LocalMember;
 use super::log_executor::LogExecutor;
-use super::store_door::{self, StoreDoor};
+use super::store_executor::{self, StoreDoor};
 use super::waiters::AllWaiters;
-use super::{core_loop, hub_loop, store_loop};
+use super::{core_loop, hub_loop, store_worker};
 use crate::dial::Dialer;
 use crate::handle::budget::Budget;
 use crate::handle::{Parts, RetryBuffer, Settings, View, WeakHandle};
@@ -136,7 +136,7 @@ impl Wiring {
         keeper: &Sender<KeeperInput>,
     ) -> (Arc<StoreDoor>, JoinHandle<()>) {
         let (syncs, sync_jobs) = mpsc::channel();
-        let context = store_loop::Context {
+        let context = store_worker::Context {
             disk: self.disk.clone(),
             view: self.view.clone(),
             waiters: self.waiters.clone(),
@@ -150,10 +150,10 @@ impl Wiring {
         };
         let rule = SyncRule::after(self.options.snapshot_count);
         let driver = StoreDriver::new(store, self.options.settings.member_id, committed, rule);
-        let worker = store_loop::Worker::new(driver, context);
+        let worker = store_worker::Worker::new(driver, context);
         let executor = Arc::new(StoreDoor::new(worker, self.deferred_commits.clone()));
         let (for_syncs, fatal, inbox) = (executor.clone(), self.fatal.clone(), self.inbox.clone());
-        spawn("sync", move || store_door::drive_syncs(&sync_jobs, &for_syncs, &fatal));
+        spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs, &fatal));
         (executor.clone(), spawn("store", move || executor.drive(&inbox)))
     }
 

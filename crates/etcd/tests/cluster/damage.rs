@@ -36,7 +36,7 @@ async fn torn(title: &str, tear: impl Fn(&Path)) {
     cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
     let output = cluster.members[1].output();
-    let cut = output.lines().find(|line| line.contains("torn by a crash and has been cut"));
+    let cut = output.lines().find(|line| line.contains("torn by a crash and has been truncated"));
     let cut = cut.unwrap_or_else(|| panic!("the truncation is not logged"));
     assert!(cut.contains(path.file_name().and_then(|name| name.to_str()).expect("a name")), "{cut}");
 }

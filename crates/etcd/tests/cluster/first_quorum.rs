@@ -10,7 +10,7 @@ use proto::{
 };
 use std::time::Duration;
 
-const NO_QUORUM: &str = "nobody leads: too few members answer for a quorum";
+const NO_QUORUM: &str = "no leader: too few members are reachable for a quorum";
 
 /// The log records with this message.
 fn records(member: &Member, message: &str) -> Vec<serde_json::Value> {
@@ -112,7 +112,7 @@ async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
     let names = [0, 1].map(|number| cluster.members[number].name.clone());
     cluster.members[..2].iter_mut().for_each(Member::kill);
     let joiner = &cluster.members[2];
-    const SILENT: &str = "the leader says nothing: too few members answer for a quorum";
+    const SILENT: &str = "the leader is unresponsive: too few members are reachable for a quorum";
     let lines = harness::until("the silent leader is logged twice", async || {
         let records = records(joiner, SILENT);
         (records.len() >= 2).then_some(records)
@@ -187,7 +187,7 @@ async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
     let _turn = harness::together().await;
     let mut cluster = Cluster::start("first-flags", 1, &[]).await;
     let ignored = |member: &Member| -> Vec<String> {
-        let records = records(member, "flag is ignored: the data directory holds a member already");
+        let records = records(member, "flag is ignored: the data directory already contains a member");
         records.iter().map(|record| record["flag"].as_str().expect("it names the flag").to_owned()).collect()
     };
     let id = cluster.id(0).await;

@@ -36,7 +36,7 @@ async fn until_accepted(client: &Client) {
     harness::until("writes are accepted again", async || client.put(put("taken")).await.ok()).await;
 }
 
-const FULL: &str = "etcdserver: no space left on device: this member waits for room in its data directory";
+const FULL: &str = "etcdserver: no space left on device: this member is waiting for free space in its data directory";
 
 /// A linearizable read needs all committed entries applied. If the full disk prevents that, it fails promptly with the
 /// reason.
@@ -117,7 +117,7 @@ async fn expect_full_disk_reported(member: &Member) {
     assert!(file.starts_with(member.data.to_str().expect("UTF-8")), "{last}");
     assert_eq!(last["error"], "No space left on device (os error 28)");
     assert!(
-        last["advice"].as_str().is_some_and(|advice| advice.starts_with("make room on that file system")),
+        last["advice"].as_str().is_some_and(|advice| advice.starts_with("free up space on that file system")),
         "{last}"
     );
 }
@@ -129,7 +129,7 @@ async fn expect_recovered(member: &Member) {
     // The record is logged after the member becomes ready.
     let (recovered, begun) = harness::until("the recovery is logged", async || {
         let full = records(member, "no space left on device: writes to the ");
-        let recovered = records(member, "there is room on the disk again; writes to the ");
+        let recovered = records(member, "disk space is available again; writes to the ");
         let begun = full.iter().filter(|record| record["waited"].is_null()).count();
         (recovered.len() >= begun).then_some((recovered, begun))
     })
@@ -242,7 +242,7 @@ async fn a_first_start_on_a_full_disk_says_what_to_do() {
     let last = output.lines().next_back().expect("a reason");
     let directory = member.data.display().to_string();
     assert!(last.starts_with(&format!("etcd: cannot use data directory {directory} (--data-dir): member")), "{last}");
-    assert!(last.contains(": No space left on device (os error 28); make room on that file system"), "{last}");
+    assert!(last.contains(": No space left on device (os error 28); free up space on that file system"), "{last}");
     assert_eq!(last.matches(&directory).count(), 1, "{last}");
 }
 

@@ -140,8 +140,8 @@ async fn the_playground_runs_until_its_last_member_exits() {
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
     kill(&directory, 2);
-    playground.wait_for("err", "member m2 ended with signal 9 (SIGKILL) (log: ").await;
-    playground.wait_for("err", "2 of 3 members still up, 2 needed: the cluster goes on").await;
+    playground.wait_for("err", "member m2 exited with signal 9 (SIGKILL) (log: ").await;
+    playground.wait_for("err", "2 of 3 members still up, 2 needed: the cluster is still available").await;
     let first = Member::new("m", harness::our_program(), &directory, ports.port(0), ports.port(1));
     harness::until("a majority accepts writes", async || first.client().put(put()).await.ok()).await;
     kill(&directory, 3);
@@ -149,7 +149,7 @@ async fn the_playground_runs_until_its_last_member_exits() {
     kill(&directory, 1);
     let ended = harness::wait_for_exit(playground.child.take().expect("it was started")).expect("the process exits");
     assert_eq!(ended.code(), Some(1));
-    playground.wait_for("err", "all members have ended").await;
+    playground.wait_for("err", "all members have exited").await;
     std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
@@ -194,8 +194,8 @@ async fn the_playground_starts_again_with_a_majority() {
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
     playground.wait_for("err", "has already been bootstrapped").await;
-    playground.wait_for("err", "the others have the data, it goes on with them").await;
-    playground.wait_for("out", "m2 has ended").await;
+    playground.wait_for("err", "continuing with the other members, which have the data").await;
+    playground.wait_for("out", "m2 has exited").await;
     harness::appears(&first.client(), "name").await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     std::fs::remove_dir_all(&directory).expect("the directory can be removed");
@@ -217,12 +217,12 @@ async fn sigusr1_restarts_killed_members() {
     again();
     for number in [2, 3] {
         kill(&directory, number);
-        playground.wait_for("err", &format!("member m{number} ended with signal 9 (SIGKILL)")).await;
+        playground.wait_for("err", &format!("member m{number} exited with signal 9 (SIGKILL)")).await;
     }
-    playground.wait_for("err", &format!("too few to go on; kill -USR1 {me} starts again what has ended")).await;
+    playground.wait_for("err", &format!("quorum lost; kill -USR1 {me} restarts the exited members")).await;
     again();
     for number in [2, 3] {
-        playground.wait_for("out", &format!("member m{number} is started again, process ")).await;
+        playground.wait_for("out", &format!("member m{number} restarted, pid ")).await;
         let port = ports.port(0) + 10 * (number - 1);
         let member = Member::new("m", harness::our_program(), &directory, port, port + 1);
         harness::until("the member accepts writes", async || member.client().put(put()).await.ok()).await;
@@ -264,7 +264,10 @@ async fn a_failed_start_leaves_no_files_and_foreign_directories_are_refused() {
     std::fs::create_dir_all(data.join("member/snap")).expect("a directory");
     std::fs::write(data.join("letters.txt"), "dear").expect("a file");
     let error = refused(&directory, ports.port(0), &[]);
-    assert!(error.contains("(--data-dir) is not a playground's") && error.contains("(letters.txt, member)"), "{error}");
+    assert!(
+        error.contains("(--data-dir) is not a playground directory") && error.contains("(letters.txt, member)"),
+        "{error}"
+    );
     let left: Vec<_> =
         std::fs::read_dir(&data).expect("it exists").map(|entry| entry.expect("an entry").file_name()).collect();
     assert_eq!(left.len(), 2, "no file was added: {left:?}");
@@ -295,7 +298,7 @@ async fn the_playground_leaves_no_member_behind() {
     kill_process(Pid::from_child(playground.child.as_ref().expect("the process is running")), Signal::HUP)
         .expect("the process can be signalled");
     kill(&directory, 2);
-    playground.wait_for("err", "2 of 3 members still up, 2 needed: the cluster goes on").await;
+    playground.wait_for("err", "2 of 3 members still up, 2 needed: the cluster is still available").await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     // It also runs if its stdout is a closed pipe.
     let mut child = command(&directory, ports.port(0), &[]).stdout(Stdio::piped()).spawn().expect("the program starts");

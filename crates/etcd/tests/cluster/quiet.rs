@@ -70,7 +70,7 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
     let to = format!("X-Raft-To: {:x}\r\n", header.member_id);
     let stream = "/raft/stream/message/57a2";
     let cases = [
-        (format!("{from}{to}X-Etcd-Cluster-ID: {ours}\r\n"), 404, "does not know"),
+        (format!("{from}{to}X-Etcd-Cluster-ID: {ours}\r\n"), 404, "the peer is unknown"),
         (format!("{from}{to}X-Etcd-Cluster-ID: {theirs}\r\n"), 412, "--initial-cluster-token"),
         (
             format!("X-Server-From: 57a2\r\nX-Min-Cluster-Version: 9.0.0\r\n{to}X-Etcd-Cluster-ID: {ours}\r\n"),
@@ -110,7 +110,7 @@ async fn messages_for_another_member_are_logged_once_with_the_reason() {
     assert_eq!(output.len(), 1, "{output:#?}");
     assert_eq!(output[0]["remote-peer-id"], "57a2");
     let reason = output[0]["reason"].as_str().expect("a reason");
-    assert!(reason.contains(&format!("it wants member {to:x}, this is {:x}", header.member_id)), "{reason}");
+    assert!(reason.contains(&format!("peer expects member {to:x}, this is {:x}", header.member_id)), "{reason}");
 }
 
 /// The members have different cluster tokens.
@@ -120,7 +120,7 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
     let mut cluster = Cluster::plan("quiet-two", 2, &[]);
     cluster.members[1].flags(&["--initial-cluster-token", "another"]);
     cluster.start_all();
-    const NO_QUORUM: &str = "nobody leads: too few members answer for a quorum";
+    const NO_QUORUM: &str = "no leader: too few members are reachable for a quorum";
     for member in &cluster.members {
         let record = harness::until("the warning is logged twice", async || {
             let lines: Vec<Value> =

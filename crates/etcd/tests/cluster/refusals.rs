@@ -96,7 +96,7 @@ async fn a_name_that_is_not_in_the_cluster() {
     fixture.expect(&["error setting up initial cluster", "\"10.0.0.1:2380\", not NAME=http://HOST:PORT,NAME=…"]).await;
     let elsewhere = fixture.pair("m1", 5);
     fixture.member.flags(&["--initial-cluster", &elsewhere]);
-    fixture.expect(&["missing from --initial-advertise-peer-urls", "both must say the same of m1"]).await;
+    fixture.expect(&["missing from --initial-advertise-peer-urls", "both must list the same URLs for m1"]).await;
 }
 
 #[tokio::test]
@@ -113,7 +113,7 @@ async fn a_name_twice() {
     let mut fixture = Fixture::new("refused-names");
     let cluster = [fixture.pair("m1", 1), fixture.pair("m1", 3)].join(",");
     fixture.member.flags(&["--initial-cluster", &cluster]);
-    let twice = "m1 stands there 2 times: is one of them another member?";
+    let twice = "m1 is listed 2 times: is one of them another member?";
     fixture.expect(&["--initial-cluster", "missing from --initial-advertise-peer-urls", twice]).await;
 }
 
@@ -162,7 +162,7 @@ async fn a_dangling_link() {
     let fixture = Fixture::new("refused-link");
     std::os::unix::fs::symlink("/no/such/volume/etcd", &fixture.member.data).unwrap();
     fixture
-        .expect(&["--data-dir", "m1 is a symbolic link to /no/such/volume/etcd, which is not there", "mounted"])
+        .expect(&["--data-dir", "m1 is a symbolic link to /no/such/volume/etcd, which does not exist", "mounted"])
         .await;
 }
 
@@ -187,7 +187,9 @@ async fn incomplete_directories() {
     let data = cluster.members[0].data.clone();
     let mut fixture = Fixture::new("refused-part");
     fixture.member.flags(&["--data-dir", &data.join("member").display().to_string()]);
-    fixture.expect(&["--data-dir", "is the inside of a data directory (log, store)", "the directory above it"]).await;
+    fixture
+        .expect(&["--data-dir", "is a subdirectory of a data directory (log, store)", "the directory above it"])
+        .await;
     assert!(!data.join("member/member").exists());
 
     fixture.member.flags(&["--data-dir", &data.display().to_string()]);
@@ -197,7 +199,7 @@ async fn incomplete_directories() {
         ("member/log", "but there is no write-ahead log in member/log"),
     ] {
         std::fs::rename(data.join(part), &aside).unwrap();
-        fixture.expect(&[expected, "put it back, or remove this member and add it anew"]).await;
+        fixture.expect(&[expected, "put it back, or remove this member and add it again"]).await;
         std::fs::rename(&aside, data.join(part)).unwrap();
     }
     // The files that etcd creates if it is started on this directory.
@@ -212,7 +214,7 @@ async fn incomplete_directories() {
     let bytes = std::fs::read(&wal).unwrap();
     std::fs::write(&wal, vec![7; 1_000]).unwrap();
     fixture
-        .expect(&["0000000000000000.wal is corrupt at offset 0", "keep the directory aside, remove this member"])
+        .expect(&["0000000000000000.wal is corrupt at offset 0", "move the directory aside, remove this member"])
         .await;
     std::fs::write(&wal, bytes).unwrap();
     cluster.members[0].start();
@@ -370,7 +372,7 @@ async fn an_empty_directory_when_all_start_at_once() {
         cluster.members[lost].start();
         let member = &cluster.members[lost];
         harness::until("it waits for others", async || {
-            member.output()[offset..].contains("nobody leads: too few").then_some(())
+            member.output()[offset..].contains("no leader: too few").then_some(())
         })
         .await;
         cluster.start_all();

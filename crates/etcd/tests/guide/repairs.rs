@@ -111,7 +111,7 @@ async fn a_full_disk() {
     assert!(output.lines().any(|line| line.ends_with("/filler")), "{output}");
     disk.free();
     harness::until("the member recovers", async || {
-        cluster.members[2].output().contains("there is room on the disk again").then_some(())
+        cluster.members[2].output().contains("disk space is available again").then_some(())
     })
     .await;
     harness::until("the error is gone", async || (!page.run(status).await.contains(FULL)).then_some(())).await;

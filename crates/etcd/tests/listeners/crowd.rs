@@ -39,5 +39,5 @@ async fn unfinished_handshakes_do_not_block_other_clients() {
     assert!(has(&mut after, "9000").await);
     put(&mut before, "the end").await;
     let output = cluster.members[0].output();
-    assert_eq!(output.matches("the oldest one makes room").count(), 1, "{output}");
+    assert_eq!(output.matches("closing the oldest").count(), 1, "{output}");
 }

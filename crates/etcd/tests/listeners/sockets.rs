@@ -48,8 +48,10 @@ async fn a_regular_file_is_not_replaced_by_a_socket() {
     cluster.start_all();
     assert_eq!(cluster.members[0].ended().await.code(), Some(1));
     let output = cluster.members[0].output();
-    let reason =
-        format!("--listen-client-urls unix://{}: cannot listen there: a file that is no socket", file.display());
+    let reason = format!(
+        "--listen-client-urls unix://{}: cannot listen there: the path exists and is not a socket",
+        file.display()
+    );
     assert!(output.contains(&reason), "{output}");
     assert_eq!(std::fs::read_to_string(&file).expect("it exists"), "user data");
 }

@@ -235,7 +235,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let request = TxnRequest { success: too_much, ..TxnRequest::default() };
     let (code, message) = slow::ask(&mut connections[0], TXN, &request).answer().await.grpc();
     assert_eq!(code, "8", "{message}");
-    assert!(message.contains("come from the log"), "{message}");
+    assert!(message.contains("for a txn, put or delete"), "{message}");
     let refused = client.range(RangeRequest { key: "refused".into(), ..RangeRequest::default() }).await;
     assert_eq!(refused.expect("a range").count, 0, "nothing happened");
 }

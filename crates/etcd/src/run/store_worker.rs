@@ -6,7 +6,7 @@ use super::hub_queue::HubQueue;
 use super::inbox::Inbox;
 use super::keeper_loop::KeeperInput;
 use super::waiters::AllWaiters;
-use crate::line;
+use crate::inline_poll;
 use arc_swap::ArcSwap;
 use disk::{OsDisk, OsFile};
 use member::core::{Apply, Input};
@@ -208,7 +208,7 @@ impl Context {
                         self.waiters.outcome(id, outcome);
                     }
                 };
-                if is_single { line::leave(answer) } else { answer() }
+                if is_single { inline_poll::leave(answer) } else { answer() }
             }
             Effect::Applied(applied) => self.inbox.applied(applied),
             Effect::Notify => self.roster_changed.send_modify(|count| *count += 1),

@@ -9,7 +9,7 @@ use super::combiner::{Closed, Combiner, Queue};
 use super::deferred_commits::DeferredCommits;
 use super::fail::Fatal;
 use super::inbox::Inbox;
-use super::store_loop::{FLUSH_EVERY, SWEEP_PAUSE, StoreJob, Worker};
+use super::store_worker::{FLUSH_EVERY, SWEEP_PAUSE, StoreJob, Worker};
 use disk::{DiskFile, OsFile};
 use member::boot;
 use member::core::Input;
