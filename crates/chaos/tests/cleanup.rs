@@ -62,7 +62,7 @@ fn loops(directory: &Path) -> Vec<String> {
 fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
-        assert!(Instant::now() < deadline, "waited {TIMEOUT:?} in vain until {what}");
+        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?} waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

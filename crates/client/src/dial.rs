@@ -143,7 +143,7 @@ pub(crate) fn tls(settings: &Tls, speaks: &'static str) -> Result<Arc<tls::Clien
         pair,
         servers: Some(trust).filter(|_| !skip_verification),
         server_name,
-        speaks: vec![speaks],
+        alpn_protocols: vec![speaks],
         ..tls::ClientSettings::default()
     };
     tls::Client::new(settings).map(Arc::new).map_err(Error::Tls)
@@ -152,7 +152,7 @@ pub(crate) fn tls(settings: &Tls, speaks: &'static str) -> Result<Arc<tls::Clien
 /// Describes a failed TLS handshake.
 fn handshake_error(error: &HandshakeError) -> String {
     match error {
-        HandshakeError::Late(_) => HANDSHAKE_TIMED_OUT.to_owned(),
+        HandshakeError::TimedOut(_) => HANDSHAKE_TIMED_OUT.to_owned(),
         error => error.to_string(),
     }
 }

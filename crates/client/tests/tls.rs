@@ -14,7 +14,7 @@ use tls::{Protocol, ServerSettings, Trust, Version};
 const SUCCESS: Script = |_, _, _| body(&RangeResponse::default());
 
 fn settings(pair: Pair) -> ServerSettings {
-    ServerSettings { pair, clients: None, protocol: Protocol::default(), speaks: vec!["h2"] }
+    ServerSettings { pair, clients: None, protocol: Protocol::default(), alpn_protocols: vec!["h2"] }
 }
 
 /// Requires client certificates signed by this CA.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Marks the messages of all timeouts.
-pub const TIMED_OUT: &str = "waited in vain";
+pub const TIMED_OUT: &str = "gave up waiting";
 
 /// Limits a call, even if the server ignores its deadline.
 pub async fn with_timeout<T>(

@@ -1,7 +1,7 @@
 //! Errors that name the file they are about, once.
 //!
 //! The operating system reports only "No space left on device". A disk adds the file or directory. Callers know a path
-//! too, but sometimes only the directory. [`told`] shows the more precise one.
+//! too, but sometimes only the directory. [`path_and_reason`] shows the more precise one.
 
 use std::fmt;
 use std::io;
@@ -21,8 +21,7 @@ struct Named {
 /// A path relative to the root of its disk, and its error. Displayed as `file: reason`, or only the reason for the root
 /// itself.
 #[derive(Debug, Clone, Copy)]
-// RENAME: PathAndReason
-pub struct Told<'a> {
+pub struct PathAndReason<'a> {
     /// The file or directory.
     pub file: &'a str,
     /// The operating system's error.
@@ -30,11 +29,10 @@ pub struct Told<'a> {
 }
 
 /// Splits `error` into path and reason. `file` is used if the error carries no path.
-// RENAME: path_and_reason
-pub fn told<'a>(file: &'a str, error: &'a io::Error) -> Told<'a> {
+pub fn path_and_reason<'a>(file: &'a str, error: &'a io::Error) -> PathAndReason<'a> {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Named>()) {
-        Some(named) => Told { file: &named.file, reason: &named.reason },
-        None => Told { file, reason: error },
+        Some(named) => PathAndReason { file: &named.file, reason: &named.reason },
+        None => PathAndReason { file, reason: error },
     }
 }
 
@@ -43,7 +41,7 @@ pub(crate) fn named(root: Option<&Arc<PathBuf>>, file: &str, reason: io::Error) 
     io::Error::new(reason.kind(), Named { root: root.cloned(), file: file.to_owned(), reason })
 }
 
-impl fmt::Display for Told<'_> {
+impl fmt::Display for PathAndReason<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.file {
             "" => write!(formatter, "{}", self.reason),
@@ -76,14 +74,18 @@ mod tests {
         let error = named(Some(&root), "member/log/3.wal", full());
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert_eq!(error.to_string(), "/data/member/log/3.wal: no storage space");
-        assert_eq!(told("member/log", &error).to_string(), "member/log/3.wal: no storage space", "more precise");
-        assert_eq!(told("member/log", &full()).to_string(), "member/log: no storage space");
+        assert_eq!(
+            path_and_reason("member/log", &error).to_string(),
+            "member/log/3.wal: no storage space",
+            "more precise"
+        );
+        assert_eq!(path_and_reason("member/log", &full()).to_string(), "member/log: no storage space");
         let error = named(Some(&root), "", full());
         assert_eq!(error.to_string(), "/data: no storage space");
-        assert_eq!(told("", &error).to_string(), "no storage space");
+        assert_eq!(path_and_reason("", &error).to_string(), "no storage space");
         let error = named(None, "/", full());
         assert_eq!(
-            (error.to_string(), told("", &error).to_string()),
+            (error.to_string(), path_and_reason("", &error).to_string()),
             ("/: no storage space".into(), "/: no storage space".into())
         );
     }

@@ -12,10 +12,12 @@ mod overlay;
 pub mod segment;
 mod sim;
 
-pub use error_path::{Told, told};
+pub use error_path::{PathAndReason, path_and_reason};
 pub use os::{DirectoryLock, OsDisk, OsFile, is_same_directory};
 pub use overlay::{Overlay, OverlayFile};
-pub use segment::{Ending, Frame, LogKind, SegmentError, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
+pub use segment::{
+    Ending, Frame, LogKind, SegmentError, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail,
+};
 pub use sim::{SimDisk, SimFaults, SimFile, SimStats};
 
 use std::io;
@@ -60,8 +62,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn remove(&self, path: &str) -> io::Result<()>;
 
     /// Removes a file if it exists.
-    // RENAME: remove_if_exists
-    fn remove_if_there(&self, path: &str) -> io::Result<()> {
+    fn remove_if_exists(&self, path: &str) -> io::Result<()> {
         match self.remove(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             done => done,

@@ -4,7 +4,9 @@
 
 use std::io;
 
-use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentReader, SegmentWriter, SimDisk, SimFaults, SimFile, Standing};
+use disk::{
+    Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults, SimFile,
+};
 
 /// A minimal log of segments. It uses this crate as both real logs do.
 struct Log {
@@ -28,8 +30,8 @@ impl Log {
         for (number, name) in names.iter().enumerate() {
             let path = format!("log/{name}");
             let standing = match number + 1 == names.len() {
-                true => Standing::Last,
-                false => Standing::Sealed,
+                true => SegmentPosition::Last,
+                false => SegmentPosition::Sealed,
             };
             let mut reader = SegmentReader::open(disk, &path, standing).map_err(io::Error::other)?;
             reader

@@ -1,8 +1,8 @@
 //! The guarantees of segments, tested on a simulated disk.
 
 use disk::{
-    Disk, Ending, Frame, LogKind, OpenMode, SegmentError, SegmentHeader, SegmentReader, SegmentWriter, SimDisk,
-    SimFaults, SimFile, Standing, Tail,
+    Disk, Ending, Frame, LogKind, OpenMode, SegmentError, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter,
+    SimDisk, SimFaults, SimFile, Tail,
 };
 use std::io;
 
@@ -14,7 +14,7 @@ fn faultless_disk() -> SimDisk {
     SimDisk::new(1, SimFaults::default())
 }
 
-fn read(disk: &SimDisk, position: Standing) -> Result<(Vec<Frame>, Ending, Tail), SegmentError> {
+fn read(disk: &SimDisk, position: SegmentPosition) -> Result<(Vec<Frame>, Ending, Tail), SegmentError> {
     let mut reader = SegmentReader::open(disk, PATH, position)?;
     let mut frames = Vec::new();
     while let Some(frame) = reader.next()? {
@@ -51,7 +51,7 @@ fn frames_are_read_back_with_their_kinds_and_offsets() {
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
     let offsets = writer.append(&[(1, &[b"alpha"]), (9, &[b"be", b"ta"])]).unwrap();
     writer.sync().unwrap();
-    let (frames, ending, tail) = read(&disk, Standing::Sealed).unwrap();
+    let (frames, ending, tail) = read(&disk, SegmentPosition::Sealed).unwrap();
     assert_eq!(offsets, [32 + 24, 32 + 24 + 5 + 24]);
     assert_eq!(frames.len(), 2);
     assert_eq!((frames[0].kind, &frames[0].body[..]), (1, &b"alpha"[..]));
@@ -70,7 +70,7 @@ fn frames_longer_than_the_read_ahead_are_read() {
     for _ in 0..3 {
         writer.append(&[(1, &[b"x"]), (2, &[&big]), (1, &[&big[..300_000]])]).unwrap();
     }
-    let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(ending, Ending::Clean);
     assert_eq!(frames.len(), 9);
     assert!(frames.iter().skip(1).step_by(3).all(|frame| frame.body == big));
@@ -82,7 +82,7 @@ fn zeros_after_the_last_frame_are_a_clean_end() {
     let (writer, expected) = write_three_batches(&disk);
     let file = writer.file();
     disk::DiskFile::truncate(&*file, 100_000).unwrap();
-    let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, tail) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(bodies(&frames), expected);
     assert_eq!((ending, tail.offset), (Ending::Clean, writer.len()));
 }
@@ -94,7 +94,7 @@ fn every_bit_flip_is_reported_with_file_and_offset() {
     for offset in 0..writer.len() {
         for bit in 0..8 {
             disk.flip_bit(PATH, offset, bit).unwrap();
-            for position in [Standing::Last, Standing::Sealed] {
+            for position in [SegmentPosition::Last, SegmentPosition::Sealed] {
                 match read(&disk, position) {
                     Err(SegmentError::Corrupt { file, offset: at, .. }) => {
                         assert_eq!(file, PATH);
@@ -116,7 +116,7 @@ fn a_bit_flip_in_space_that_was_never_written_loses_nothing() {
     disk::DiskFile::truncate(&*writer.file(), end + 3000).unwrap();
     for offset in (end..end + 3000).step_by(7) {
         disk.flip_bit(PATH, offset, 3).unwrap();
-        match read(&disk, Standing::Last) {
+        match read(&disk, SegmentPosition::Last) {
             Ok((frames, ending, tail)) => {
                 assert_eq!(bodies(&frames), expected);
                 assert_eq!((ending, tail.offset), (Ending::Torn { at: end }, end));
@@ -145,11 +145,11 @@ fn lost_sectors_of_the_last_batch_are_a_torn_tail_even_if_later_ones_survived() 
     writer.append(&[(1, &[&body]), (1, &[&body]), (1, &[&body])]).unwrap();
     // The second sector of the batch never reached the disk, the others did.
     overwrite(&disk, 512, &[0; 512]);
-    let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, tail) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(bodies(&frames), [b"kept".to_vec()]);
     assert_eq!((ending, tail.offset), (Ending::Torn { at: end }, end));
     // In a segment with a successor the same is damage.
-    let error = read(&disk, Standing::Sealed).unwrap_err();
+    let error = read(&disk, SegmentPosition::Sealed).unwrap_err();
     assert!(matches!(error, SegmentError::Corrupt { offset, .. } if offset == end));
 }
 
@@ -161,7 +161,7 @@ fn lost_sectors_below_a_later_mark_are_corruption() {
     writer.sync().unwrap();
     writer.append(&[(1, &[b"this frame knows that the first is durable"])]).unwrap();
     overwrite(&disk, 512, &[0; 512]);
-    let error = read(&disk, Standing::Last).unwrap_err();
+    let error = read(&disk, SegmentPosition::Last).unwrap_err();
     assert_eq!(
         error.to_string(),
         "0.seg is corrupt at offset 32: a frame body does not match its checksum, and the frame at 2056 records that 2056 bytes were durable"
@@ -173,14 +173,14 @@ fn after_a_graceful_shutdown_a_lost_last_frame_is_corruption() {
     let disk = faultless_disk();
     let (mut writer, expected) = write_three_batches(&disk);
     writer.mark_durable().unwrap();
-    let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, tail) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!((bodies(&frames), ending), (expected, Ending::Clean));
     assert_eq!(tail.offset, writer.len());
     let end = writer.len() - 24;
     let start = end / 512 * 512;
     let rest = vec![0; (end - start) as usize];
     overwrite(&disk, start, &rest);
-    assert!(matches!(read(&disk, Standing::Last), Err(SegmentError::Corrupt { .. })));
+    assert!(matches!(read(&disk, SegmentPosition::Last), Err(SegmentError::Corrupt { .. })));
 }
 
 #[test]
@@ -189,12 +189,12 @@ fn a_segment_truncated_inside_a_frame_resumes_before_that_frame() {
     let (writer, expected) = write_three_batches(&disk);
     let cut = writer.len() - 2;
     disk::DiskFile::truncate(&*writer.file(), cut).unwrap();
-    let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, tail) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(bodies(&frames), expected[..5]);
     assert_eq!(ending, Ending::Torn { at: tail.offset });
     let mut writer = SegmentWriter::resume(&disk, PATH, &tail).unwrap();
     writer.append(&[(1, &[b"again"])]).unwrap();
-    let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(ending, Ending::Clean);
     assert_eq!(frames.len(), 6);
     assert_eq!(&frames[5].body[..], b"again");
@@ -206,14 +206,14 @@ fn a_missing_header_is_torn_at_zero_in_the_last_segment_only() {
         let disk = faultless_disk();
         let file = disk.open(PATH, OpenMode::Create).unwrap();
         disk::DiskFile::truncate(&file, len).unwrap();
-        let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
+        let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
         assert_eq!((frames.len(), ending), (0, Ending::Torn { at: 0 }));
-        assert!(matches!(read(&disk, Standing::Sealed), Err(SegmentError::Corrupt { offset: 0, .. })));
+        assert!(matches!(read(&disk, SegmentPosition::Sealed), Err(SegmentError::Corrupt { offset: 0, .. })));
     }
     let disk = faultless_disk();
     disk.open(PATH, OpenMode::Create).unwrap();
     overwrite(&disk, 0, b"something else, long enough to be a header");
-    let error = read(&disk, Standing::Last).unwrap_err();
+    let error = read(&disk, SegmentPosition::Last).unwrap_err();
     assert_eq!(error.to_string(), "0.seg is corrupt at offset 0: this is not a segment (wrong magic)");
 }
 
@@ -221,7 +221,7 @@ fn a_missing_header_is_torn_at_zero_in_the_last_segment_only() {
 fn an_unexpected_segment_header_is_refused() {
     let disk = faultless_disk();
     write_three_batches(&disk);
-    let reader = SegmentReader::open(&disk, PATH, Standing::Sealed).unwrap();
+    let reader = SegmentReader::open(&disk, PATH, SegmentPosition::Sealed).unwrap();
     assert!(reader.expect_header(HEADER).is_ok());
     for (expected, texts) in [
         (SegmentHeader { kind: LogKind::REVISIONS, ..HEADER }, "log kind 1 where 3"),
@@ -249,7 +249,7 @@ fn an_append_to_a_full_disk_is_rolled_back_and_the_writer_stays_usable() {
     assert_eq!(disk.stats().no_space, 1);
     disk.set_faults(SimFaults::default());
     writer.append(&[(1, &[b"after"])]).unwrap();
-    let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(bodies(&frames), [b"before".to_vec(), b"after".to_vec()]);
     assert_eq!(ending, Ending::Clean);
 }
@@ -266,7 +266,7 @@ fn staged_frames_keep_their_offsets_and_are_written_later() {
     assert_eq!(writer.written(), writer.len());
     writer.stage(&[(1, &[b"last"])]);
     writer.sync().unwrap();
-    let (frames, ending, tail) = read(&disk, Standing::Last).unwrap();
+    let (frames, ending, tail) = read(&disk, SegmentPosition::Last).unwrap();
     let texts = [&b"alpha"[..], b"beta", b"gamma", b"delta", b"last"];
     assert_eq!(bodies(&frames), texts.map(<[u8]>::to_vec));
     assert_eq!((ending, tail.chain), (Ending::Clean, writer.chain()));
@@ -289,7 +289,7 @@ fn frames_stay_staged_while_the_disk_is_full() {
         writer.stage(&[(1, &[b"more"])]);
         disk.set_faults(SimFaults::default());
         writer.flush().unwrap();
-        let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
+        let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
         assert_eq!(bodies(&frames), [b"before".to_vec(), vec![1; 5000], b"more".to_vec()]);
         assert_eq!(ending, Ending::Clean);
     }
@@ -332,11 +332,11 @@ fn resume_makes_the_data_of_a_failed_sync_durable() {
         disk.set_faults(SimFaults::default());
         // Only the process restarts, so the page cache still has both frames.
         let disk = disk.restart_process();
-        let (frames, _, tail) = read(&disk, Standing::Last).unwrap();
+        let (frames, _, tail) = read(&disk, SegmentPosition::Last).unwrap();
         assert_eq!(frames.len(), 2);
         SegmentWriter::resume(&disk, PATH, &tail).unwrap();
         let disk = disk.restart();
-        let (frames, ending, _) = read(&disk, Standing::Last).unwrap();
+        let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
         assert_eq!((frames.len(), ending), (2, Ending::Clean), "seed {seed}");
     }
 }
@@ -366,7 +366,7 @@ fn one_damaged_sector_never_invents_a_frame_and_never_hides_more_than_the_last_b
             }
         }
         overwrite(&disk, sector, &bytes);
-        match read(&disk, Standing::Last) {
+        match read(&disk, SegmentPosition::Last) {
             Ok((frames, ending, _)) => {
                 let found = bodies(&frames);
                 assert_eq!(found, expected[..found.len()], "round {round}");
@@ -390,7 +390,7 @@ fn preallocated_space_is_not_part_of_the_segment() {
     writer.sync().unwrap();
     let file = disk.open(PATH, OpenMode::Read).unwrap();
     assert_eq!(disk::DiskFile::len(&file).unwrap(), 1 << 20, "the space is allocated");
-    let mut reader = SegmentReader::open(&disk, PATH, Standing::Last).unwrap();
+    let mut reader = SegmentReader::open(&disk, PATH, SegmentPosition::Last).unwrap();
     assert_eq!(reader.next().unwrap().map(|frame| frame.body.to_vec()), Some(b"one".to_vec()));
     assert_eq!(reader.next().unwrap(), None);
     assert_eq!(reader.ending(), Some(Ending::Clean), "a crash here loses nothing");
@@ -399,7 +399,7 @@ fn preallocated_space_is_not_part_of_the_segment() {
     writer.append(&[(1, &[b"two"])]).unwrap();
     writer.seal().unwrap();
     assert_eq!(disk::DiskFile::len(&file).unwrap(), writer.len(), "unused space is truncated");
-    let mut reader = SegmentReader::open(&disk, PATH, Standing::Sealed).unwrap();
+    let mut reader = SegmentReader::open(&disk, PATH, SegmentPosition::Sealed).unwrap();
     let mut bodies = Vec::new();
     while let Some(frame) = reader.next().unwrap() {
         bodies.push(frame.body.to_vec());

@@ -64,7 +64,7 @@ fn ignored_directory_syncs_lose_names() {
     for seed in 0..40 {
         let (disk, _) = disk_with_file(seed);
         disk.create_dir("other").unwrap();
-        disk.lie_about_names("other");
+        disk.ignore_dir_syncs("other");
         for path in ["other/a", "b"] {
             disk.open(path, OpenMode::Create).unwrap().sync().unwrap();
         }
@@ -134,8 +134,8 @@ fn creating_a_file_needs_space() {
         assert!(disk::is_full(&kind.into()));
         assert_eq!((disk.exists("c").unwrap(), disk.stats().no_space), (false, 1));
         assert_eq!(disk.remove("c").map_err(|error| error.kind()), Err(io::ErrorKind::NotFound));
-        disk.remove_if_there("c").unwrap();
-        disk.remove_if_there("a").unwrap();
+        disk.remove_if_exists("c").unwrap();
+        disk.remove_if_exists("a").unwrap();
         assert_eq!(create(&disk, "c"), Ok(()));
         // On a full disk, creating an empty file succeeds only sometimes.
         disk.set_faults(SimFaults { capacity_bytes: Some(0), over_quota, ..SimFaults::default() });

@@ -34,7 +34,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// A message that describes the disk error. A failed sync is not retried.
 pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), String> {
     let mut changes = handle.status_changes();
-    while handle.peers().is_wary() {
+    while handle.peers().is_checking_first_start() {
         match handle.linearizable().await {
             // The leader has passed the first-start check. Its read index is an entry of its own term, which this
             // member has applied.
@@ -45,7 +45,7 @@ pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), 
                     .map_err(std::io::Error::other)
                     .flatten()
                     .map_err(|error| format!("cannot remove member/first-start in --data-dir: {error}"))?;
-                handle.peers().be_trusting();
+                handle.peers().end_first_start_check();
             }
             Err(_) if handle.is_stopping() => return std::future::pending().await,
             Err(error) => {

@@ -21,14 +21,14 @@ use crate::run::hub_loop::WatchStream;
 use crate::run::hub_queue::HubQueue;
 use crate::run::inbox::{Full, Inbox};
 use crate::run::keeper_loop::KeeperInput;
-use crate::run::store_executor::StoreDoor;
+use crate::run::store_executor::StoreExecutor;
 use crate::run::waiters::{AllWaiters, ProposalAnswer, Ticket};
 use arc_swap::ArcSwap;
 use budget::Budget;
 use disk::OsDisk;
-use member::core::{Input, Proposal, Status, TurnedBack};
+use member::core::{Input, Proposal, Rejection, Status};
 use member::corruption;
-use member::ids::{IdMaker, MemberId, ReadId, RequestId};
+use member::ids::{IdGenerator, MemberId, ReadId, RequestId};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
@@ -132,10 +132,10 @@ pub struct Parts {
     /// Dropped after the fields that hold a View, so that the hub thread frees the keys and shutdown need not wait.
     pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
-    pub ids: Arc<Mutex<IdMaker>>,
+    pub ids: Arc<Mutex<IdGenerator>>,
     pub stream_ids: Arc<AtomicU64>,
     pub fatal: Fatal,
-    pub store: Arc<StoreDoor>,
+    pub store: Arc<StoreExecutor>,
     pub stopping: Arc<AtomicBool>,
     /// When this member last observed the election of a leader.
     pub leader_elected: Arc<Mutex<Option<Instant>>>,
@@ -194,7 +194,7 @@ impl Handle {
     pub fn is_corrupt(&self) -> bool {
         let view = self.0.view.load();
         let me = self.0.settings.member_id;
-        corruption::concerns(view.alarms(), me)
+        corruption::is_marked_corrupt(view.alarms(), me)
     }
 
     /// Waits until [`Handle::is_corrupt`] is true.
@@ -341,7 +341,7 @@ impl Handle {
     }
 
     /// Submits a proposal with this id to Core and waits for its outcome. If it was [lost in a leader
-    /// change](TurnedBack::Overtaken), the input from `retry` is submitted, if there is one. The proposal takes effect
+    /// change](Rejection::Overtaken), the input from `retry` is submitted, if there is one. The proposal takes effect
     /// at most once.
     async fn submit_and_wait(
         &self,
@@ -355,7 +355,7 @@ impl Handle {
             let ticket = self.submit(id, input)?;
             let left = self.0.settings.request_timeout.saturating_sub(started.elapsed());
             let answer = tokio::time::timeout(left, ticket.answer()).await;
-            if !matches!(answer, Ok(Some(Err(TurnedBack::Overtaken)))) {
+            if !matches!(answer, Ok(Some(Err(Rejection::Superseded)))) {
                 return self.outcome(answer, started);
             }
             input = retry().ok_or(Unavailable::TimeoutLeaderFailed)?;
@@ -376,11 +376,11 @@ impl Handle {
     fn outcome(&self, answer: Result<Option<ProposalAnswer>, Elapsed>, started: Instant) -> Result<Reply, Error> {
         match answer {
             Ok(Some(Ok(outcome))) => Ok(outcome?),
-            Ok(Some(Err(TurnedBack::TooMany))) => Err(Unavailable::TooManyRequests.into()),
-            Ok(Some(Err(TurnedBack::NotLeader | TurnedBack::Overtaken))) => Err(Unavailable::NotLeader.into()),
-            Ok(Some(Err(TurnedBack::NoSuchMember))) => Err(Refusal::MemberNotFound.into()),
-            Ok(Some(Err(TurnedBack::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
-            Ok(Some(Err(TurnedBack::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
+            Ok(Some(Err(Rejection::TooMany))) => Err(Unavailable::TooManyRequests.into()),
+            Ok(Some(Err(Rejection::NotLeader | Rejection::Superseded))) => Err(Unavailable::NotLeader.into()),
+            Ok(Some(Err(Rejection::NoSuchMember))) => Err(Refusal::MemberNotFound.into()),
+            Ok(Some(Err(Rejection::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
+            Ok(Some(Err(Rejection::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
             Ok(None) => Err(Unavailable::Stopped.into()),
         }
@@ -417,11 +417,11 @@ impl Handle {
         }
         match result {
             Ok(Some(Ok(()))) => Ok(()),
-            Ok(Some(Err(TurnedBack::NotLeader))) => Err(Unavailable::NotLeader.into()),
-            Ok(Some(Err(TurnedBack::NotApplied))) | Err(_) if self.is_blocked_by_disk() => {
+            Ok(Some(Err(Rejection::NotLeader))) => Err(Unavailable::NotLeader.into()),
+            Ok(Some(Err(Rejection::NotApplied))) | Err(_) if self.is_blocked_by_disk() => {
                 Err(Unavailable::DiskFull.into())
             }
-            Ok(Some(Err(TurnedBack::NotApplied))) => Err(Unavailable::TimeoutWaitApplied.into()),
+            Ok(Some(Err(Rejection::NotApplied))) => Err(Unavailable::TimeoutWaitApplied.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
             Ok(None) => Err(Unavailable::Stopped.into()),
         }

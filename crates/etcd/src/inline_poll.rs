@@ -29,24 +29,23 @@ const DEFERRED_MAX: usize = 4;
 
 thread_local! {
     /// Inside [`woken_by`], the connections that this thread has woken. If `None`, a wake-up goes to the task.
-    static WOKEN: RefCell<Option<Vec<Arc<Line>>>> = const { RefCell::new(None) };
+    static WOKEN: RefCell<Option<Vec<Arc<InlineConnection>>>> = const { RefCell::new(None) };
     /// Inside `with_deferred_polls`, the connections to poll at its end.
-    static DEFERRED: RefCell<Option<Vec<Arc<Line>>>> = const { RefCell::new(None) };
+    static DEFERRED: RefCell<Option<Vec<Arc<InlineConnection>>>> = const { RefCell::new(None) };
     /// Whether this thread is inside an inline poll.
     static IS_POLLING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `work` and returns the connections that it woke on this thread. Their tasks are not woken, so the caller must
 /// poll them inline.
-pub(crate) fn woken_by<R>(work: impl FnOnce() -> R) -> (R, Vec<Arc<Line>>) {
+pub(crate) fn woken_by<R>(work: impl FnOnce() -> R) -> (R, Vec<Arc<InlineConnection>>) {
     let before = WOKEN.replace(Some(Vec::new()));
     let done = work();
     (done, WOKEN.replace(before).unwrap_or_default())
 }
 
 /// Runs `work`, which may hold Core or Store, and afterwards polls the connections that it collected with `defer_poll`.
-// RENAME: with_deferred_polls
-pub(crate) fn push_after<R>(work: impl FnOnce() -> R) -> R {
+pub(crate) fn with_deferred_polls<R>(work: impl FnOnce() -> R) -> R {
     // Inline polls do not nest, and only the outermost call polls.
     if IS_POLLING.get() || DEFERRED.with_borrow(Option::is_some) {
         return work();
@@ -54,15 +53,14 @@ pub(crate) fn push_after<R>(work: impl FnOnce() -> R) -> R {
     DEFERRED.set(Some(Vec::new()));
     let done = work();
     for handle in DEFERRED.take().unwrap_or_default() {
-        handle.push();
+        handle.poll_inline();
     }
     done
 }
 
 /// Runs `respond`, which must cause only little work for a client's connection. Inside `with_deferred_polls`, the
 /// connection is polled inline later. Otherwise its task is woken.
-// RENAME: defer_poll
-pub(crate) fn leave(respond: impl FnOnce()) {
+pub(crate) fn defer_poll(respond: impl FnOnce()) {
     if IS_POLLING.get()
         || DEFERRED.with_borrow(|deferred| deferred.as_ref().is_none_or(|deferred| deferred.len() >= DEFERRED_MAX))
     {
@@ -74,8 +72,7 @@ pub(crate) fn leave(respond: impl FnOnce()) {
 
 /// Whether this thread is inside an inline poll. The connection must then only write, because new requests belong on
 /// its own thread.
-// RENAME: is_polling_inline
-pub(crate) fn is_pushing() -> bool {
+pub(crate) fn is_polling_inline() -> bool {
     IS_POLLING.get()
 }
 
@@ -84,8 +81,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// A connection that its task and other threads can poll.
-// RENAME: InlineConnection
-pub(crate) struct Line {
+pub(crate) struct InlineConnection {
     connection: Mutex<State>,
     /// The waker of the owning task.
     task: Mutex<Option<Waker>>,
@@ -101,11 +97,11 @@ enum State {
     Ended(Option<Ended>),
 }
 
-impl Line {
+impl InlineConnection {
     /// Creates the handle. The connection's future is passed to `run` later, so that it can refer to the handle. Its
     /// timers use `runtime`.
-    pub fn new(runtime: tokio::runtime::Handle) -> Arc<Line> {
-        Arc::new(Line {
+    pub fn new(runtime: tokio::runtime::Handle) -> Arc<InlineConnection> {
+        Arc::new(InlineConnection {
             connection: Mutex::new(State::New),
             task: Mutex::new(None),
             due: AtomicBool::new(false),
@@ -116,7 +112,7 @@ impl Line {
     /// Drives `connection` to completion, in the calling task and in inline polls. Dropping this future drops the
     /// connection.
     pub async fn run(self: &Arc<Self>, connection: impl Future<Output = Ended> + Send + 'static) -> Ended {
-        struct Close<'a>(&'a Line);
+        struct Close<'a>(&'a InlineConnection);
         impl Drop for Close<'_> {
             fn drop(&mut self) {
                 let open = std::mem::replace(&mut *lock(&self.0.connection), State::Ended(None));
@@ -138,8 +134,7 @@ impl Line {
     }
 
     /// Polls the connection on this thread, if it was woken.
-    // RENAME: poll_inline
-    pub fn push(self: &Arc<Self>) {
+    pub fn poll_inline(self: &Arc<Self>) {
         if !self.due.swap(false, Ordering::AcqRel) {
             return;
         }
@@ -196,13 +191,13 @@ impl Line {
     }
 }
 
-impl Wake for Line {
+impl Wake for InlineConnection {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        let collect = |woken: &RefCell<Option<Vec<Arc<Line>>>>| {
+        let collect = |woken: &RefCell<Option<Vec<Arc<InlineConnection>>>>| {
             let mut woken = woken.borrow_mut();
             let Some(woken) = woken.as_mut() else { return false };
             if !self.due.swap(true, Ordering::AcqRel) {
@@ -238,7 +233,7 @@ mod tests {
     async fn an_inline_poll_runs_on_the_calling_thread() {
         let (sender, messages) = mpsc::unbounded_channel();
         let (record, mut records) = mpsc::unbounded_channel();
-        let handle = Line::new(tokio::runtime::Handle::current());
+        let handle = InlineConnection::new(tokio::runtime::Handle::current());
         let running = tokio::spawn({
             let handle = handle.clone();
             async move { handle.run(recording(messages, record)).await }
@@ -252,7 +247,7 @@ mod tests {
             std::thread::spawn(move || {
                 let ((), woken) = woken_by(|| sender.send(2).unwrap());
                 assert!(woken.iter().all(|woken| Arc::ptr_eq(woken, &handle)));
-                woken.iter().for_each(Line::push);
+                woken.iter().for_each(InlineConnection::poll_inline);
                 std::thread::current().id()
             })
         };
@@ -260,7 +255,7 @@ mod tests {
         assert_eq!(records.try_recv().unwrap(), (2, poller));
 
         let ((), woken) = woken_by(|| drop(sender));
-        woken.iter().for_each(Line::push);
+        woken.iter().for_each(InlineConnection::poll_inline);
         let ended = tokio::time::timeout(Duration::from_secs(10), running).await.expect("the task is woken at the end");
         assert!(ended.unwrap().is_ok());
     }
@@ -269,22 +264,22 @@ mod tests {
     async fn a_connection_is_dropped_with_its_task() {
         let (sender, messages) = mpsc::unbounded_channel();
         let (record, mut records) = mpsc::unbounded_channel();
-        let handle = Line::new(tokio::runtime::Handle::current());
+        let handle = InlineConnection::new(tokio::runtime::Handle::current());
         let mut running = Box::pin(handle.run(recording(messages, record)));
         let pending = std::future::poll_fn(|context| Poll::Ready(running.as_mut().poll(context).is_pending())).await;
         assert!(pending);
         drop(running);
         assert!(sender.send(1).is_err(), "the connection was dropped with its task");
-        handle.push();
+        handle.poll_inline();
         assert!(records.recv().await.is_none());
     }
 
     /// Spawns a `recording` connection. Returns it with its input and its records.
     fn spawn_recording()
-    -> (Arc<Line>, mpsc::UnboundedSender<u32>, mpsc::UnboundedReceiver<(u32, std::thread::ThreadId)>) {
+    -> (Arc<InlineConnection>, mpsc::UnboundedSender<u32>, mpsc::UnboundedReceiver<(u32, std::thread::ThreadId)>) {
         let (sender, messages) = mpsc::unbounded_channel();
         let (record, records) = mpsc::unbounded_channel();
-        let handle = Line::new(tokio::runtime::Handle::current());
+        let handle = InlineConnection::new(tokio::runtime::Handle::current());
         let running = handle.clone();
         tokio::spawn(async move { running.run(recording(messages, record)).await });
         (handle, sender, records)
@@ -296,8 +291,8 @@ mod tests {
         tokio::task::yield_now().await;
         let senders: Vec<_> = connections.iter().map(|(_, sender, _)| sender.clone()).collect();
         let polled = std::thread::spawn(move || {
-            let before = push_after(|| {
-                senders.iter().for_each(|sender| leave(|| sender.send(1).unwrap()));
+            let before = with_deferred_polls(|| {
+                senders.iter().for_each(|sender| defer_poll(|| sender.send(1).unwrap()));
                 DEFERRED.with_borrow(|deferred| deferred.as_ref().map(Vec::len))
             });
             (before, std::thread::current().id())
@@ -314,7 +309,7 @@ mod tests {
     async fn a_poll_that_cannot_be_deferred_wakes_the_task() {
         let (_handle, sender, mut records) = spawn_recording();
         tokio::task::yield_now().await;
-        std::thread::spawn(move || leave(|| sender.send(1).unwrap())).join().unwrap();
+        std::thread::spawn(move || defer_poll(|| sender.send(1).unwrap())).join().unwrap();
         assert_eq!(records.recv().await, Some((1, std::thread::current().id())));
     }
 
@@ -325,16 +320,16 @@ mod tests {
         let (polling, mut seen) = mpsc::unbounded_channel();
         let self_waking = std::future::poll_fn(move |context| {
             let _woken_by = receiver.poll_recv(context);
-            if counted.fetch_add(1, Ordering::Relaxed) > 0 && is_pushing() {
+            if counted.fetch_add(1, Ordering::Relaxed) > 0 && is_polling_inline() {
                 context.waker().wake_by_ref();
             }
-            polling.send(is_pushing()).unwrap();
+            polling.send(is_polling_inline()).unwrap();
             Poll::Pending
         });
-        let handle = Line::new(tokio::runtime::Handle::current());
+        let handle = InlineConnection::new(tokio::runtime::Handle::current());
         let running = tokio::spawn(async move { handle.run(self_waking).await });
         assert_eq!(seen.recv().await, Some(false));
-        std::thread::spawn(move || push_after(|| leave(|| sender.send(()).unwrap()))).join().unwrap();
+        std::thread::spawn(move || with_deferred_polls(|| defer_poll(|| sender.send(()).unwrap()))).join().unwrap();
         for _ in 0..POLLS_MAX {
             assert_eq!(seen.recv().await, Some(true));
         }

@@ -81,8 +81,8 @@ fn unreachable_members(handle: &Handle, among: &[u64]) -> Vec<String> {
     let me = handle.settings().member_id;
     let peers = handle.peers();
     let reason = |id| match peers.active_since(id) {
-        Some(_) => peers.why_deaf_to(id),
-        None => Some(peers.trouble(id).unwrap_or_else(|| "has not answered yet".to_owned())),
+        Some(_) => peers.first_start_error(id),
+        None => Some(peers.last_error(id).unwrap_or_else(|| "has not answered yet".to_owned())),
     };
     let others = among.iter().copied().filter(|&id| id != me);
     others.filter_map(|id| reason(id).map(|reason| format!("{}: {reason}", name_of(handle, id)))).collect()

@@ -19,7 +19,7 @@ use crate::edge::Edge;
 use crate::grpc::{self, Limits};
 use crate::handle::Handle;
 use crate::http::{Listener, serve_non_grpc};
-use crate::inline_poll::Line;
+use crate::inline_poll::InlineConnection;
 use crate::rpc::Router;
 use crate::slow;
 use accept::accept;
@@ -32,7 +32,7 @@ use tokio::sync::watch;
 
 pub use accept::Endpoint;
 pub(crate) use limits::client_limits;
-pub use protocol::Speech;
+pub use protocol::TlsMode;
 
 /// Serves clients until `stopped` is true or its sender is dropped.
 pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
@@ -46,7 +46,7 @@ pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped:
             if is_http2 {
                 let client = stream.peer();
                 let serving = slow::serving(client, async move {
-                    let limits = Limits { answers_http: stream.is_tls(), ..limits };
+                    let limits = Limits { serves_http: stream.is_tls(), ..limits };
                     let mut serving =
                         pin!(grpc::serve_connection(stream, first, router, limits, shutdown_signal(stopped)));
                     // Requests that are read in one poll reach Core as one batch.
@@ -54,7 +54,7 @@ pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped:
                     Ok(())
                 });
                 // Disconnects and protocol errors are not logged.
-                let _ended = Line::new(tokio::runtime::Handle::current()).run(serving).await;
+                let _ended = InlineConnection::new(tokio::runtime::Handle::current()).run(serving).await;
             } else {
                 pages::serve(pages::Prefixed { first, stream }, false, Listener::Client, handle, stopped).await;
             }

@@ -25,7 +25,7 @@ fn server() {
     if arguments.get(1).is_some_and(|first| first == "playground") {
         std::process::exit(playground::main(arguments[1..].to_vec()));
     }
-    if let Err(reason) = playground::end_with_it() {
+    if let Err(reason) = playground::exit_with_parent() {
         // The reader of stderr may have exited too.
         let _ = writeln!(std::io::stderr(), "etcd: {reason}");
         std::process::exit(1);
@@ -35,7 +35,7 @@ fn server() {
         .collect();
     match flags::parse_with(&arguments[1..], &environment, &flags::file::read) {
         Ok(Action::Run(config, notes)) => {
-            if let Err(message) = logging::outputs::open(&config.log_places) {
+            if let Err(message) = logging::outputs::open(&config.log_targets) {
                 Exit::refused(notes, message).end();
             }
             logging::install(config.log);

@@ -14,7 +14,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 use tls::Stream;
-use tls::verify::{self, Facts};
+use tls::verify::{self, CertificateInfo};
 use tokio::time::timeout;
 
 /// The timeout of all look-ups for one connection together.
@@ -23,8 +23,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client's certificate does not match its address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-// RENAME: AddressMismatch
-pub struct Stranger {
+pub struct AddressMismatch {
     /// The server name that the client requested (SNI), if any.
     pub server_name: Option<String>,
     /// The IP addresses in the certificate.
@@ -40,15 +39,15 @@ pub struct Stranger {
 ///
 /// # Errors
 /// When they do not match, or the DNS look-ups time out.
-pub async fn check(stream: &Stream) -> Result<(), Stranger> {
+pub async fn check(stream: &Stream) -> Result<(), AddressMismatch> {
     let (Some(certificate), Some(address)) = (stream.peer_certificate(), stream.peer()) else { return Ok(()) };
     let address = address.ip().to_canonical();
     let server_name = stream.server_name().map(str::to_owned);
-    let (ip_addresses, dns_names) = match Facts::of(certificate) {
+    let (ip_addresses, dns_names) = match CertificateInfo::of(certificate) {
         Ok(facts) => (facts.ip_addresses, facts.dns_names),
         Err(unreadable) => {
             let (ip_addresses, dns_names) = Default::default();
-            return Err(Stranger { server_name, ip_addresses, dns_names, reason: unreadable.to_string() });
+            return Err(AddressMismatch { server_name, ip_addresses, dns_names, reason: unreadable.to_string() });
         }
     };
     if ip_addresses.is_empty() && dns_names.is_empty() {
@@ -66,7 +65,7 @@ pub async fn check(stream: &Stream) -> Result<(), Stranger> {
             ),
         },
     };
-    Err(Stranger { server_name, ip_addresses, dns_names, reason })
+    Err(AddressMismatch { server_name, ip_addresses, dns_names, reason })
 }
 
 async fn look_up(address: IpAddr, allowed: &[String]) -> Result<(), String> {

@@ -9,8 +9,7 @@ use tokio::sync::oneshot;
 
 /// The pending connections of one listener.
 #[derive(Debug)]
-// RENAME: PendingConnections
-pub struct Undecided {
+pub struct PendingConnections {
     capacity: usize,
     state: Mutex<State>,
 }
@@ -27,14 +26,14 @@ struct State {
 pub struct Slot {
     number: u64,
     evicted: oneshot::Receiver<()>,
-    connections: Arc<Undecided>,
+    connections: Arc<PendingConnections>,
 }
 
-impl Undecided {
+impl PendingConnections {
     /// Creates a set with `capacity` slots.
-    pub fn new(capacity: usize) -> Arc<Undecided> {
+    pub fn new(capacity: usize) -> Arc<PendingConnections> {
         assert!(capacity > 0, "a listener takes at least one connection");
-        Arc::new(Undecided { capacity, state: Mutex::default() })
+        Arc::new(PendingConnections { capacity, state: Mutex::default() })
     }
 
     /// Returns a slot for a new connection, and whether the oldest connection was evicted for it.
@@ -58,8 +57,7 @@ impl Undecided {
 
 impl Slot {
     /// Runs `work`. Returns `None` if the connection is evicted first.
-    // RENAME: unless_evicted
-    pub async fn hold<F: Future>(&mut self, work: F) -> Option<F::Output> {
+    pub async fn unless_evicted<F: Future>(&mut self, work: F) -> Option<F::Output> {
         tokio::select! {
             done = work => Some(done),
             _ = &mut self.evicted => None,
@@ -80,15 +78,15 @@ mod tests {
 
     #[tokio::test]
     async fn oldest_connection_is_evicted() {
-        let connections = Undecided::new(2);
+        let connections = PendingConnections::new(2);
         let (mut first, displaced) = connections.enter();
         assert!(!displaced);
         let (mut second, displaced) = connections.enter();
         assert!(!displaced);
         let (third, displaced) = connections.enter();
         assert!(displaced);
-        assert_eq!(first.hold(pending::<()>()).await, None);
-        assert_eq!(second.hold(ready(2)).await, Some(2));
+        assert_eq!(first.unless_evicted(pending::<()>()).await, None);
+        assert_eq!(second.unless_evicted(ready(2)).await, Some(2));
         drop(third);
         let (_fourth, displaced) = connections.enter();
         assert!(!displaced, "a dropped slot is free again");

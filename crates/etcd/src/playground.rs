@@ -60,8 +60,7 @@ struct Arguments {
 
 /// Makes a playground member receive SIGTERM when the playground exits for any reason. Every `etcd` process calls this
 /// at startup. Fails if the playground has already exited.
-// RENAME: exit_with_parent
-pub fn end_with_it() -> Result<(), String> {
+pub fn exit_with_parent() -> Result<(), String> {
     let Ok(playground) = std::env::var(PARENT_PID_VARIABLE) else { return Ok(()) };
     rustix::process::set_parent_process_death_signal(Some(Signal::TERM))
         .map_err(|error| format!("cannot set the parent-death signal: {error}"))?;

@@ -21,15 +21,14 @@ const HTTP1: &str = "http/1.1";
 
 /// The TLS acceptor of one kind of listener.
 #[derive(Clone, Debug)]
-// RENAME: TlsAcceptor
-pub struct Secured {
+pub struct TlsAcceptor {
     handshakes: Arc<Handshakes>,
     server: Arc<Server>,
     /// Whether a client's certificate must match its address.
     checks_address: bool,
 }
 
-impl Secured {
+impl TlsAcceptor {
     /// Performs the server side of a handshake.
     ///
     /// # Errors
@@ -39,7 +38,7 @@ impl Secured {
         let stream = result.map_err(|rejected| {
             let kind = match &rejected.cause {
                 HandshakeError::Failed(error) => error.kind(),
-                HandshakeError::Late(_) => io::ErrorKind::TimedOut,
+                HandshakeError::TimedOut(_) => io::ErrorKind::TimedOut,
                 HandshakeError::Refused(_) => io::ErrorKind::PermissionDenied,
             };
             io::Error::new(kind, rejected)
@@ -48,7 +47,7 @@ impl Secured {
         if self.checks_address
             && let Err(mismatch) = Box::pin(origin::check(&stream)).await
         {
-            stream.dismiss().await;
+            stream.close_gracefully().await;
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, mismatch));
         }
         Ok(stream)
@@ -57,25 +56,24 @@ impl Secured {
 
 /// The TLS acceptors and the dialer of a member.
 #[derive(Clone, Debug)]
-// RENAME: TlsContext
-pub struct Secure {
+pub struct TlsContext {
     /// For client URLs with TLS. `None` if there is no such URL.
-    pub clients: Option<Secured>,
+    pub clients: Option<TlsAcceptor>,
     /// For metrics URLs with TLS.
-    pub metrics: Option<Secured>,
+    pub metrics: Option<TlsAcceptor>,
     /// For peer URLs with TLS.
-    pub peers: Option<Secured>,
+    pub peers: Option<TlsAcceptor>,
     /// Connects to other members.
     pub dialer: Dialer,
 }
 
-impl Secure {
+impl TlsContext {
     /// Reads the certificate files for the URLs that use TLS. Generates certificates for `--auto-tls` and
     /// `--peer-auto-tls`.
     ///
     /// # Errors
     /// One line that names the flag, the file and the cause.
-    pub fn open(config: &Config) -> Result<Secure, String> {
+    pub fn open(config: &Config) -> Result<TlsContext, String> {
         let security = &config.security;
         let client_urls = || config.listen_client_urls.iter().chain(&config.listen_client_http_urls);
         let clients = client_urls().find(|url| url.is_secure());
@@ -88,7 +86,7 @@ impl Secure {
         let (for_clients, for_members) = (handshakes(clients.or(metrics))?, handshakes(peers)?);
         let secured = |threads: &Option<Arc<Handshakes>>, side: &Side, pair: &Option<Pair>, missing, speaks| {
             let (Some(handshakes), Some(pair)) = (threads.clone(), pair.clone()) else { return Err(missing) };
-            Ok(Secured {
+            Ok(TlsAcceptor {
                 handshakes,
                 server: server(security, side, pair, speaks)?,
                 checks_address: side.checks_address,
@@ -99,7 +97,7 @@ impl Secure {
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
             );
             let secured = secured(&for_clients, &security.clients, &client_pair, missing, &HTTP[..])?;
-            Ok::<_, String>(Secured { checks_address: false, ..secured })
+            Ok::<_, String>(TlsAcceptor { checks_address: false, ..secured })
         });
         let metrics = metrics.map(|url| {
             let missing = format!(
@@ -120,7 +118,7 @@ impl Secure {
         if is_configured {
             dialer.prepare()?;
         }
-        Ok(Secure { clients, metrics, peers, dialer })
+        Ok(TlsContext { clients, metrics, peers, dialer })
     }
 
     /// The expiry times of this member's certificates. Accesses their files.
@@ -183,7 +181,7 @@ fn server(security: &Security, side: &Side, pair: Pair, speaks: &[&'static str])
         pair,
         clients: needs_certificate.then(|| trust(side)).transpose()?,
         protocol: protocol(security)?,
-        speaks: speaks.to_vec(),
+        alpn_protocols: speaks.to_vec(),
     };
     Server::new(settings).map(Arc::new).map_err(|reason| format!("TLS ({}): {reason}", flag_of(side, &reason)))
 }
@@ -212,7 +210,7 @@ fn client(security: &Security, listener_pair: Option<Pair>) -> Result<Client, St
         servers: (!side.generates()).then(|| servers(side)).transpose()?,
         server_name: None,
         protocol: protocol(security)?,
-        speaks: Vec::new(),
+        alpn_protocols: Vec::new(),
     };
     Client::new(settings).map_err(|reason| format!("TLS between members: {reason}"))
 }

@@ -6,7 +6,7 @@ use crate::dial::Dialer;
 use crate::edge::Edge;
 use crate::handle::{Handle, Settings};
 use crate::run::{self, Options, Running};
-use crate::secure::{Secure, Secured, expiry};
+use crate::secure::{TlsAcceptor, TlsContext, expiry};
 use crate::signals::{Signals, exit_by_signal};
 use crate::{clock, cluster, compactor, leaderless, limits, listen, logging, notify, upkeep};
 use bind::Bound;
@@ -74,14 +74,14 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
     let mut signals = Signals::listen()?;
     // Check the data directory first, because certificates may be generated in it.
     boot::check_directory(config)?;
-    let secure = Secure::open(config)?;
+    let secure = TlsContext::open(config)?;
     let plan = boot::plan(config, &secure.dialer).await?;
     // Bind before opening the data, so that a port conflict leaves no files behind.
     let mut files = bind::Files::default();
     lifecycle_log::peer_tls(config);
-    tracing::info!(listen_peer_urls = ?url::texts(&config.listen_peer_urls), "configuring peer listeners");
+    tracing::info!(listen_peer_urls = ?url::to_strings(&config.listen_peer_urls), "configuring peer listeners");
     let peer_listeners = bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut files).await?;
-    tracing::info!(listen_client_urls = ?url::texts(&config.listen_client_urls), "configuring client listeners");
+    tracing::info!(listen_client_urls = ?url::to_strings(&config.listen_client_urls), "configuring client listeners");
     lifecycle_log::plain_clients(config);
     let mut client_listeners =
         bind::shared(config, &config.listen_client_urls, "listen-client-urls", &mut files).await?;
@@ -92,19 +92,19 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
 
     let Booted { lock, disk, opened, settings, is_initialized, is_first_start, join_members } =
         boot::boot(config, plan, clock::seed())?;
-    if let Some((file, offset)) = &opened.cut {
+    if let Some((file, offset)) = &opened.torn_tail {
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
     signals.enable_graceful_shutdown();
     lifecycle_log::starting(config, &settings, is_initialized);
-    crate::metrics::begin(config);
+    crate::metrics::configure(config);
     let running = run::start(disk.clone(), opened, run_options(config, settings, secure.dialer.clone()), runtime);
     let edge = Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?;
     let edge = Arc::new(edge);
     let (stop, stopped) = watch::channel(false);
     let handle = running.handle.clone();
     if is_first_start {
-        handle.peers().be_wary();
+        handle.peers().begin_first_start_check();
     }
     cluster::create_initial_links(&handle, running.roster_changes.clone(), running.committed_at_start, join_members)
         .await;
@@ -117,7 +117,7 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
         running.links.spawn(handle.peers().clone().serve(bound.listener, secured));
     }
     lifecycle_log::client_tls(config);
-    for url in url::texts(&config.listen_metrics_urls) {
+    for url in url::to_strings(&config.listen_metrics_urls) {
         tracing::info!(address = url, "serving metrics");
     }
     for bound in metrics_listeners {
@@ -209,7 +209,7 @@ async fn serve_clients(
     disk: &OsDisk,
     edge: &Arc<Edge>,
     handle: Handle,
-    (listeners, secured): (Vec<Bound>, Option<&Secured>),
+    (listeners, secured): (Vec<Bound>, Option<&TlsAcceptor>),
     stopped: &watch::Receiver<bool>,
 ) -> String {
     if let Err(reason) = cluster::complete_first_start(&handle, disk).await {

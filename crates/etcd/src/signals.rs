@@ -64,7 +64,7 @@ impl Signals {
 
 /// `debug` enables debug logging temporarily, and `reset` restores the configured level. Both can be repeated.
 async fn change_level(mut debug: Signal, mut reset: Signal) {
-    let configured = level::present();
+    let configured = level::current();
     let mut end = None;
     loop {
         let ended = async {
@@ -80,7 +80,7 @@ async fn change_level(mut debug: Signal, mut reset: Signal) {
         };
         end = (next == Level::Debug && configured != Level::Debug).then(|| Instant::now() + DEBUG_DURATION);
         // Use the more verbose of the two levels for this line, so that it is not filtered out.
-        level::set(next.min(level::present()));
+        level::set(next.min(level::current()));
         let seconds = end.map(|_| DEBUG_DURATION.as_secs());
         tracing::info!("log-level" = next.name(), "for-seconds" = seconds, "changed the log level");
         level::set(next);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use disk::{Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentWriter, SimDisk, SimFaults};
-use disk::{SegmentReader, Standing};
+use disk::{SegmentPosition, SegmentReader};
 use member::log::{Identity, Log};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState};
 
@@ -59,7 +59,7 @@ pub(crate) fn replace(disk: &SimDisk, path: &str, bytes: &[u8]) {
 
 /// The frames of a segment, each with its kind in front.
 pub(crate) fn bodies(disk: &SimDisk, path: &str) -> Vec<Vec<u8>> {
-    let mut reader = SegmentReader::open(disk, path, Standing::Last).expect("a valid segment");
+    let mut reader = SegmentReader::open(disk, path, SegmentPosition::Last).expect("a valid segment");
     let mut bodies = Vec::new();
     while let Some(frame) = reader.next().expect("a valid segment") {
         let mut body = vec![frame.kind];

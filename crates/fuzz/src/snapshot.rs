@@ -32,7 +32,7 @@ pub fn image(input: &[u8]) {
     }
     let (_, mut store) = empty();
     // The configuration that the snapshot message would carry.
-    let from_image = store::snapshot::Reader::open(bytes).map(|reader| reader.facts().roster.conf_state().clone());
+    let from_image = store::snapshot::Reader::open(bytes).map(|reader| reader.metadata().roster.conf_state().clone());
     let conf_state = from_image.unwrap_or_else(|_| store.view().conf_state());
     let before = store.applied();
     // Installing must be safe even if this check rejects the image.
@@ -59,7 +59,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         apply(&mut store, &request).expect("a valid request");
         if seeds.is_empty() || store.applied().0 == 9 {
             let plan = store.view().image().expect("the disk has no faults");
-            let metadata = plan.beside();
+            let metadata = plan.snapshot_data();
             let mut seed = [&(metadata.len() as u32).to_le_bytes(), &metadata[..]].concat();
             plan.write(&mut |bytes| {
                 seed.extend_from_slice(bytes);

@@ -23,7 +23,7 @@ use raft::{
 use received::{open_snapshot, read_sidecar, sweep_snapshots};
 use store::Store;
 
-pub use received::{Receipts, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
+pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use restore::restore;
 
 /// How a member starts.
@@ -35,8 +35,7 @@ pub enum Start {
     /// Join an existing cluster. The leader sends the data.
     Join,
     /// Keep the existing data and remove all other members (`--force-new-cluster`).
-    // RENAME: ForceNewCluster
-    Alone,
+    ForceNewCluster,
 }
 
 /// A member ready to run.
@@ -50,8 +49,7 @@ pub struct Opened<D: Disk> {
     /// The member and cluster that the data belongs to.
     pub identity: Identity,
     /// The file and offset at which a torn tail of the log was truncated.
-    // RENAME: torn_tail
-    pub cut: Option<(String, u64)>,
+    pub torn_tail: Option<(String, u64)>,
 }
 
 /// Returns the identity of the member on this disk, if any. Changes nothing.
@@ -63,7 +61,7 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
 }
 
 /// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
-/// [`Start::Alone`].
+/// [`Start::ForceNewCluster`].
 ///
 /// # Errors
 /// If a disk operation fails, a log is corrupt, or the two logs are inconsistent.
@@ -102,7 +100,7 @@ pub fn open_sized<D: Disk>(
         )));
     }
     let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, log_segment_bytes)?;
-    let is_forced = matches!(start, Start::Alone);
+    let is_forced = matches!(start, Start::ForceNewCluster);
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
@@ -117,7 +115,7 @@ pub fn open_sized<D: Disk>(
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
     let core = Core::new(core, restored(&store, &recovered));
-    Ok(Opened { core, log, store, identity: recovered.identity, cut: recovered.cut })
+    Ok(Opened { core, log, store, identity: recovered.identity, torn_tail: recovered.torn_tail })
 }
 
 /// Installs a received snapshot and removes its files, and older ones.
@@ -184,7 +182,7 @@ fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovere
         // The log records only the position. The configuration is in the image.
         let image = open_snapshot(disk, index)?;
         let reader = store::snapshot::Reader::open(image)?;
-        let conf_state = raft_conf_state(reader.facts().roster.conf_state());
+        let conf_state = raft_conf_state(reader.metadata().roster.conf_state());
         if conf_state.voters.is_empty() {
             let path = snapshot_path(index);
             return Err(Fault::Mismatch(format!(

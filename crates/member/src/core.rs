@@ -15,7 +15,7 @@ mod reads;
 mod rejection;
 mod sent;
 
-use crate::ids::{IdMaker, Index, MemberId, ReadId, RequestId, Term};
+use crate::ids::{IdGenerator, Index, MemberId, ReadId, RequestId, Term};
 use crate::limits;
 use bytes::Bytes;
 use changes::{Change, Changes, VoterChange};
@@ -25,9 +25,9 @@ use std::collections::VecDeque;
 pub use bounds::Bounds;
 pub use config::{Config, Timing};
 pub use dispatch::Executor;
-pub use entry::understood;
+pub use entry::check_supported;
 pub use proposals::Proposal;
-pub use rejection::TurnedBack;
+pub use rejection::Rejection;
 
 /// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
 /// term.
@@ -69,8 +69,7 @@ pub enum Input {
     /// Become leader if possible.
     Campaign,
     /// The member is idle: send the deferred commit index to the followers.
-    // RENAME: SendCommits
-    TellCommits,
+    SendCommits,
 }
 
 /// A request to promote a learner.
@@ -105,8 +104,7 @@ pub enum Apply {
 
 /// A rejected message that no correct member would send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-// RENAME: InvalidMessage
-pub struct Strange {
+pub struct InvalidMessage {
     /// The sender that the message names.
     pub from: MemberId,
     /// The kind of the message.
@@ -127,15 +125,15 @@ pub struct Outputs {
     /// Reads that may be answered from the current View.
     pub reads: Vec<ReadId>,
     /// Reads that failed.
-    pub failed_reads: Vec<(ReadId, TurnedBack)>,
+    pub failed_reads: Vec<(ReadId, Rejection)>,
     /// Rejected proposals.
-    pub rejected: Vec<(RequestId, TurnedBack)>,
-    /// Proposals that are [superseded](TurnedBack::Overtaken) unless they already have a response.
+    pub rejected: Vec<(RequestId, Rejection)>,
+    /// Proposals that are [superseded](Rejection::Overtaken) unless they already have a response.
     pub superseded: Vec<RequestId>,
     /// Log may release the entries up to this index.
     pub release: Option<Index>,
     /// Invalid messages to report to the operator.
-    pub invalid_messages: Vec<Strange>,
+    pub invalid_messages: Vec<InvalidMessage>,
     /// The indexes of rejected snapshots, once for each received copy. Their files can be discarded.
     pub unwanted_snapshots: Vec<Index>,
 }
@@ -234,7 +232,7 @@ pub struct Core {
     compacted: Index,
     synced: Index,
     batch: Vec<Bytes>,
-    invalid_messages: Vec<Strange>,
+    invalid_messages: Vec<InvalidMessage>,
     unwanted_snapshots: Vec<Index>,
     /// A deferred append that only updates the commit index.
     deferred: Option<raft::Append>,
@@ -260,7 +258,7 @@ impl Core {
         let raft = Raft::new(config.raft, restored);
         let conf_state = raft.conf_state();
         Core {
-            reads: reads::Reads::new(IdMaker::new(config.raft.id, config.birth), config.read_retry_ticks),
+            reads: reads::Reads::new(IdGenerator::new(config.raft.id, config.incarnation), config.read_retry_ticks),
             proposals: proposals::ProposalQueue::default(),
             sent: sent::Sent::default(),
             superseded: Vec::new(),
@@ -319,7 +317,7 @@ impl Core {
             Input::SnapshotSent(id, ok) => self.raft.report_snapshot(id, ok),
             Input::Transfer(to) => self.raft.transfer_leader(to),
             Input::Campaign => self.raft.campaign(),
-            Input::TellCommits => self.raft.tell_commits(),
+            Input::SendCommits => self.raft.flush_commits(),
         }
     }
 
@@ -352,7 +350,7 @@ impl Core {
         // These rejections are normal when the membership or the leader changes.
         let is_usual = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
         if !is_usual && self.invalid_messages.len() < limits::INVALID_REPORTS_MAX {
-            self.invalid_messages.push(Strange { from, kind, why });
+            self.invalid_messages.push(InvalidMessage { from, kind, why });
         }
     }
 
@@ -424,11 +422,10 @@ impl Core {
         self.reads.wait_for_applied() || self.sent.wait_for_applied()
     }
 
-    /// Whether some followers have not been sent the commit index. The driver must then step [`Input::TellCommits`]
+    /// Whether some followers have not been sent the commit index. The driver must then step [`Input::SendCommits`]
     /// unless another input arrives soon.
-    // RENAME: has_unsent_commits
-    pub fn owes_commits(&self) -> bool {
-        self.raft.owes_commits()
+    pub fn has_unsent_commits(&self) -> bool {
+        self.raft.has_deferred_commits()
     }
 
     /// raft's own, longer status.
@@ -491,16 +488,16 @@ impl Core {
     }
 
     /// Only the leader knows a learner's progress. As in etcd, a learner is ready when it has 90 % of the leader's log.
-    fn promote(&mut self, promotion: Promotion) -> Result<(), TurnedBack> {
+    fn promote(&mut self, promotion: Promotion) -> Result<(), Rejection> {
         let status = self.raft.status();
         if status.role != Role::Leader {
-            return Err(TurnedBack::NotLeader);
+            return Err(Rejection::NotLeader);
         }
-        let learner = status.peers.get(&promotion.member).ok_or(TurnedBack::NoSuchMember)?;
+        let learner = status.peers.get(&promotion.member).ok_or(Rejection::NoSuchMember)?;
         if learner.matched.saturating_mul(10) < status.durable.saturating_mul(9) {
-            return Err(TurnedBack::LearnerNotReady);
+            return Err(Rejection::LearnerNotReady);
         }
-        let data = promotion.change.ok_or(TurnedBack::TooFewStarted)?;
+        let data = promotion.change.ok_or(Rejection::TooFewStarted)?;
         let (request, kind) = (promotion.request, raft::EntryKind::ConfChange);
         self.put_change(Change::Local { request, kind, data, as_leader: true });
         Ok(())
@@ -524,11 +521,11 @@ impl Core {
             let is_checked = leads && self.config.checks_changes;
             match self.changes.next(|voter_change| !is_checked || keeps_majority(&status, voter_change)) {
                 Some(Change::Local { request, as_leader: true, .. }) if !leads => {
-                    self.proposals.reject(request, TurnedBack::NotLeader);
+                    self.proposals.reject(request, Rejection::NotLeader);
                 }
                 Some(Change::Local { request, kind, data, .. }) => match self.raft.propose_change(kind, data) {
                     Ok(()) => self.record_sent([request].into_iter()),
-                    Err(_) => self.proposals.reject(request, TurnedBack::TooMany),
+                    Err(_) => self.proposals.reject(request, Rejection::TooMany),
                 },
                 Some(Change::Forwarded(message)) => self.step_raft(*message),
                 None => return,
@@ -576,7 +573,7 @@ impl Core {
             return;
         }
         if self.raft.commit().saturating_sub(self.applied) > limits::APPLY_BACKLOG_MAX || self.is_behind() {
-            self.proposals.reject_all(TurnedBack::TooMany);
+            self.proposals.reject_all(Rejection::TooMany);
             return;
         }
         // Keep the proposals for the next leader.
@@ -592,7 +589,7 @@ impl Core {
             if self.raft.propose(std::mem::take(&mut self.batch)).is_err() {
                 // Too much is uncommitted.
                 outputs.rejected.append(&mut self.proposals.dropped());
-                self.proposals.reject_all(TurnedBack::TooMany);
+                self.proposals.reject_all(Rejection::TooMany);
                 return;
             }
             let mut ids = self.proposals.proposed();

@@ -28,8 +28,7 @@ pub const UNKNOWN_MEMBER: MemberId = 0;
 pub const UNDECIDED_COMPARISONS_MAX: u32 = 20;
 
 /// Whether a CORRUPT alarm names this member or member 0. The member then serves no keys or leases.
-// RENAME: is_marked_corrupt
-pub fn concerns(alarms: &Alarms, me: MemberId) -> bool {
+pub fn is_marked_corrupt(alarms: &Alarms, me: MemberId) -> bool {
     let concerned = [me, UNKNOWN_MEMBER];
     !alarms.is_empty() && alarms.list(AlarmKind::CORRUPT).iter().any(|alarm| concerned.contains(&alarm.member))
 }

@@ -9,7 +9,7 @@ pub enum Fault {
     #[error(transparent)]
     Store(#[from] store::Fault),
     /// The write-ahead log could not be read or written.
-    #[error("write-ahead log {}", disk::told(path, source))]
+    #[error("write-ahead log {}", disk::path_and_reason(path, source))]
     Log {
         /// File or directory, relative to the data directory.
         path: String,
@@ -29,11 +29,10 @@ pub enum Fault {
 
 impl Fault {
     /// Returns the path and the reason, if this is an I/O error.
-    // RENAME: disk_error
-    pub fn told(&self) -> Option<disk::Told<'_>> {
+    pub fn disk_error(&self) -> Option<disk::PathAndReason<'_>> {
         match self {
-            Fault::Store(fault) => fault.told(),
-            Fault::Log { path, source } => Some(disk::told(path, source)),
+            Fault::Store(fault) => fault.io_error(),
+            Fault::Log { path, source } => Some(disk::path_and_reason(path, source)),
             _ => None,
         }
     }

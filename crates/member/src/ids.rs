@@ -18,16 +18,15 @@ pub type ReadId = u64;
 /// readings at two starts then repeat ids, and a response can reach the wrong request. With random incarnations, two
 /// runs of a billion ids each overlap with a probability below 1 in 100,000.
 #[derive(Debug)]
-// RENAME: IdGenerator
-pub struct IdMaker {
+pub struct IdGenerator {
     prefix: u64,
     suffix: u64,
 }
 
-impl IdMaker {
+impl IdGenerator {
     /// `incarnation` must differ at each start of the member. Only its lower 40 bits are used.
-    pub fn new(member: MemberId, incarnation: u64) -> IdMaker {
-        IdMaker { prefix: (member & 0xffff) << 48, suffix: (incarnation & ((1 << 40) - 1)) << 8 }
+    pub fn new(member: MemberId, incarnation: u64) -> IdGenerator {
+        IdGenerator { prefix: (member & 0xffff) << 48, suffix: (incarnation & ((1 << 40) - 1)) << 8 }
     }
 
     /// The next id.
@@ -43,9 +42,9 @@ mod tests {
 
     #[test]
     fn ids_differ_between_members_and_restarts() {
-        let mut first = IdMaker::new(1, 1_000);
-        let mut second = IdMaker::new(2, 1_000);
-        let mut restarted = IdMaker::new(1, 2_000);
+        let mut first = IdGenerator::new(1, 1_000);
+        let mut second = IdGenerator::new(2, 1_000);
+        let mut restarted = IdGenerator::new(1, 2_000);
         let made: std::collections::BTreeSet<u64> =
             (0..1_000).flat_map(|_| [first.next_id(), second.next_id(), restarted.next_id()]).collect();
         assert_eq!(made.len(), 3_000);

@@ -54,8 +54,7 @@ pub const APPLY_BATCH_BYTES_MAX: usize = 8 << 20;
 pub const UNSYNCED_BYTES_MAX: u64 = 32 << 20;
 
 /// The interval at which staged frames are written to the revision log. Large amounts are written immediately.
-// RENAME: FLUSH_INTERVAL_MS
-pub const FLUSH_EVERY_MS: u64 = 100;
+pub const FLUSH_INTERVAL_MS: u64 = 100;
 
 /// Bytes of entries kept in memory for lagging members, regardless of their number.
 pub const TAIL_BYTES_MAX: u64 = 128 << 20;
@@ -68,12 +67,10 @@ pub const WATCH_BYTES_MAX: usize = 4 << 20;
 
 /// Published Views that are queued for Hub with their events. Beyond this Hub receives only the newest View, and
 /// watches read history. The limit is low because each View keeps a version of the key tree alive.
-// RENAME: WATCH_QUEUED_VIEWS_MAX
-pub const WATCH_MOMENTS_MAX: usize = 128;
+pub const WATCH_QUEUED_VIEWS_MAX: usize = 128;
 
 /// Event bytes that are queued for Hub. The events of a single View may exceed this.
-// RENAME: WATCH_QUEUED_BYTES_MAX
-pub const WATCH_NEWS_BYTES_MAX: usize = 4 << 20;
+pub const WATCH_QUEUED_BYTES_MAX: usize = 4 << 20;
 
 /// Revisions in one response while catching up (etcd: 1000).
 pub const WATCH_CATCH_UP_REVISIONS: i64 = 1_000;

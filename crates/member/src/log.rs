@@ -252,7 +252,7 @@ fn new_segment<D: Disk>(
     let path = path_of(dir, header.sequence);
     let fault = |source| Fault::Log { path: path.clone(), source };
     let temporary = format!("{path}.new");
-    disk.remove_if_there(&temporary).map_err(fault)?;
+    disk.remove_if_exists(&temporary).map_err(fault)?;
     let mut writer = SegmentWriter::create(disk, &temporary, header).map_err(fault)?;
     let (index, term) = end;
     let preamble = [Frame::Identity(identity), Frame::Position { index, term }, Frame::HardState(*hard_state)];

@@ -42,8 +42,7 @@ pub enum Effect<D: Disk> {
     Notify,
     /// Report to Core that the revision log is durable up to this index, so the write-ahead log may release these
     /// entries.
-    // RENAME: Durable
-    Forget(Index),
+    Durable(Index),
     /// Sync this file in the background, then call [`StoreDriver::synced`].
     Sync(Sync<D::File>),
 }
@@ -126,8 +125,7 @@ impl<D: Disk> StoreDriver<D> {
     }
 
     /// Whether entries that were committed at startup are still unapplied.
-    // RENAME: is_replaying
-    pub fn catches_up(&self) -> bool {
+    pub fn is_replaying(&self) -> bool {
         self.store.applied().0 < self.committed_at_start
     }
 
@@ -143,7 +141,7 @@ impl<D: Disk> StoreDriver<D> {
     /// As [`Store::apply`]: the store must not be used any more.
     pub fn apply(&mut self, entries: &[Entry], observe: impl FnOnce(&store::Applied, &Store<D>)) -> Result<(), Fault> {
         self.bytes += bytes_of(entries);
-        let lagged = self.catches_up();
+        let lagged = self.is_replaying();
         let own = self.own_ids;
         let applied = self.store.apply(entries, &|id| id >> 48 == own)?;
         observe(&applied, &self.store);
@@ -190,7 +188,7 @@ impl<D: Disk> StoreDriver<D> {
         let durable = self.store.durable();
         if durable > self.reported {
             self.reported = durable;
-            self.effects.push_back(Effect::Forget(durable));
+            self.effects.push_back(Effect::Durable(durable));
         }
     }
 }
@@ -242,7 +240,7 @@ mod tests {
             Effect::Answer(_) => "answer",
             Effect::Applied(_) => "applied",
             Effect::Notify => "notify",
-            Effect::Forget(_) => "forget",
+            Effect::Durable(_) => "forget",
             Effect::Sync(_) => "sync",
         };
         effects.iter().map(name).collect()
@@ -276,7 +274,7 @@ mod tests {
         sync.0.sync().unwrap();
         driver.synced(&sync);
         assert!(
-            matches!(effects(&mut driver)[..], [Effect::Forget(10)]),
+            matches!(effects(&mut driver)[..], [Effect::Durable(10)]),
             "the write-ahead log may release the entries"
         );
 

@@ -26,7 +26,7 @@ fn config() -> Config {
         bounds: member::core::Bounds::default(),
         checks_changes: true,
         backlog_bytes_max: 1 << 20,
-        birth: 1,
+        incarnation: 1,
     }
 }
 

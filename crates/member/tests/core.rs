@@ -6,7 +6,7 @@ mod lost_leaders;
 
 use bytes::Bytes;
 use harness::*;
-use member::core::{Apply, Input, Promotion, Proposal, TurnedBack};
+use member::core::{Apply, Input, Promotion, Proposal, Rejection};
 use member::limits;
 use raft::{ConfState, Message, MessageKind, Role, Snapshot, SnapshotMeta};
 
@@ -52,9 +52,9 @@ fn timed_out_proposals_are_rejected() {
     assert_eq!(node.rejected, []);
     node.propose(2);
     node.ticks(1);
-    assert_eq!(node.rejected, [(1, TurnedBack::NoLeader)]);
+    assert_eq!(node.rejected, [(1, Rejection::NoLeader)]);
     node.ticks(HOLD_TICKS);
-    assert_eq!(node.rejected, [(1, TurnedBack::NoLeader), (2, TurnedBack::NoLeader)]);
+    assert_eq!(node.rejected, [(1, Rejection::NoLeader), (2, Rejection::NoLeader)]);
     assert_eq!(node.core.status().held, 0);
 }
 
@@ -66,7 +66,7 @@ fn the_newest_proposals_beyond_the_limit_are_rejected() {
         node.core.step(Input::Propose(proposal(id)));
     }
     node.settle();
-    let late = |id| (id, TurnedBack::TooMany);
+    let late = |id| (id, Rejection::TooMany);
     assert_eq!(node.rejected, [late(bound + 3), late(bound + 2), late(bound + 1)]);
     assert_eq!(node.core.status().held as u64, bound);
 }
@@ -110,14 +110,14 @@ fn the_newest_proposals_beyond_the_byte_limit_are_rejected() {
     for id in 1..=3 {
         node.step(Input::Propose(large(id, half)));
     }
-    assert_eq!(node.rejected, [(3, TurnedBack::TooMany)]);
+    assert_eq!(node.rejected, [(3, Rejection::TooMany)]);
     // Expired proposals free their space, and a single proposal may exceed the limit.
     node.ticks(HOLD_TICKS + 1);
     assert_eq!(node.core.status().held, 0);
     node.step(Input::Propose(large(4, 3 * half)));
     node.step(Input::Propose(large(5, 1)));
     assert_eq!(node.core.status().held, 1);
-    assert_eq!(node.rejected.last(), Some(&(5, TurnedBack::TooMany)));
+    assert_eq!(node.rejected.last(), Some(&(5, Rejection::TooMany)));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn too_many_unapplied_entries_reject_proposals() {
     }
     assert_eq!(node.rejected, []);
     node.propose(9_999);
-    assert_eq!(node.rejected, [(9_999, TurnedBack::TooMany)]);
+    assert_eq!(node.rejected, [(9_999, Rejection::TooMany)]);
     node.hold_store = false;
     node.settle();
     node.propose(10_000);
@@ -165,7 +165,7 @@ fn too_many_unapplied_bytes_reject_proposals() {
     }
     assert_eq!(node.rejected, []);
     node.propose(4);
-    assert_eq!(node.rejected, [(4, TurnedBack::TooMany)]);
+    assert_eq!(node.rejected, [(4, Rejection::TooMany)]);
     node.hold_store = false;
     node.settle();
     node.propose(5);
@@ -208,7 +208,7 @@ fn a_term_bound_proposal_is_rejected_in_another_term() {
     node.step(bound_to_term(2, term - 1));
     node.step(bound_to_term(3, term + 1));
     assert_eq!(node.commands(), ["proposal 1"]);
-    assert_eq!(node.rejected, [(2, TurnedBack::NotLeader), (3, TurnedBack::NotLeader)]);
+    assert_eq!(node.rejected, [(2, Rejection::NotLeader), (3, Rejection::NotLeader)]);
 }
 
 #[test]
@@ -218,11 +218,11 @@ fn a_term_bound_proposal_is_never_forwarded_or_held() {
     let bound_to_term = |id| Input::Propose(Proposal { only_in: Some(term), ..proposal(id) });
     cluster.at(2).step(bound_to_term(1));
     cluster.deliver();
-    assert_eq!(cluster.at(2).rejected, [(1, TurnedBack::NotLeader)], "a follower does not forward it");
+    assert_eq!(cluster.at(2).rejected, [(1, Rejection::NotLeader)], "a follower does not forward it");
     let mut leaderless = Node::new(1, &[1, 2, 3]);
     leaderless.propose(5);
     leaderless.step(bound_to_term(6));
-    assert_eq!(leaderless.rejected, [(6, TurnedBack::NotLeader)], "without a leader it does not wait");
+    assert_eq!(leaderless.rejected, [(6, Rejection::NotLeader)], "without a leader it does not wait");
     assert_eq!(leaderless.core.status().held, 1);
 }
 
@@ -299,7 +299,7 @@ fn a_deposed_leaders_revocations_are_dropped() {
     cluster.heal();
     cluster.ticks(15);
     cluster.at(1).step(Input::Propose(Proposal { only_in: Some(term), ..proposal(2) }));
-    assert_eq!(cluster.at(1).rejected, [(2, TurnedBack::NotLeader)]);
+    assert_eq!(cluster.at(1).rejected, [(2, Rejection::NotLeader)]);
     for node in cluster.nodes.values() {
         assert_eq!(node.commands(), [""; 0]);
     }
@@ -505,7 +505,7 @@ fn timed_out_reads_are_rejected() {
     node.ticks(HOLD_TICKS);
     assert_eq!(node.failed_reads, []);
     node.ticks(1);
-    assert_eq!(node.failed_reads, [(1, TurnedBack::NoLeader)]);
+    assert_eq!(node.failed_reads, [(1, Rejection::NoLeader)]);
 }
 
 /// Store may stall, for example on a full disk. A read that waits for it times out, and a read whose index is applied
@@ -522,7 +522,7 @@ fn reads_that_wait_for_a_stalled_store_time_out() {
     node.ticks(HOLD_TICKS);
     assert_eq!(node.failed_reads, []);
     node.ticks(1);
-    assert_eq!(node.failed_reads, [(2, TurnedBack::NotApplied)]);
+    assert_eq!(node.failed_reads, [(2, Rejection::NotApplied)]);
     assert!(!node.core.waits_for_applied(), "the read leaves no state");
     node.read(3);
     node.hold_store = false;
@@ -647,7 +647,7 @@ fn a_contradictory_message_is_reported_and_harmless() {
 fn leader_only_reads_are_rejected_when_leadership_is_lost() {
     let mut cluster = Cluster::with_leader(3);
     cluster.at(2).step(Input::ReadAsLeader(1));
-    assert_eq!(cluster.at(2).failed_reads, [(1, TurnedBack::NotLeader)], "a follower does not ask the leader");
+    assert_eq!(cluster.at(2).failed_reads, [(1, Rejection::NotLeader)], "a follower does not ask the leader");
     cluster.at(1).hold_log = true;
     cluster.at(1).propose(1);
     cluster.deliver();
@@ -658,7 +658,7 @@ fn leader_only_reads_are_rejected_when_leadership_is_lost() {
     cluster.at(1).step(Input::Transfer(2));
     cluster.deliver();
     assert_eq!(cluster.at(2).role(), Role::Leader);
-    assert_eq!(cluster.at(1).failed_reads, [(2, TurnedBack::NotLeader)], "any other read waits for its index");
+    assert_eq!(cluster.at(1).failed_reads, [(2, Rejection::NotLeader)], "any other read waits for its index");
     cluster.at(1).hold_log = false;
     cluster.at(1).settle();
     assert_eq!(cluster.at(1).reads, [3]);
@@ -688,7 +688,7 @@ fn a_leader_with_a_stalled_disk_revokes_no_lease() {
     cluster.deliver();
     cluster.ticks(3);
     cluster.at(1).step(bound_to_term(2));
-    assert_eq!(cluster.at(1).rejected, [(2, TurnedBack::NotLeader)]);
+    assert_eq!(cluster.at(1).rejected, [(2, Rejection::NotLeader)]);
     cluster.at(1).propose(3);
     cluster.at(1).hold_log = false;
     cluster.at(1).settle();
@@ -713,10 +713,9 @@ fn a_learner_is_promoted_when_it_has_nearly_everything() {
     cluster.at(1).step(promote(102, 3, change.clone()));
     cluster.at(1).step(promote(103, 2, None));
     cluster.at(2).step(promote(104, 2, change.clone()));
-    let refused =
-        [(101, TurnedBack::NoSuchMember), (102, TurnedBack::LearnerNotReady), (103, TurnedBack::TooFewStarted)];
+    let refused = [(101, Rejection::NoSuchMember), (102, Rejection::LearnerNotReady), (103, Rejection::TooFewStarted)];
     assert_eq!(cluster.at(1).rejected, refused);
-    assert_eq!(cluster.at(2).rejected, [(104, TurnedBack::NotLeader)]);
+    assert_eq!(cluster.at(2).rejected, [(104, Rejection::NotLeader)]);
     cluster.heal();
     cluster.ticks(3);
     cluster.at(1).step(promote(105, 3, change));
@@ -750,7 +749,7 @@ fn membership_changes_wait_for_the_one_in_progress() {
     cluster.at(3).step(change(4));
     assert_eq!(cluster.at(3).rejected, []);
     cluster.ticks(HOLD_TICKS + 1);
-    assert_eq!(cluster.at(3).rejected, [(4, TurnedBack::NoLeader)]);
+    assert_eq!(cluster.at(3).rejected, [(4, Rejection::NoLeader)]);
 }
 
 /// Two removals that were each safe when requested can together lose the quorum.

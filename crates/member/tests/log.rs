@@ -1,7 +1,7 @@
 //! Tests of the write-ahead log: synced data survives, a torn tail is truncated, and corruption is reported.
 
 use bytes::Bytes;
-use disk::{Disk, SegmentReader, SegmentWriter, SimDisk, SimFaults, Standing};
+use disk::{Disk, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults};
 use member::log::{Identity, Log, Recovered};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 
@@ -58,7 +58,7 @@ fn entries_identity_and_hard_state_are_recovered() {
     assert_eq!(indexes(&recovered), vec![(1, 1), (2, 1), (3, 1), (4, 2), (5, 2)]);
     assert_eq!(recovered.entries[4].data, Bytes::from("entry 5 of term 2"));
     assert_eq!(recovered.hard_state, HardState { term: 2, vote: 7, commit: 3 });
-    assert_eq!(recovered.cut, None);
+    assert_eq!(recovered.torn_tail, None);
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a_decreasing_term_is_reported_with_file_and_offset() {
     log.append(&[run(1, 2, 5)]).unwrap();
     log.close().unwrap();
     let path = format!("{DIR}/{}", disk.list(DIR).unwrap().last().unwrap());
-    let mut reader = SegmentReader::open(&disk, &path, Standing::Last).unwrap();
+    let mut reader = SegmentReader::open(&disk, &path, SegmentPosition::Last).unwrap();
     let mut frames = Vec::new();
     while let Some(frame) = reader.next().unwrap() {
         frames.push((frame.kind, frame.body.to_vec()));

@@ -73,7 +73,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
             let backup = open_image(&database, lock_timeout)?;
             let position = snapshot::position(&backup)?;
             let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
-            let (identity, entries) = import::entries_behind(&disk, position.applied)?;
+            let (identity, entries) = import::entries_after(&disk, position.applied)?;
             let last = entries.last().map_or((position.applied, position.term), |entry| (entry.index, entry.term));
             Ok(Survivor {
                 dir: dir.to_owned(),

@@ -17,7 +17,7 @@ use disk::{Disk, OsDisk};
 use member::boot::dirs;
 use member::log::Identity;
 use store::Settings;
-use store::snapshot::Beginning;
+use store::snapshot::RestoredCluster;
 
 use crate::Error;
 use crate::cluster::Cluster;
@@ -54,8 +54,7 @@ pub struct Restore {
     /// Added to the backup's revision. If not 0, all earlier revisions are compacted.
     pub bump_revision: u64,
     /// How long to wait for a directory in use.
-    // RENAME: lock_timeout
-    pub patience: LockTimeout,
+    pub lock_timeout: LockTimeout,
 }
 
 /// The result of a restore.
@@ -82,17 +81,21 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     let bump = bump.map_err(|_| Error::Refused(format!("--bump-revision={} is too large", flags.bump_revision)))?;
     check_free(data_dir)?;
     let wal_dir = wal_dir(flags)?;
-    let source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.patience)?;
+    let source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.lock_timeout)?;
 
-    let partial = Partial::begin(data_dir, wal_dir, flags.patience)?;
+    let partial = Partial::begin(data_dir, wal_dir, flags.lock_timeout)?;
     let mut disk = OsDisk::new(&partial.path).map_err(Error::file("mkdir", &partial.path))?;
     if let Some(dir) = &partial.wal_dir {
         disk = disk.with_directory(dirs::LOG, dir.log());
         disk.link_directory(dirs::LOG).map_err(Error::file("link", &dir.log()))?;
     }
     let image = source.into_image(&disk)?;
-    let beginning =
-        Beginning { members: cluster.members.clone(), index: cluster.members.len() as u64, term: FIRST_TERM, bump };
+    let beginning = RestoredCluster {
+        members: cluster.members.clone(),
+        index: cluster.members.len() as u64,
+        term: FIRST_TERM,
+        bump,
+    };
     let identity = Identity { member_id: cluster.me, cluster_id: cluster.id };
     let settings = Settings { member_id: cluster.me, cluster_id: cluster.id, ..Settings::default() };
     let store = member::boot::restore(&disk, identity, image, &beginning, settings).map_err(|fault| match fault {

@@ -49,7 +49,7 @@ impl Source {
             // This is an etcd data directory. Its database has no hash.
             let applied = snapshot::position(&backup)?.applied;
             let disk = OsDisk::new(path).map_err(Error::file("open", path))?;
-            let (_, entries) = import::entries_behind(&disk, applied)?;
+            let (_, entries) = import::entries_after(&disk, applied)?;
             return Ok(Source { state: State::Image(backup), entries });
         }
         if !skip_hash_check && !backup.check_hash(&database)? {
@@ -82,8 +82,8 @@ impl Source {
             return Ok(image);
         }
         let reader = snapshot::Reader::open(&image)?;
-        let (applied, term) = (reader.facts().applied, reader.facts().term);
-        let conf_state = reader.facts().roster.conf_state().clone();
+        let (applied, term) = (reader.metadata().applied, reader.metadata().term);
+        let conf_state = reader.metadata().roster.conf_state().clone();
         let mut store = Store::create(disk.clone(), SCRATCH, Settings::default())?;
         store.install(&image, applied, term, conf_state)?;
         for entries in self.entries.chunks(BATCH) {

@@ -77,7 +77,7 @@ fn flags(snapshot: &Path, data_dir: PathBuf) -> Restore {
         initial_advertise_peer_urls: URL.to_owned(),
         skip_hash_check: false,
         bump_revision: 0,
-        patience: Some(std::time::Duration::ZERO),
+        lock_timeout: Some(std::time::Duration::ZERO),
     }
 }
 
@@ -92,7 +92,7 @@ fn open(dir: &Path) -> boot::Opened<OsDisk> {
         bounds: Bounds::default(),
         checks_changes: true,
         backlog_bytes_max: 1 << 20,
-        birth: 1,
+        incarnation: 1,
     };
     boot::open(disk, identity, Start::Join, config, Settings::default()).unwrap_or_else(|fault| panic!("{fault}"))
 }
@@ -140,7 +140,7 @@ fn a_data_directory_is_a_backup_too() {
     restore(&flags(&backup, first.clone())).unwrap();
     // A script may name the file that etcd would have there.
     let file = first.join("member/snap/db");
-    let lock_timeout = flags(&backup, first.clone()).patience;
+    let lock_timeout = flags(&backup, first.clone()).lock_timeout;
     assert_eq!(hash_kv(&file, 0, lock_timeout).unwrap(), small_store().view().hash_kv(0).unwrap());
     assert_eq!(status(&file, lock_timeout).unwrap().keys, 2);
     let second = dir.path().join("second");
@@ -184,14 +184,14 @@ fn reading_a_data_directory_does_not_modify_it() {
         fs::File::options().append(true).open(newest).unwrap().write_all(b"torn").unwrap();
     }
     let before = tree(&data);
-    let lock_timeout = flags(&data, data.clone()).patience;
+    let lock_timeout = flags(&data, data.clone()).lock_timeout;
     assert_eq!(status(&data, lock_timeout).unwrap().keys, 2);
     assert_eq!(hash_kv(&data, 0, lock_timeout).unwrap(), small_store().view().hash_kv(0).unwrap());
     assert_eq!(freshest(std::slice::from_ref(&data), lock_timeout).unwrap()[0].revision, 6);
     assert_eq!(restore(&flags(&data, dir.path().join("copy"))).unwrap().revision, 6);
     assert!(tree(&data) == before, "no file has changed");
     let opened = open(&data);
-    assert!(opened.cut.is_some(), "the end of the log is repaired when a member starts");
+    assert!(opened.torn_tail.is_some(), "the end of the log is repaired when a member starts");
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn a_second_restore_leaves_the_first_alone() {
     let (data, wal) = (dir.path().join("data"), dir.path().join("wal"));
     let backup = backup(&dir);
     let lock_timeout = Some(std::time::Duration::from_secs(60));
-    let both = Restore { wal_dir: Some(wal.clone()), patience: lock_timeout, ..flags(&backup, data.clone()) };
+    let both = Restore { wal_dir: Some(wal.clone()), lock_timeout, ..flags(&backup, data.clone()) };
     let done = std::thread::scope(|scope| {
         let restores = [0; 4].map(|_| scope.spawn(|| restore(&both)));
         restores.map(|restore| restore.join().unwrap())
@@ -336,6 +336,6 @@ fn a_killed_restore_does_not_block_the_next() {
 
     fs::write(wal.join("restore.partial"), data.display().to_string()).unwrap();
     restore(&again).unwrap();
-    assert_eq!(freshest(&[data], again.patience).unwrap()[0].last_index, 2);
+    assert_eq!(freshest(&[data], again.lock_timeout).unwrap()[0].last_index, 2);
     assert_eq!(fs::read_dir(&wal).unwrap().count(), 1, "only the log");
 }

@@ -94,7 +94,7 @@ pub struct Config {
     /// A leader without an active quorum steps down, and vote requests are ignored while a leader is active.
     pub check_quorum: bool,
     /// Defers messages that only advance the commit index, until the next entries, a heartbeat or
-    /// [`Raft::tell_commits`]. They are not deferred for a member that forwarded the proposal, or while the leader's
+    /// [`Raft::flush_commits`]. They are not deferred for a member that forwarded the proposal, or while the leader's
     /// own disk lags.
     pub lazy_commits: bool,
     /// The seed for election timeouts.

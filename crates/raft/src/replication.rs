@@ -85,14 +85,12 @@ impl Raft {
     }
 
     /// Whether a commit notification is deferred, see [`crate::Config::lazy_commits`].
-    // RENAME: has_deferred_commits
-    pub fn owes_commits(&self) -> bool {
+    pub fn has_deferred_commits(&self) -> bool {
         matches!(&self.state, State::Leader(leader) if leader.has_deferred_commits)
     }
 
     /// Sends the deferred commit notifications with the next output.
-    // RENAME: flush_commits
-    pub fn tell_commits(&mut self) {
+    pub fn flush_commits(&mut self) {
         if let State::Leader(leader) = &mut self.state
             && leader.has_deferred_commits
         {

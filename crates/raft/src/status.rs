@@ -33,8 +33,7 @@ pub struct Status {
     /// Payload bytes of the entries in memory.
     pub tail_bytes: usize,
     /// Appends that the Log has not acknowledged.
-    // RENAME: appends_in_flight
-    pub appends_under_way: usize,
+    pub appends_in_flight: usize,
     /// Voters of both halves of the configuration, sorted.
     pub voters: Vec<MemberId>,
     /// Learners, sorted.
@@ -84,7 +83,7 @@ impl Raft {
             handed: self.handed,
             applied: self.applied,
             tail_bytes: self.tail.bytes(),
-            appends_under_way: self.writes.count(),
+            appends_in_flight: self.writes.count(),
             voters: self.voters.voter_ids().into_iter().collect(),
             learners: self.voters.learner_ids().to_vec(),
             pending_change: 0,

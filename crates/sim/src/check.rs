@@ -12,7 +12,7 @@ pub mod revocations;
 pub mod watch;
 pub mod writes;
 
-use crate::model::{Model, Said};
+use crate::model::{Model, ModelResponse};
 use crate::record::Record;
 use disk::SimDisk;
 use prost::Message;
@@ -85,7 +85,7 @@ pub fn served(record: &Record, views: Vec<View<SimDisk>>) {
 }
 
 /// Applies a committed entry to the model. Returns its request id and response, if it is a command.
-fn execute(record: &Record, model: &mut Model, entry: &Entry) -> Option<(u64, Result<Said, Refusal>)> {
+fn execute(record: &Record, model: &mut Model, entry: &Entry) -> Option<(u64, Result<ModelResponse, Refusal>)> {
     if entry.kind != EntryKind::Normal || entry.data.is_empty() {
         return None;
     }

@@ -14,11 +14,11 @@ use crate::time::{Micros, TIMING};
 use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;
 use member::Fault;
-use member::boot::{self, Opened, Receipts, Start};
+use member::boot::{self, Opened, ReceivedSnapshots, Start};
 use member::chain_driver::ChainDriver;
 use member::core::{self, Apply, Config, Core, Input, Proposal};
 use member::hub::{self, Hub, Response};
-use member::ids::IdMaker;
+use member::ids::IdGenerator;
 use member::limits;
 use member::log::{Identity, Log};
 use member::store_driver::{Effect, StoreDriver, Sync, SyncRule};
@@ -153,7 +153,7 @@ pub struct Member {
     /// The disk is syncing for Store.
     pub sync_busy: bool,
     /// Generates the request ids of this incarnation.
-    pub ids: IdMaker,
+    pub ids: IdGenerator,
     leads: Option<u64>,
     /// The time of the last flush.
     flushed: Micros,
@@ -182,7 +182,7 @@ pub struct Member {
     pub snapshots_in_flight: BTreeMap<u64, Weak<Image>>,
     /// The chain driver.
     pub chains: ChainDriver,
-    receipts: Receipts,
+    receipts: ReceivedSnapshots,
 }
 
 /// The values that differ at each start of a member.
@@ -244,7 +244,7 @@ impl Member {
             segment_bytes: 32 << 10,
             resident_bytes: tuning.resident_bytes,
             frame_bytes: tuning.frame_bytes,
-            tells_links: true,
+            reports_links: true,
             ..Settings::default()
         };
         let Opened { core, log, mut store, .. } =
@@ -275,7 +275,7 @@ impl Member {
             store_busy: false,
             syncs: VecDeque::new(),
             sync_busy: false,
-            ids: IdMaker::new(identity.member_id, id_seed),
+            ids: IdGenerator::new(identity.member_id, id_seed),
             leads: None,
             flushed: now,
             limit_hits: LimitHits { frames: store.stats().frames, ..LimitHits::default() },
@@ -292,7 +292,7 @@ impl Member {
             corrupts_next: false,
             snapshots_in_flight: BTreeMap::new(),
             chains: ChainDriver::new(identity.member_id),
-            receipts: Receipts::default(),
+            receipts: ReceivedSnapshots::default(),
             store: StoreDriver::new(store, identity.member_id, committed, rule),
         })
     }
@@ -456,7 +456,7 @@ impl Member {
         let conf_state = boot::raft_conf_state(&view.conf_state());
         let index = view.applied() - u64::from(self.has_mutant(Mutant::SnapshotMisplaced));
         let meta = raft::SnapshotMeta { index, term: view.term(), conf_state };
-        Ok((meta, Content { bytes: image, sidecar: plan.beside() }))
+        Ok((meta, Content { bytes: image, sidecar: plan.snapshot_data() }))
     }
 
     /// Starts a read round for a renewal.
@@ -512,7 +512,7 @@ impl Member {
             file.sync()?;
         }
         boot::check_image(&self.disk, part, &image.sidecar).map_err(std::io::Error::other)?;
-        self.receipts.name(&self.disk, part, index, &image.sidecar)
+        self.receipts.add(&self.disk, part, index, &image.sidecar)
     }
 
     /// Takes Hub's ready responses.

@@ -17,8 +17,7 @@ type Key = Vec<u8>;
 
 /// The response to a command.
 #[derive(Clone, Debug, PartialEq)]
-// RENAME: ModelResponse
-pub enum Said {
+pub enum ModelResponse {
     /// To a put.
     Put(PutResponse),
     /// To a delete.
@@ -92,7 +91,7 @@ impl Default for Model {
 
 impl Model {
     /// Applies a committed command.
-    pub fn apply(&mut self, request: &InternalRaftRequest) -> Result<Said, Refusal> {
+    pub fn apply(&mut self, request: &InternalRaftRequest) -> Result<ModelResponse, Refusal> {
         self.txn_changed = false;
         let response = self.command(request);
         if std::mem::take(&mut self.txn_changed) {
@@ -101,13 +100,13 @@ impl Model {
         response
     }
 
-    fn command(&mut self, request: &InternalRaftRequest) -> Result<Said, Refusal> {
+    fn command(&mut self, request: &InternalRaftRequest) -> Result<ModelResponse, Refusal> {
         if let Some(alarm) = &request.alarm {
             match alarm.action {
                 1 => self.alarms.insert((alarm.alarm, alarm.member_id)),
                 _ => self.alarms.remove(&(alarm.alarm, alarm.member_id)),
             };
-            return Ok(Said::Nothing);
+            return Ok(ModelResponse::Nothing);
         }
         let grows = request.put.is_some() || request.lease_grant.is_some() || request.txn.as_ref().is_some_and(puts);
         let shrinks = request.delete_range.is_some() || request.compaction.is_some() || request.lease_revoke.is_some();
@@ -119,15 +118,15 @@ impl Model {
         }
         if let Some(put) = &request.put {
             self.check_put(put)?;
-            return Ok(Said::Put(self.put(put)));
+            return Ok(ModelResponse::Put(self.put(put)));
         }
         if let Some(delete) = &request.delete_range {
-            return Ok(Said::Delete(self.delete(delete)));
+            return Ok(ModelResponse::Delete(self.delete(delete)));
         }
         if let Some(txn) = &request.txn {
             let path = self.path(txn);
             self.check(txn, &path)?;
-            return Ok(Said::Txn(self.txn(txn, &path)));
+            return Ok(ModelResponse::Txn(self.txn(txn, &path)));
         }
         if let Some(compaction) = &request.compaction {
             if compaction.revision <= self.compacted {
@@ -138,7 +137,7 @@ impl Model {
             }
             self.compacted = compaction.revision;
             self.compactions.insert(compaction.revision);
-            return Ok(Said::Compaction(CompactionResponse { header: header(self.revision) }));
+            return Ok(ModelResponse::Compaction(CompactionResponse { header: header(self.revision) }));
         }
         if let Some(grant) = &request.lease_grant {
             if self.leases.contains_key(&grant.id) {
@@ -146,7 +145,7 @@ impl Model {
             }
             self.leases.insert(grant.id, grant.ttl);
             let granted = LeaseGrantResponse { id: grant.id, ttl: grant.ttl, ..LeaseGrantResponse::default() };
-            return Ok(Said::Grant(LeaseGrantResponse { header: header(self.revision), ..granted }));
+            return Ok(ModelResponse::Grant(LeaseGrantResponse { header: header(self.revision), ..granted }));
         }
         if let Some(revoke) = &request.lease_revoke {
             if self.leases.remove(&revoke.id).is_none() {
@@ -157,9 +156,9 @@ impl Model {
             for key in attached {
                 self.remove(key);
             }
-            return Ok(Said::Revoked(LeaseRevokeResponse { header: header(self.next_revision()) }));
+            return Ok(ModelResponse::Revoked(LeaseRevokeResponse { header: header(self.next_revision()) }));
         }
-        Ok(Said::Nothing)
+        Ok(ModelResponse::Nothing)
     }
 
     /// Whether a CORRUPT alarm is active. All writes are then rejected.

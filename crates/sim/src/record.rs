@@ -28,7 +28,7 @@ pub struct Record {
     /// Answered reads.
     pub reads: Vec<Read>,
     /// The history of each watch.
-    pub watches: Vec<Watched>,
+    pub watches: Vec<WatchHistory>,
     /// Compactions that watches were cancelled for.
     pub cancelled_for: BTreeSet<i64>,
     /// The highest revision in any watch response.
@@ -148,8 +148,7 @@ pub struct Read {
 
 /// The history of one watch, across reconnections.
 #[derive(Clone, Debug, Default)]
-// RENAME: WatchHistory
-pub struct Watched {
+pub struct WatchHistory {
     /// First key.
     pub key: Bytes,
     /// As in a range request.
@@ -172,13 +171,12 @@ pub struct Run {
     /// The revision up to which the stream has reported all events.
     pub upto: i64,
     /// In order: revision and the encoded event.
-    pub events: Vec<(i64, Told)>,
+    pub events: Vec<(i64, WatchEvent)>,
 }
 
 /// A received event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-// RENAME: WatchEvent
-pub struct Told {
+pub struct WatchEvent {
     /// Whether the event is a deletion.
     pub delete: bool,
     /// Encoded KeyValue.

@@ -95,7 +95,7 @@ fn apply_batch<'a, D: Disk>(
         applier.state.term = entry.term;
         applier.state.chain.keys = keys.wrapping_add(applier.batch.sum());
         let link = applier.state.sample_link();
-        if applier.settings.tells_links {
+        if applier.settings.reports_links {
             applier.applied.links.push((entry.index, link));
         }
         entries = rest;
@@ -122,8 +122,7 @@ fn apply_batch<'a, D: Disk>(
 ///
 /// # Errors
 /// A description of the problem.
-// RENAME: check_decodable
-pub fn understood(entry: &Entry) -> Result<(), String> {
+pub fn check_decodable(entry: &Entry) -> Result<(), String> {
     match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => Ok(()),
         EntryKind::Normal => command::decode(&entry.data).map(|_| ()),

@@ -116,6 +116,6 @@ pub struct Applied {
     pub roster: Vec<RosterChange>,
     /// Whether the set of active alarms has changed.
     pub alarms_changed: bool,
-    /// The hash chain after each entry, if [`Settings::tells_links`](crate::Settings::tells_links).
+    /// The hash chain after each entry, if [`Settings::reports_links`](crate::Settings::reports_links).
     pub links: Vec<(Index, Link)>,
 }

@@ -16,7 +16,7 @@ pub type WaitForSpace = Box<dyn FnMut(&Fault) -> bool + Send>;
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
     /// An I/O error.
-    #[error("{}", disk::told(file, source))]
+    #[error("{}", disk::path_and_reason(file, source))]
     Disk {
         /// The file or directory.
         file: String,
@@ -53,10 +53,9 @@ impl Fault {
     }
 
     /// The path and message of an I/O error. `None` for other faults.
-    // RENAME: io_error
-    pub fn told(&self) -> Option<disk::Told<'_>> {
+    pub fn io_error(&self) -> Option<disk::PathAndReason<'_>> {
         match self {
-            Fault::Disk { file, source } => Some(disk::told(file, source)),
+            Fault::Disk { file, source } => Some(disk::path_and_reason(file, source)),
             _ => None,
         }
     }

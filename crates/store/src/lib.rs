@@ -60,7 +60,7 @@ mod write;
 
 pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
-pub use apply::understood;
+pub use apply::check_decodable;
 pub use entry::{Entry, EntryKind};
 pub use event::{Applied, AppliedEvents, ClusterChange, Event, EventKind, Events, LeaseChange, RosterChange};
 pub use fault::{Fault, WaitForSpace};
@@ -77,7 +77,7 @@ pub use reply::{
     RangePart, RangeReply, Reply, TxnReply,
 };
 pub use revision::Revision;
-pub use revlog::Held;
+pub use revlog::BlockedSweep;
 pub use roster::{Change, ChangeKind, Roster};
 pub use settings::Settings;
 pub use stats::Stats;

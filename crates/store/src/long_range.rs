@@ -177,8 +177,7 @@ impl<D: Disk> LongRange<D> {
     }
 
     /// The response without its KeyValues.
-    // RENAME: summary
-    pub fn numbers(&self) -> RangeReply {
+    pub fn summary(&self) -> RangeReply {
         RangeReply { revision: self.view.revision(), kvs: Vec::new(), more: self.more, count: self.count }
     }
 

@@ -27,7 +27,7 @@ impl<D: Disk> View<D> {
         sorted_bytes(&self.context(), request)
     }
 
-    /// The peak memory use of [`View::txn_answer_bytes`], in bytes.
+    /// The peak memory use of [`View::txn_response_bytes`], in bytes.
     pub fn txn_sorted_bytes(&self, request: &TxnRequest) -> usize {
         let context = self.context();
         let of = |operation: &RequestOp| match &operation.request {
@@ -42,8 +42,7 @@ impl<D: Disk> View<D> {
     }
 
     /// The response size of a txn, for the branch with the larger response.
-    // RENAME: txn_response_bytes
-    pub fn txn_answer_bytes(&self, request: &TxnRequest) -> Result<usize, Fault> {
+    pub fn txn_response_bytes(&self, request: &TxnRequest) -> Result<usize, Fault> {
         Ok(self.branch_bytes(&request.success)?.max(self.branch_bytes(&request.failure)?))
     }
 
@@ -70,7 +69,7 @@ impl<D: Disk> View<D> {
                 Some(Request::RequestRange(range)) => self.range_bytes(range)?,
                 Some(Request::RequestPut(put)) => self.replaced_bytes(put),
                 Some(Request::RequestDeleteRange(delete)) => self.deleted_bytes(delete),
-                Some(Request::RequestTxn(nested)) => self.txn_answer_bytes(nested)?,
+                Some(Request::RequestTxn(nested)) => self.txn_response_bytes(nested)?,
                 None => 0,
             };
             bytes = bytes.saturating_add(more);

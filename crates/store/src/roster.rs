@@ -190,8 +190,7 @@ impl Roster {
 
     /// Whether enough voters have started (published a name) to promote a learner. As in etcd, the learner counts as
     /// started.
-    // RENAME: can_promote_learner
-    pub fn can_take_voter(&self) -> bool {
+    pub fn can_promote_learner(&self) -> bool {
         let (started, voters) = self.started_voters(None);
         started + 1 > voters.div_ceil(2)
     }

@@ -24,8 +24,7 @@ pub struct Settings {
     /// `--max-learners`.
     pub learners_max: usize,
     /// Whether to report the hash chain after every entry ([`Applied::links`](crate::Applied::links)), for checkers.
-    // RENAME: reports_links
-    pub tells_links: bool,
+    pub reports_links: bool,
 }
 
 impl Default for Settings {
@@ -41,7 +40,7 @@ impl Default for Settings {
             sweep_reserve_bytes: 32 << 20,
             lease_seconds_min: 2,
             learners_max: 1,
-            tells_links: false,
+            reports_links: false,
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::entry::Entry;
 use crate::fault::{Fault, WaitForSpace};
 use crate::ids::{Index, Term};
 use crate::revlog::log::is_leased;
-use crate::revlog::{self, Held, Installer, Layout, Writer};
+use crate::revlog::{self, BlockedSweep, Installer, Layout, Writer};
 use crate::settings::Settings;
 use crate::snapshot;
 use crate::state::State;
@@ -212,8 +212,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// The space that [`Store::sweep`] cannot reclaim because the disk is too full for a rewrite.
-    // RENAME: blocked_sweep
-    pub fn held(&self) -> Option<Held> {
+    pub fn blocked_sweep(&self) -> Option<BlockedSweep> {
         if self.wants_sweep() { None } else { revlog::blocked(&self.writer) }
     }
 

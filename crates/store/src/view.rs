@@ -53,8 +53,7 @@ impl<D: Disk> ImagePlan<D> {
 
     /// The raft snapshot data to send with the image: the v2 store that etcd expects, with the hash chain in an extra
     /// field that etcd ignores.
-    // RENAME: snapshot_data
-    pub fn beside(&self) -> Vec<u8> {
+    pub fn snapshot_data(&self) -> Vec<u8> {
         let chain = &self.view.inner.state.chain;
         let dropped = chain.keys.wrapping_sub(self.plan.sum());
         let sent = SnapshotChain { base: chain.base, dropped, link: self.view.link() };

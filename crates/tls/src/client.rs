@@ -28,8 +28,7 @@ pub struct ClientSettings {
     /// Versions and suites.
     pub protocol: Protocol,
     /// Application protocols in the order of preference.
-    // RENAME: alpn_protocols
-    pub speaks: Vec<&'static str>,
+    pub alpn_protocols: Vec<&'static str>,
 }
 
 /// Performs client handshakes. Changed files take effect with the next handshake.
@@ -59,7 +58,7 @@ impl Client {
             servers: settings.servers.as_ref().map(Trusted::read).transpose()?.map(Arc::new),
             server_name: settings.server_name,
             protocol: settings.protocol,
-            alpn: settings.speaks.iter().map(|name| name.as_bytes().to_vec()).collect(),
+            alpn: settings.alpn_protocols.iter().map(|name| name.as_bytes().to_vec()).collect(),
         })
     }
 
@@ -87,7 +86,7 @@ impl Client {
         let connecting =
             tokio_rustls::TlsConnector::from(Arc::new(config)).connect(server, BufferedSocket::new(socket));
         match timeout(time_limit, connecting).await {
-            Err(_) => Err(HandshakeError::Late(time_limit)),
+            Err(_) => Err(HandshakeError::TimedOut(time_limit)),
             Ok(Ok(stream)) => Ok(Stream::encrypted(stream.into())),
             Ok(Err(error)) => Err(match verifier.refusal() {
                 Some(refusal) => HandshakeError::Refused(refusal),

@@ -16,8 +16,7 @@ pub enum HandshakeError {
     Failed(io::Error),
     /// The handshake timed out.
     #[error("TLS handshake timed out after {} s", .0.as_secs())]
-    // RENAME: TimedOut
-    Late(Duration),
+    TimedOut(Duration),
 }
 
 /// A failed handshake of an incoming connection.

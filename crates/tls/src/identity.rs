@@ -2,7 +2,7 @@
 
 use crate::files::FromFiles;
 use crate::pem;
-use crate::verify::Facts;
+use crate::verify::CertificateInfo;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -49,7 +49,7 @@ fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
     let Some(first) = chain.first() else {
         return Err(Fault::Certificate("it holds no certificate (no \"-----BEGIN CERTIFICATE-----\")".to_owned()));
     };
-    let facts = Facts::of(first).map_err(|error| Fault::Certificate(error.to_string()))?;
+    let facts = CertificateInfo::of(first).map_err(|error| Fault::Certificate(error.to_string()))?;
     let key = private_key(key).map_err(Fault::Key)?;
     let key = aws_lc_rs::sign::any_supported_type(&key)
         .map_err(|error| Fault::Key(format!("the private key is of no supported type: {error}")))?;
@@ -86,7 +86,7 @@ pub struct Expiry {
 impl Expiry {
     /// Returns `None` if the certificate cannot be parsed.
     pub(crate) fn of(file: &Path, certificate: &CertificateDer<'_>) -> Option<Expiry> {
-        let facts = Facts::of(certificate).ok()?;
+        let facts = CertificateInfo::of(certificate).ok()?;
         Some(Expiry { file: file.to_owned(), subject: facts.subject, not_after: facts.not_after })
     }
 }

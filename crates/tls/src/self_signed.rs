@@ -1,7 +1,7 @@
 //! Self-signed certificates, for encryption without authentication.
 
 use crate::identity::{Pair, identity};
-use crate::verify::Facts;
+use crate::verify::CertificateInfo;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, SanType, string::Ia5String,
@@ -41,7 +41,7 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pai
 fn is_usable(pair: &Pair) -> bool {
     let Ok(identity) = identity(pair) else { return false };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let facts = identity.get().cert.first().map(|certificate| Facts::of(certificate));
+    let facts = identity.get().cert.first().map(|certificate| CertificateInfo::of(certificate));
     matches!(facts, Some(Ok(facts)) if facts.not_after > now.cast_signed())
 }
 

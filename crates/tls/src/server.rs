@@ -24,8 +24,7 @@ pub struct ServerSettings {
     /// Versions and suites.
     pub protocol: Protocol,
     /// Application protocols in the order of preference.
-    // RENAME: alpn_protocols
-    pub speaks: Vec<&'static str>,
+    pub alpn_protocols: Vec<&'static str>,
 }
 
 /// Performs server handshakes. Changed files take effect with the next handshake.
@@ -54,7 +53,7 @@ impl Server {
             pair: settings.pair,
             clients: settings.clients.as_ref().map(Trusted::read).transpose()?.map(Arc::new),
             protocol: settings.protocol,
-            alpn: settings.speaks.iter().map(|name| name.as_bytes().to_vec()).collect(),
+            alpn: settings.alpn_protocols.iter().map(|name| name.as_bytes().to_vec()).collect(),
         })
     }
 
@@ -77,7 +76,7 @@ impl Server {
             tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(BufferedSocket::new(socket)).into_fallible();
         let cause = match timeout(time_limit, accepting).await {
             Ok(Ok(stream)) => return Ok(Stream::encrypted(stream.into())),
-            Err(_) => HandshakeError::Late(time_limit),
+            Err(_) => HandshakeError::TimedOut(time_limit),
             Ok(Err((error, socket))) => {
                 lingering_close(socket).await;
                 match verifier.refusal() {

@@ -87,8 +87,7 @@ impl Stream {
 
     /// Closes the connection without serving it, so that the remote side sees EOF and not a reset. Takes at most one
     /// second.
-    // RENAME: close_gracefully
-    pub async fn dismiss(self) {
+    pub async fn close_gracefully(self) {
         lingering_close(self).await;
     }
 

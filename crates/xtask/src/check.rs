@@ -84,7 +84,7 @@ pub fn check(only: Option<&str>) -> Result<()> {
         let names: Vec<&str> = STEPS.iter().map(|(name, _)| *name).collect();
         bail!("no step matches; available: {}", names.join(", "));
     }
-    println!("all that was checked holds");
+    println!("all checks passed");
     Ok(())
 }
 

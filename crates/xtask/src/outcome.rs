@@ -12,12 +12,12 @@ const INCONCLUSIVE: i32 = 75;
 
 /// The endings of panic messages from `expect` on tokio's `timeout` and on a channel's `recv_timeout`.
 const EXPIRED: [&str; 2] = [": Elapsed(())", ": Timeout"];
-/// What the waiting helpers of tests panic with: "waited 30s in vain until …".
-const WAIT_TIMEOUT: [&str; 2] = ["waited ", " in vain "];
+/// What the waiting helpers of tests panic with: "timed out after 30s waiting until …".
+const WAIT_TIMEOUT: [&str; 2] = ["timed out after ", " waiting "];
 /// Part of the panic message from `expect` on a call of crate `client` that timed out.
 const CLIENT_TIMEOUT: &str = ": Deadline { ";
 /// The test harness reports an unexpected exit of a member with this phrase.
-const MEMBER_EXITED: &str = "has ended by itself";
+const MEMBER_EXITED: &str = "exited unexpectedly";
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,7 +148,7 @@ mod tests {
         let panic =
             |message: &str| format!("thread 'a' (7) panicked at crates/etcd/tests/a.rs:1:2:\n{message}\nnote: …\n");
         for message in [
-            "waited 30s in vain until all running members agree on a leader",
+            "timed out after 30s waiting until all running members agree on a leader",
             "a response in time: Elapsed(())",
             "a line comes in time: Timeout",
             "a put: Deadline { troubles: [] }",
@@ -156,7 +156,7 @@ mod tests {
             assert!(only_timed_out(&panic(message)), "{message}");
             let assertion = panic("assertion `left == right` failed");
             assert!(!only_timed_out(&(panic(message) + &assertion)), "another thread found something wrong");
-            assert!(!only_timed_out(&(panic(message) + "\nm1 has ended by itself: signal: 6")), "a crash");
+            assert!(!only_timed_out(&(panic(message) + "\nm1 exited unexpectedly: signal: 6")), "a crash");
         }
         for message in [
             "assertion `left == right` failed: a put: Deadline { troubles: [] }",

@@ -102,7 +102,7 @@ mod tests {
             pair: security.pair.clone(),
             clients: None,
             protocol: Protocol::default(),
-            speaks: vec!["h2"],
+            alpn_protocols: vec!["h2"],
         };
         let (server, client) = (Server::new(settings).unwrap(), security.client().unwrap());
         let (near, far) = UnixStream::pair().unwrap();

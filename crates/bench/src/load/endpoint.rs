@@ -37,7 +37,7 @@ impl fmt::Display for Endpoint {
 /// When a file cannot be used.
 pub fn client(authorities: Option<PathBuf>, pair: Option<Pair>) -> Result<Rc<Client>> {
     let servers = Some(Trust { authorities, ..Trust::default() });
-    let settings = ClientSettings { pair, servers, speaks: vec!["h2"], ..ClientSettings::default() };
+    let settings = ClientSettings { pair, servers, alpn_protocols: vec!["h2"], ..ClientSettings::default() };
     Client::new(settings).map(Rc::new).map_err(|reason| anyhow!(reason))
 }
 

@@ -7,7 +7,7 @@ use crate::history::{History, Op, Outcome, Request, Response};
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest, RangeResponse, ResponseHeader};
 use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
-use sim::model::{Change, Model, Said};
+use sim::model::{Change, Model, ModelResponse};
 use std::collections::BTreeMap;
 
 /// The result of a replay.
@@ -198,19 +198,19 @@ fn same(changes: &[Change], events: &[Event]) -> bool {
 
 /// Whether a response equals the model's. Only the revision of the outer header is compared: the other fields depend on
 /// the member.
-fn matches_model(response: &Response, result: &Said) -> bool {
+fn matches_model(response: &Response, result: &ModelResponse) -> bool {
     match (response, result) {
-        (Response::Put(got), Said::Put(expected)) => {
+        (Response::Put(got), ModelResponse::Put(expected)) => {
             let mut got = got.clone();
             got.header = only_revision(got.header.as_ref());
             got == *expected
         }
-        (Response::Delete(got), Said::Delete(expected)) => {
+        (Response::Delete(got), ModelResponse::Delete(expected)) => {
             let mut got = got.clone();
             got.header = only_revision(got.header.as_ref());
             got == *expected
         }
-        (Response::Txn(got), Said::Txn(expected)) => {
+        (Response::Txn(got), ModelResponse::Txn(expected)) => {
             let mut got = got.clone();
             got.header = only_revision(got.header.as_ref());
             got == *expected

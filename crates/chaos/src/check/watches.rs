@@ -6,7 +6,7 @@ use prost::Message;
 use proto::mvccpb::event::EventType;
 use sim::check::watch::check_run;
 use sim::model::Model;
-use sim::record::{Run, Told as Event, Watched};
+use sim::record::{Run, WatchEvent as Event, WatchHistory};
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 
 /// Checks all watches; `last` is the last revision. Previous values may be missing up to the highest revision that may
@@ -115,7 +115,7 @@ fn previous_values(watch: &WatchRecord, history: &History, model: &Model, violat
     }
 }
 
-fn as_run(watch: &WatchRecord) -> (Watched, Run) {
+fn as_run(watch: &WatchRecord) -> (WatchHistory, Run) {
     let events = watch.responses.iter().flat_map(|(_, response)| &response.events).map(|event| {
         let kv = event.kv.clone().unwrap_or_default();
         let previous = event.prev_kv.as_ref().map(|kv| kv.encode_to_vec().into());
@@ -123,11 +123,11 @@ fn as_run(watch: &WatchRecord) -> (Watched, Run) {
         (kv.mod_revision, Event { delete, kv: kv.encode_to_vec().into(), previous })
     });
     let run = Run { from: watch.from, upto: watch.upto(), events: events.collect() };
-    let watched = Watched {
+    let watched = WatchHistory {
         key: watch.key.clone().into(),
         range_end: watch.range_end.clone().into(),
         previous: watch.previous,
-        ..Watched::default()
+        ..WatchHistory::default()
     };
     (watched, run)
 }

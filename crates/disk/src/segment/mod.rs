@@ -18,7 +18,7 @@ mod reader;
 mod writer;
 
 pub use layout::{BODY_BYTES_MAX, FRAME_HEADER_BYTES, HEADER_BYTES, LogKind, SegmentHeader, body_bytes_of_frame};
-pub use reader::{Ending, Frame, SegmentReader, Standing, Tail};
+pub use reader::{Ending, Frame, SegmentPosition, SegmentReader, Tail};
 pub use writer::SegmentWriter;
 
 use std::io;
@@ -27,7 +27,7 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum SegmentError {
     /// An I/O error.
-    #[error("{}", crate::told(file, source))]
+    #[error("{}", crate::path_and_reason(file, source))]
     Io {
         /// Path of the segment.
         file: String,

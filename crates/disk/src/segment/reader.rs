@@ -16,8 +16,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 /// A segment's position in its log, which decides how damage at its end is treated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: SegmentPosition
-pub enum Standing {
+pub enum SegmentPosition {
     /// The active segment: a crash may have torn its tail.
     Last,
     /// It has a successor, so it was fully synced: all damage is corruption.
@@ -66,7 +65,7 @@ pub struct Tail {
 pub struct SegmentReader<F: DiskFile> {
     file: F,
     path: String,
-    position: Standing,
+    position: SegmentPosition,
     salt: u32,
     file_len: u64,
     tail: Tail,
@@ -79,7 +78,11 @@ pub struct SegmentReader<F: DiskFile> {
 impl<F: DiskFile> SegmentReader<F> {
     /// Opens the segment at `path` and verifies its header. A last segment whose header was never written opens as an
     /// empty one that ends `Torn { at: 0 }`; its header is then meaningless.
-    pub fn open<D: Disk<File = F>>(disk: &D, path: &str, position: Standing) -> Result<SegmentReader<F>, SegmentError> {
+    pub fn open<D: Disk<File = F>>(
+        disk: &D,
+        path: &str,
+        position: SegmentPosition,
+    ) -> Result<SegmentReader<F>, SegmentError> {
         let io = |source| SegmentError::Io { file: path.into(), source };
         let file = disk.open(path, OpenMode::Read).map_err(io)?;
         let file_len = file.len().map_err(io)?;
@@ -99,7 +102,7 @@ impl<F: DiskFile> SegmentReader<F> {
         // The header is a single write within one sector, and is synced before anything else is written. So it is
         // complete, or the file is empty, or it is all zeros (the length reached the disk, but the data did not).
         if count < bytes.len() || bytes == [0; HEADER_BYTES as usize] {
-            if position == Standing::Last && reader.only_zeros_from(0)? {
+            if position == SegmentPosition::Last && reader.only_zeros_from(0)? {
                 reader.ending = Some(Ending::Torn { at: 0 });
                 return Ok(reader);
             }
@@ -218,7 +221,7 @@ impl<F: DiskFile> SegmentReader<F> {
 
     /// The frame at `at` does not verify. Decides between a torn tail and corruption.
     fn end_at(&mut self, at: u64, torn: bool, what: &'static str) -> Result<Option<Frame>, SegmentError> {
-        if self.position == Standing::Sealed {
+        if self.position == SegmentPosition::Sealed {
             return Err(self.corrupt(at, format!("{what}, and the segment is not the last")));
         }
         if let Some((later, synced)) = self.find_frame_synced_past(at)? {

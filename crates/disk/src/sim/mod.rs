@@ -87,8 +87,7 @@ impl SimDisk {
     }
 
     /// Makes syncs of this directory succeed without any effect, independently of [`SimDisk::set_faults`].
-    // RENAME: ignore_dir_syncs
-    pub fn lie_about_names(&self, dir: &str) {
+    pub fn ignore_dir_syncs(&self, dir: &str) {
         self.locked().ignored_sync_dir = Some(dir.to_owned());
     }
 

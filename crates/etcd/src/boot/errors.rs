@@ -9,7 +9,11 @@ use store::roster::Member;
 /// The error message for a data directory that cannot be accessed.
 pub fn unusable(config: &Config, error: &std::io::Error) -> String {
     let advice = if disk::is_full(error) { format!("; {DISK_FULL_ADVICE}") } else { String::new() };
-    format!("cannot use data directory {} (--data-dir): {}{advice}", config.data_dir.display(), disk::told("", error))
+    format!(
+        "cannot use data directory {} (--data-dir): {}{advice}",
+        config.data_dir.display(),
+        disk::path_and_reason("", error)
+    )
 }
 
 /// The error message for a fault in the stored data, with advice if the fault does not include any.

@@ -26,7 +26,7 @@ pub fn is_marked(data_dir: &Path) -> bool {
 pub fn begin(disk: &OsDisk) -> io::Result<()> {
     let dir = disk::parent(MARKER);
     disk.create_dir(dir)?;
-    disk.remove_if_there(MARKER)?;
+    disk.remove_if_exists(MARKER)?;
     let file = disk.open(MARKER, OpenMode::Create)?;
     file.write_at(0, &[CONTENTS.as_bytes()])?;
     file.sync()?;
@@ -35,7 +35,7 @@ pub fn begin(disk: &OsDisk) -> io::Result<()> {
 
 /// Removes the marker durably. Call this before peers can learn that this member has run.
 pub fn end(disk: &OsDisk) -> io::Result<()> {
-    disk.remove_if_there(MARKER)?;
+    disk.remove_if_exists(MARKER)?;
     disk.sync_dir(disk::parent(MARKER))
 }
 

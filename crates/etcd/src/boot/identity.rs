@@ -43,7 +43,7 @@ pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
             tracing::warn!(
                 "removing all other members from the cluster (--force-new-cluster); start without this flag the next time"
             );
-            Ok(Plan { identity, start: Start::Alone, is_initialized: true, join_members: Vec::new() })
+            Ok(Plan { identity, start: Start::ForceNewCluster, is_initialized: true, join_members: Vec::new() })
         }
         Some(identity) => {
             refuse_other_cluster(config, dialer, identity).await?;

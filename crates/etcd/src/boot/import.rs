@@ -4,7 +4,7 @@ use super::data_dir;
 use super::errors::{unreadable, unusable};
 use crate::config::Config;
 use disk::OsDisk;
-use member::boot::import::{self, ASIDE, DATABASE, Found};
+use member::boot::import::{self, ARCHIVE, DATABASE, Found};
 use member::log::Identity;
 use std::fs::{File, TryLockError};
 use std::time::Instant;
@@ -14,7 +14,7 @@ pub fn check(config: &Config) -> Result<(), String> {
     let data_dir = config.data_dir.display();
     match find(config)?.1 {
         Found::Nothing | Found::Member => Ok(()),
-        Found::Beside(foreign) => Err(format!(
+        Found::Mixed(foreign) => Err(format!(
             "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also that of an etcd member \
              ({foreign}), as if etcd had been started on it: nothing is lost; if what that etcd wrote is not needed, move \
              member/wal and member/snap/db away and start again"
@@ -46,7 +46,7 @@ pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Resu
     if let Some((file, offset)) = imported.as_ref().and_then(|imported| imported.torn.as_ref()) {
         tracing::warn!(file, offset, "the end of etcd's write-ahead log was torn by a crash and has been skipped");
     }
-    let aside = config.data_dir.join(ASIDE);
+    let aside = config.data_dir.join(ARCHIVE);
     tracing::warn!(
         took = ?started.elapsed(),
         applied_index = imported.as_ref().map(|imported| imported.applied),

@@ -135,8 +135,9 @@ pub fn lock(config: &Config, disk: &OsDisk) -> Result<Option<DirectoryLock>, Str
         return Ok(None);
     }
     let log = log(config);
-    let lock = OsDisk::lock(&log)
-        .map_err(|error| format!("cannot use the write-ahead log in {}: {}", log.display(), disk::told("", &error)))?;
+    let lock = OsDisk::lock(&log).map_err(|error| {
+        format!("cannot use the write-ahead log in {}: {}", log.display(), disk::path_and_reason("", &error))
+    })?;
     if config.wal_dir.is_some() {
         disk.link_directory(dirs::LOG).map_err(|error| unusable(config, &error))?;
     }

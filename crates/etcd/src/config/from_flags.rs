@@ -72,7 +72,7 @@ impl Config {
             keepalive: keepalive(values),
             socket_reuse_port: values.boolean("socket-reuse-port"),
             security,
-            cors: url::texts(&values.urls("cors")),
+            cors: url::to_strings(&values.urls("cors")),
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),
             enable_pprof: values.boolean("enable-pprof"),
@@ -90,7 +90,7 @@ impl Config {
             force_new_cluster: values.boolean("force-new-cluster"),
             unsafe_no_fsync: values.boolean("unsafe-no-fsync"),
             log,
-            log_places: targets,
+            log_targets: targets,
             name,
             record: Vec::new(),
         };
@@ -111,7 +111,7 @@ impl Config {
             let refused = |reason| format!("{reason} (--{flag})");
             urls.iter().try_for_each(Url::check_listen).map_err(refused)?;
         }
-        let is_taken = |url: &&Url| self.listen_client_urls.iter().any(|other| other.is_beside(url));
+        let is_taken = |url: &&Url| self.listen_client_urls.iter().any(|other| other.has_same_address(url));
         if let Some(url) = self.listen_client_http_urls.iter().find(is_taken) {
             return Err(format!(
                 "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
@@ -164,7 +164,7 @@ impl Config {
         }
         if values.is_given("listen-client-urls") && !values.is_given("advertise-client-urls") {
             let message = "advertise-client-urls is missing in the configuration file; advertising the default";
-            notes.push(Note::new(Level::Warn, message).with("urls", url::texts(&self.advertise_client_urls)));
+            notes.push(Note::new(Level::Warn, message).with("urls", url::to_strings(&self.advertise_client_urls)));
         }
         for (flag, urls) in [
             ("advertise-client-urls", &self.advertise_client_urls),

@@ -146,8 +146,7 @@ pub struct Config {
     /// Level, format and standard streams of the log.
     pub log: logging::Settings,
     /// Additional log outputs: files and the journal.
-    // RENAME: log_targets
-    pub log_places: logging::outputs::Targets,
+    pub log_targets: logging::outputs::Targets,
     /// The fields of [`Config::start_record`].
     record: Vec<(&'static str, serde_json::Value)>,
 }

@@ -91,7 +91,7 @@ fn flag_json(name: &str, values: &Values) -> Json {
 }
 
 fn urls(urls: &[Url]) -> Json {
-    json!(url::texts(urls))
+    json!(url::to_strings(urls))
 }
 
 impl Config {

@@ -94,8 +94,7 @@ impl Url {
     }
 
     /// Whether both URLs name the same port or socket, with or without TLS.
-    // RENAME: has_same_address
-    pub fn is_beside(&self, other: &Url) -> bool {
+    pub fn has_same_address(&self, other: &Url) -> bool {
         (self.is_unix(), &self.authority) == (other.is_unix(), &other.authority)
     }
 
@@ -169,8 +168,7 @@ fn split_host_port(authority: &str) -> Option<(&str, &str)> {
 }
 
 /// Formats each URL.
-// RENAME: to_strings
-pub fn texts(urls: &[Url]) -> Vec<String> {
+pub fn to_strings(urls: &[Url]) -> Vec<String> {
     urls.iter().map(Url::to_string).collect()
 }
 

@@ -19,7 +19,7 @@ use super::exchange::exchange;
 use super::message::{Framed, PartialBytes, UnsentBytes};
 use super::socket::{Flusher, Socket, buffered};
 use super::{Limits, Service};
-use crate::inline_poll::is_pushing;
+use crate::inline_poll::is_polling_inline;
 
 /// The flow-control windows of one stream and of one connection.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
@@ -67,7 +67,7 @@ pub async fn serve_connection<I, S>(
         flusher,
         calls: FuturesUnordered::new(),
         unsent: UnsentBytes::default(),
-        unsent_bytes_max: limits.held_bytes_max,
+        unsent_bytes_max: limits.unsent_bytes_max,
         begin: |unsent, request, respond| {
             exchange(service.clone(), limits, (unsent, partial.clone()), request, respond)
         },
@@ -148,7 +148,7 @@ where
     ///
     /// h2 wakes this task when a call sends data.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if is_pushing() && self.calls.len() > INLINE_CALLS_MAX {
+        if is_polling_inline() && self.calls.len() > INLINE_CALLS_MAX {
             // Other calls may be ready too, and may have much work to do.
             context.waker().wake_by_ref();
             return Poll::Pending;
@@ -179,7 +179,7 @@ where
     /// An inline poll starts no calls. Requests that were delayed by unsent responses are left to the connection's
     /// task.
     fn accept_requests(&mut self, context: &mut Context<'_>) -> Accepted {
-        if is_pushing() {
+        if is_polling_inline() {
             if self.unsent.bytes() >= self.unsent_bytes_max {
                 context.waker().wake_by_ref();
             }
@@ -220,7 +220,7 @@ enum Accepted {
 mod tests {
     use super::super::{Answer, HttpBody, Inbound, Metadata, Method, Outbound, Status};
     use super::*;
-    use crate::inline_poll::{Line, leave, push_after};
+    use crate::inline_poll::{InlineConnection, defer_poll, with_deferred_polls};
     use h2::client;
     use std::pin::Pin;
     use tokio::net::TcpStream;
@@ -294,7 +294,7 @@ mod tests {
                     .await;
                 Ok(())
             };
-            let inline_connection = Line::new(tokio::runtime::Handle::current());
+            let inline_connection = InlineConnection::new(tokio::runtime::Handle::current());
             tokio::spawn(async move { inline_connection.run(serving).await });
             let mut answers = Vec::new();
             while answers.len() < count {
@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn an_inline_poll_sends_the_response_without_the_connection_task() {
         let Fixture { server, client, mut responses, mut answers } = with_calls(INLINE_CALLS_MAX);
-        push_after(|| leave(|| answers.remove(0).send(Bytes::from_static(b"here")).unwrap()));
+        with_deferred_polls(|| defer_poll(|| answers.remove(0).send(Bytes::from_static(b"here")).unwrap()));
         let bytes = client.block_on(async { timeout(TIMEOUT, body_bytes(responses.remove(0))).await });
         assert_eq!(bytes.expect("the response arrives while the server's runtime is idle"), 5 + 4);
         drop(server);
@@ -330,7 +330,7 @@ mod tests {
     fn a_connection_with_many_calls_is_left_to_its_task() {
         let Fixture { server, client, mut responses, mut answers } = with_calls(INLINE_CALLS_MAX + 1);
         let mut response = responses.remove(0);
-        push_after(|| leave(|| answers.remove(0).send(Bytes::from_static(b"here")).unwrap()));
+        with_deferred_polls(|| defer_poll(|| answers.remove(0).send(Bytes::from_static(b"here")).unwrap()));
         client.block_on(async {
             for _ in 0..10 {
                 yield_now().await;
@@ -352,7 +352,7 @@ mod tests {
         const BYTES: usize = 12 << 20;
         let Fixture { server, client, mut responses, mut answers } = with_calls(1);
         let response = responses.remove(0);
-        push_after(|| leave(|| answers.remove(0).send(Bytes::from(vec![7; BYTES])).unwrap()));
+        with_deferred_polls(|| defer_poll(|| answers.remove(0).send(Bytes::from(vec![7; BYTES])).unwrap()));
         // The inline poll has returned. The task sends the rest.
         let (stop, stopped) = oneshot::channel::<()>();
         let serving = std::thread::spawn(move || server.block_on(stopped).is_err());

@@ -38,7 +38,7 @@ pub(super) async fn exchange<S: Service>(
     if is_refused(&head.headers) {
         return responder.reset(Reason::PROTOCOL_ERROR);
     }
-    let body = if limits.answers_http && !metadata::mentions_grpc(&head.headers) {
+    let body = if limits.serves_http && !metadata::mentions_grpc(&head.headers) {
         match Box::pin(plain::exchange(&*service, head, body, responder)).await {
             Some(body) => body,
             None => return,
@@ -52,7 +52,7 @@ pub(super) async fn exchange<S: Service>(
         drop(head);
         match parsed {
             Ok((method, metadata, decoder)) => {
-                let mut inbound = Inbound::new(body, decoder, partial, limits.begun_bytes_max);
+                let mut inbound = Inbound::new(body, decoder, partial, limits.partial_bytes_max);
                 if method.streaming {
                     Box::pin(stream(&*service, method, metadata, &mut inbound, responder)).await;
                 } else {

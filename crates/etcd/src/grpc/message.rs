@@ -216,8 +216,7 @@ impl Drop for PartialShare {
 static TOTAL_UNSENT_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// The unsent response bytes of all connections of this process.
-// RENAME: total_unsent_bytes
-pub fn held_by_all() -> usize {
+pub fn total_unsent_bytes() -> usize {
     TOTAL_UNSENT_BYTES.load(Ordering::Relaxed)
 }
 

@@ -34,7 +34,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 
 pub use answer::{Answer, LongMessage, Piece};
 pub use connection::serve_connection;
-pub use message::held_by_all;
+pub use message::total_unsent_bytes;
 pub use metadata::Metadata;
 pub use status::{Code, Status};
 pub use stream::{Inbound, Outbound};
@@ -88,8 +88,7 @@ pub struct Limits {
     /// `--max-concurrent-streams`, for each connection.
     pub streams_max: u32,
     /// Whether requests that are not gRPC are answered too ([`Service::plain`]), or refused.
-    // RENAME: serves_http
-    pub answers_http: bool,
+    pub serves_http: bool,
     /// The interval between pings (`--grpc-keepalive-interval`). The connection is closed if a ping is not acknowledged
     /// within `keepalive_timeout`.
     pub keepalive_interval: Duration,
@@ -100,11 +99,9 @@ pub struct Limits {
     /// How long calls may continue after shutdown has begun.
     pub stop_timeout: Duration,
     /// The limit on unsent response bytes per connection. At the limit, the connection starts no new calls.
-    // RENAME: unsent_bytes_max
-    pub held_bytes_max: usize,
+    pub unsent_bytes_max: usize,
     /// The limit on bytes of incomplete request messages per connection. The message that exceeds it is refused.
-    // RENAME: partial_bytes_max
-    pub begun_bytes_max: usize,
+    pub partial_bytes_max: usize,
     /// A long response is cancelled, and its resources are freed, if the client reads nothing for this time.
     pub stall_timeout: Duration,
     /// How long to wait for the end of a request after its response is sent.
@@ -116,13 +113,13 @@ impl Default for Limits {
         Limits {
             message_bytes_max: 1536 * 1024 + 512 * 1024,
             streams_max: u32::MAX,
-            answers_http: false,
+            serves_http: false,
             keepalive_interval: Duration::from_secs(2 * 60 * 60),
             keepalive_timeout: Duration::from_secs(20),
             handshake_timeout: Duration::from_secs(30),
             stop_timeout: Duration::from_secs(2),
-            held_bytes_max: 64 * 1024 * 1024,
-            begun_bytes_max: 256 * 1024 * 1024,
+            unsent_bytes_max: 64 * 1024 * 1024,
+            partial_bytes_max: 256 * 1024 * 1024,
             stall_timeout: Duration::from_secs(60),
             linger_timeout: Duration::from_secs(2),
         }

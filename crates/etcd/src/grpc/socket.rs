@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use super::header_filter::HeaderFilter;
-use crate::inline_poll::is_pushing;
+use crate::inline_poll::is_polling_inline;
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -126,7 +126,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
             buffer.put_slice(&inner.first.split_to(count));
             return Poll::Ready(Ok(()));
         }
-        if is_pushing() {
+        if is_polling_inline() {
             // An inline poll only writes. Reading is left to the connection's task, which must be woken if no waker is
             // registered for input.
             if !inner.is_read_pending {
@@ -206,7 +206,7 @@ mod tests {
     /// Only the connection's task reads input.
     #[tokio::test]
     async fn an_inline_poll_does_not_read() {
-        use crate::inline_poll::{Line, leave, push_after};
+        use crate::inline_poll::{InlineConnection, defer_poll, with_deferred_polls};
         use std::thread::{self, current};
         let (near, mut far) = tokio::io::duplex(10);
         let (mut socket, _outlet) = buffered(near, Bytes::new());
@@ -219,12 +219,12 @@ mod tests {
             record.send((current().id(), read.is_ready())).unwrap();
             Poll::Pending
         });
-        let inline_connection = Line::new(tokio::runtime::Handle::current());
+        let inline_connection = InlineConnection::new(tokio::runtime::Handle::current());
         let running = tokio::spawn(async move { inline_connection.run(reading).await });
         assert_eq!(records.recv().await, Some((current().id(), false)));
         far.write_all(b"a request").await.unwrap();
         let poller = thread::spawn(move || {
-            push_after(|| leave(|| sender.send(()).unwrap()));
+            with_deferred_polls(|| defer_poll(|| sender.send(()).unwrap()));
             current().id()
         });
         // Join before the next await, so that the connection's task cannot run in between.

@@ -205,7 +205,7 @@ impl Handle {
     async fn try_promotion(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
         self.wait_applied().await?;
         let request = self.next_id();
-        let is_allowed = !self.0.settings.strict_reconfig_check || self.view().roster().can_take_voter();
+        let is_allowed = !self.0.settings.strict_reconfig_check || self.view().roster().can_promote_learner();
         let change =
             is_allowed.then(|| encoded_change(request, Kind::ConfChangeAddNode, id, roster::promotion_to_json(id)));
         let started = Instant::now();

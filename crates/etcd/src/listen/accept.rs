@@ -1,12 +1,12 @@
 //! The accept loop. Each connection moves to an edge thread, which detects its protocol.
 
-use super::protocol::{Accepted, Speech, detect};
+use super::protocol::{Accepted, TlsMode, detect};
 use super::rejected::Rejections;
 use super::shutdown::shutdown_signal;
 use crate::edge::Edge;
 use crate::logging::throttle::Throttle;
 use crate::metrics;
-use crate::pending_connections::Undecided;
+use crate::pending_connections::PendingConnections;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,8 +27,7 @@ pub struct Endpoint {
     /// A port or a unix socket.
     pub listener: tls::Listener,
     /// With TLS or without.
-    // RENAME: tls_mode
-    pub speech: Speech,
+    pub tls_mode: TlsMode,
 }
 
 /// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
@@ -42,13 +41,13 @@ pub(super) async fn accept<F, S>(
     F: Future<Output = S> + Send,
     S: Send,
 {
-    metrics::touch();
-    let (listener, tls_mode) = (endpoint.listener, endpoint.speech);
-    let limit = if matches!(tls_mode, Speech::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
+    metrics::register_all();
+    let (listener, tls_mode) = (endpoint.listener, endpoint.tls_mode);
+    let limit = if matches!(tls_mode, TlsMode::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
     // Half of the file descriptors are reserved for established connections and for the member itself.
     let limit = limit.min(crate::limits::open_files() / 2);
-    let undecided = Undecided::new(limit);
-    let shared = Arc::new((tls_mode, Rejections::of_clients()));
+    let undecided = PendingConnections::new(limit);
+    let shared = Arc::new((tls_mode, Rejections::for_clients()));
     let mut throttle = Throttle::new(WARNING_INTERVAL);
     let mut end = pin!(shutdown_signal(stopped.clone()));
     loop {
@@ -80,9 +79,10 @@ pub(super) async fn accept<F, S>(
         }
         let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
         let dispatched = edge.serve(socket, move |socket| async move {
-            let (tls_mode, rejections): &(Speech, Rejections) = &shared;
-            let detected =
-                slot.hold(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections))).await;
+            let (tls_mode, rejections): &(TlsMode, Rejections) = &shared;
+            let detected = slot
+                .unless_evicted(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections)))
+                .await;
             drop(slot);
             match detected {
                 Some(Ok(Ok(accepted))) => {
@@ -90,7 +90,7 @@ pub(super) async fn accept<F, S>(
                     let _open = stopped.clone();
                     serve(accepted, stopped).await;
                 }
-                Some(Ok(Err(rejected))) => rejections.tell(&rejected),
+                Some(Ok(Err(rejected))) => rejections.log(&rejected),
                 // The connection timed out or was evicted.
                 Some(Err(_)) | None => {}
             }

@@ -6,7 +6,7 @@
 //! ```
 
 use super::rejected::{Reason, Rejected, Rejections};
-use crate::secure::Secured;
+use crate::secure::TlsAcceptor;
 use bytes::{Bytes, BytesMut};
 use rustix::net::{RecvFlags, recv, sockopt};
 use std::io;
@@ -27,14 +27,13 @@ const PROBES: u32 = 9;
 
 /// Whether an endpoint accepts plain text, TLS or both.
 #[derive(Clone, Debug)]
-// RENAME: TlsMode
-pub enum Speech {
+pub enum TlsMode {
     /// In plain text only.
     Plain,
     /// Over TLS only.
-    Tls(Secured),
+    Tls(TlsAcceptor),
     /// Plain text or TLS.
-    Both(Secured),
+    Both(TlsAcceptor),
 }
 
 /// A connection whose protocol is known.
@@ -49,19 +48,19 @@ pub(super) struct Accepted {
 ///
 /// As in Go's server, TLS on a plain-text port is treated as HTTP/1. The client's library recognizes from the 400
 /// response that the port has no TLS. A warning is logged.
-pub(super) async fn detect(tls_mode: &Speech, socket: Socket, rejections: &Rejections) -> Result<Accepted, Rejected> {
+pub(super) async fn detect(tls_mode: &TlsMode, socket: Socket, rejections: &Rejections) -> Result<Accepted, Rejected> {
     // Responses are small and latency-sensitive. The socket still works if either option cannot be set.
     let _ = socket.set_nodelay();
     let _ = enable_keepalive(&socket);
     let stream = match tls_mode {
         // No peek is needed, because `sniff` reads the first byte.
-        Speech::Plain => Stream::Plain(socket),
+        TlsMode::Plain => Stream::Plain(socket),
         // Boxed, so that plain-text connections do not carry the large handshake future.
-        Speech::Tls(_) | Speech::Both(_) => Box::pin(open(tls_mode, socket, rejections)).await?,
+        TlsMode::Tls(_) | TlsMode::Both(_) => Box::pin(open(tls_mode, socket, rejections)).await?,
     };
     let (stream, first) = sniff(stream).await.map_err(Rejected::disconnected)?;
     if first.first() == Some(&TLS) && !stream.is_tls() {
-        rejections.tell(&Rejected { address: stream.peer(), reason: Reason::OnlyPlain });
+        rejections.log(&Rejected { address: stream.peer(), reason: Reason::OnlyPlain });
     }
     let is_http2 = first[..] == *HTTP2;
     Ok(Accepted { stream, first, is_http2 })
@@ -79,18 +78,18 @@ fn enable_keepalive(socket: &Socket) -> io::Result<()> {
 
 /// Like [`detect`], but only peeks at the first byte to detect TLS, and consumes no application data. An idle client
 /// costs only its socket.
-pub(crate) async fn open(tls_mode: &Speech, socket: Socket, rejections: &Rejections) -> Result<Stream, Rejected> {
+pub(crate) async fn open(tls_mode: &TlsMode, socket: Socket, rejections: &Rejections) -> Result<Stream, Rejected> {
     let is_tls = peek(&socket).await.map_err(Rejected::disconnected)? == TLS;
     match tls_mode {
-        Speech::Tls(secured) | Speech::Both(secured) if is_tls => return handshake(secured, socket).await,
-        Speech::Tls(_) => return Err(Rejected { address: socket.peer(), reason: Reason::NoTls }),
-        Speech::Plain if is_tls => rejections.tell(&Rejected { address: socket.peer(), reason: Reason::OnlyPlain }),
-        Speech::Plain | Speech::Both(_) => {}
+        TlsMode::Tls(secured) | TlsMode::Both(secured) if is_tls => return handshake(secured, socket).await,
+        TlsMode::Tls(_) => return Err(Rejected { address: socket.peer(), reason: Reason::NoTls }),
+        TlsMode::Plain if is_tls => rejections.log(&Rejected { address: socket.peer(), reason: Reason::OnlyPlain }),
+        TlsMode::Plain | TlsMode::Both(_) => {}
     }
     Ok(Stream::Plain(socket))
 }
 
-async fn handshake(secured: &Secured, socket: Socket) -> Result<Stream, Rejected> {
+async fn handshake(secured: &TlsAcceptor, socket: Socket) -> Result<Stream, Rejected> {
     let address = socket.peer();
     secured.accept(socket).await.map_err(|error| Rejected { address, reason: Reason::Handshake(error) })
 }
@@ -136,7 +135,7 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
         let detection =
-            tokio::spawn(async move { detect(&Speech::Plain, Socket::Tcp(server), &Rejections::of_clients()).await });
+            tokio::spawn(async move { detect(&TlsMode::Plain, Socket::Tcp(server), &Rejections::for_clients()).await });
         for piece in pieces {
             client.write_all(piece).await.unwrap();
             tokio::task::yield_now().await;

@@ -1,7 +1,7 @@
 //! Logs connections that are rejected before their first request.
 
 use crate::logging::throttle::Throttle;
-use crate::origin::Stranger;
+use crate::origin::AddressMismatch;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
@@ -49,13 +49,11 @@ pub(crate) struct Rejections {
 }
 
 impl Rejections {
-    // RENAME: for_clients
-    pub fn of_clients() -> Rejections {
+    pub fn for_clients() -> Rejections {
         Rejections::new("rejected connection on client endpoint")
     }
 
-    // RENAME: for_peers
-    pub fn of_peers() -> Rejections {
+    pub fn for_peers() -> Rejections {
         Rejections::new("rejected connection on peer endpoint")
     }
 
@@ -63,8 +61,7 @@ impl Rejections {
         Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)) }
     }
 
-    // RENAME: log
-    pub fn tell(&self, rejected: &Rejected) {
+    pub fn log(&self, rejected: &Rejected) {
         let Rejected { address, reason } = rejected;
         let is_disconnect = match reason {
             Reason::Disconnected(_) => true,
@@ -80,7 +77,7 @@ impl Rejections {
         let due =
             self.throttle.lock().unwrap_or_else(PoisonError::into_inner).due(&reason.kind(&address), Instant::now());
         let Some(suppressed) = due else { return };
-        let mismatch = reason.cause::<Stranger>();
+        let mismatch = reason.cause::<AddressMismatch>();
         let handshake_name = reason.cause::<tls::Rejected>().and_then(|rejected| rejected.server_name.as_ref());
         let server_name = mismatch.map_or(handshake_name, |mismatch| mismatch.server_name.as_ref());
         let ip_addresses = mismatch.map(|mismatch| mismatch.ip_addresses.iter().map(ToString::to_string).collect());

@@ -69,14 +69,13 @@ impl Level {
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 
 /// Records below this level are not written.
-// RENAME: current
-pub fn present() -> Level {
+pub fn current() -> Level {
     Level::NAMES[usize::from(LEVEL.load(Ordering::Relaxed))].0
 }
 
 /// Whether records of the lowest level are written.
 pub fn is_debug() -> bool {
-    present() == Level::Debug
+    current() == Level::Debug
 }
 
 /// Sets the minimum level of records that are written.

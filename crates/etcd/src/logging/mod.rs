@@ -44,7 +44,7 @@ pub fn install(settings: Settings) {
 /// Writes a note, as JSON on stderr if [`install`] was not called yet.
 pub fn emit(note: &Note) {
     let settings = SETTINGS.get().copied().unwrap_or_default();
-    if note.level >= level::present() {
+    if note.level >= level::current() {
         outputs::write(settings.outputs, line_of(note));
     }
 }
@@ -67,11 +67,11 @@ struct Lines {
 impl<S: tracing::Subscriber> Layer<S> for Lines {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
         // An error may turn out to be fatal, which is known only once its fields are read.
-        is_ours(metadata.target()) && *metadata.level() <= level::present().to_tracing()
+        is_ours(metadata.target()) && *metadata.level() <= level::current().to_tracing()
     }
 
     fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
-        Some(level::present().to_tracing().into())
+        Some(level::current().to_tracing().into())
     }
 
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
@@ -84,7 +84,7 @@ impl<S: tracing::Subscriber> Layer<S> for Lines {
             fields: Vec::new(),
         };
         event.record(&mut record);
-        if record.level >= level::present() {
+        if record.level >= level::current() {
             outputs::write(self.settings.outputs, record.line(self.settings.format, SystemTime::now()));
         }
     }

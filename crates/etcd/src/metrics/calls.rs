@@ -123,8 +123,7 @@ fn kind(method: &Method) -> &'static str {
 }
 
 /// Records the metrics of a call in flight. Dropping it without `end` records a cancellation or an exceeded deadline.
-// RENAME: CallMetrics
-pub struct Counted {
+pub struct CallMetrics {
     row: &'static Row,
     /// The latency histogram and the start time, if enabled.
     handling: Option<(&'static Histogram, Instant)>,
@@ -132,13 +131,13 @@ pub struct Counted {
     has_ended: bool,
 }
 
-impl Counted {
+impl CallMetrics {
     /// Records the start of a call of the method at `index` in [`METHODS`].
-    pub fn begin(index: usize, deadline: Option<Instant>) -> Counted {
+    pub fn begin(index: usize, deadline: Option<Instant>) -> CallMetrics {
         let row = &CALLS.rows[index];
         row.started.inc();
         let handling = CALLS.handling.get().map(|handling| (&*handling.rows[index], Instant::now()));
-        Counted { row, handling, deadline, has_ended: false }
+        CallMetrics { row, handling, deadline, has_ended: false }
     }
 
     /// Records a received message.
@@ -154,8 +153,7 @@ impl Counted {
     }
 
     /// Records an error while receiving from a stream. Cancellations, timeouts and disconnects do not count.
-    // RENAME: stream_failed
-    pub fn broke(&self, status: &Status) {
+    pub fn stream_failed(&self, status: &Status) {
         if let Some(failures) = &self.row.failures
             && !matches!(status.code(), Code::Canceled | Code::DeadlineExceeded | Code::Unavailable)
         {
@@ -177,7 +175,7 @@ impl Counted {
     }
 }
 
-impl Drop for Counted {
+impl Drop for CallMetrics {
     fn drop(&mut self) {
         if self.has_ended {
             return;

@@ -137,8 +137,7 @@ impl WalWrite {
     }
 
     /// Marks the end of the write and the start of the sync.
-    // RENAME: begin_sync
-    pub fn syncs(&mut self) {
+    pub fn begin_sync(&mut self) {
         self.written = Some(Instant::now());
     }
 

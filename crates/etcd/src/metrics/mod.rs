@@ -20,7 +20,7 @@ mod watches;
 
 use crate::config::Config;
 use calls::CALLS;
-use member::core::TurnedBack;
+use member::core::Rejection;
 use member::ids::ReadId;
 use registry::{raise, saturating_i64};
 use requests::REQUESTS;
@@ -30,13 +30,12 @@ use store::LeaseChange;
 use table::TABLE;
 
 pub use heartbeats::{sending, ticked};
-pub use requests::{Pending, Read, Reading, read};
+pub use requests::{Pending, Read, ReadTimer, read};
 pub use scrape::{TEXT, render};
-pub use watches::{hub, told};
+pub use watches::{hub, watch_response_sent};
 
 /// Registers all metrics, so that unused ones are exported and the first call does not pay for it.
-// RENAME: register_all
-pub fn touch() {
+pub fn register_all() {
     LazyLock::force(&TABLE);
     LazyLock::force(&CALLS);
     LazyLock::force(&REQUESTS);
@@ -47,9 +46,8 @@ pub fn touch() {
 }
 
 /// Applies the configuration at startup. `--metrics=extensive` enables the latency histograms of calls.
-// RENAME: configure
-pub fn begin(config: &Config) {
-    touch();
+pub fn configure(config: &Config) {
+    register_all();
     if config.metrics_extensive {
         CALLS.enable_latency();
     }
@@ -92,8 +90,7 @@ pub fn proposals_failed(count: usize) {
 }
 
 /// Records a range read from a View.
-// RENAME: range_read
-pub fn ranged(took: Duration, success: bool) {
+pub fn range_read(took: Duration, success: bool) {
     TABLE.ranges_read.inc();
     let histogram = if success { &TABLE.range_success } else { &TABLE.range_failure };
     histogram.observe(took);
@@ -112,8 +109,7 @@ pub fn hashed(since: Instant, to_revision: bool) {
 }
 
 /// Records a batch of failed reads. It counts once, because, as in etcd, one read index serves all waiting reads.
-// RENAME: reads_failed
-pub fn reads_given_up(reads: &[(ReadId, TurnedBack)]) {
+pub fn reads_failed(reads: &[(ReadId, Rejection)]) {
     if !reads.is_empty() {
         TABLE.reads_slow.inc();
     }
@@ -150,27 +146,26 @@ pub fn client_request(stream: bool, version: &str) {
 }
 
 /// Increments a gauge until it is dropped.
-// RENAME: InFlight
-pub struct Now(&'static prometheus::IntGauge);
+pub struct InFlight(&'static prometheus::IntGauge);
 
-impl Now {
+impl InFlight {
     /// Counts the installation of a snapshot from a peer.
-    pub fn applying_snapshot() -> Now {
-        Now::begin(&TABLE.snapshot_applying)
+    pub fn applying_snapshot() -> InFlight {
+        InFlight::begin(&TABLE.snapshot_applying)
     }
 
     /// Counts an open read, which pins a View until the client has received the whole response.
-    pub fn reading() -> Now {
-        Now::begin(&TABLE.open_reads)
+    pub fn reading() -> InFlight {
+        InFlight::begin(&TABLE.open_reads)
     }
 
-    fn begin(gauge: &'static prometheus::IntGauge) -> Now {
+    fn begin(gauge: &'static prometheus::IntGauge) -> InFlight {
         gauge.inc();
-        Now(gauge)
+        InFlight(gauge)
     }
 }
 
-impl Drop for Now {
+impl Drop for InFlight {
     fn drop(&mut self) {
         self.0.dec();
     }

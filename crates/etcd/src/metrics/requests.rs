@@ -203,17 +203,16 @@ pub fn read(kind: Read, since: Instant, success: bool) {
 }
 
 /// Times a read that may wait. Dropping it without `end` records a failure, because the client has given up.
-// RENAME: ReadTimer
-pub struct Reading {
+pub struct ReadTimer {
     kind: Read,
     started: Instant,
     success: bool,
 }
 
-impl Reading {
+impl ReadTimer {
     /// Starts the timer.
-    pub fn begin(kind: Read) -> Reading {
-        Reading { kind, started: Instant::now(), success: false }
+    pub fn begin(kind: Read) -> ReadTimer {
+        ReadTimer { kind, started: Instant::now(), success: false }
     }
 
     /// Records the completed read.
@@ -222,7 +221,7 @@ impl Reading {
     }
 }
 
-impl Drop for Reading {
+impl Drop for ReadTimer {
     fn drop(&mut self) {
         read(self.kind, self.started, self.success);
     }

@@ -4,7 +4,7 @@ use super::calls::CALLS;
 use super::network::{NETWORK, Network, hex};
 use super::registry::{REGISTRY, raise, saturating_i64};
 use super::table::{TABLE, Table};
-use super::{process, touch};
+use super::{process, register_all};
 use crate::handle::Handle;
 use crate::rpc;
 use crate::secure::expiry;
@@ -18,7 +18,7 @@ pub const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Renders all metrics as text, with the current state of the member.
 pub fn render(handle: &Handle) -> Vec<u8> {
-    touch();
+    register_all();
     TABLE.scrapes_in_flight.inc();
     {
         // Concurrent scrapes would add the same increase twice.

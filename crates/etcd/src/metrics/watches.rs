@@ -70,8 +70,7 @@ pub fn hub(stats: member::hub::Stats) {
 }
 
 /// Records the time to send a watch response.
-// RENAME: watch_response_sent
-pub fn told(since: Instant, response: &Response) {
+pub fn watch_response_sent(since: Instant, response: &Response) {
     let watches = &*WATCHES;
     let took = since.elapsed();
     if let Ok(events @ 1..) = u32::try_from(response.events.len()) {

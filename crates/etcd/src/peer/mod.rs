@@ -64,9 +64,9 @@ pub use remote::{Counters, PIPELINE_QUEUE_MAX};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use crate::dial::Dialer;
-use crate::inline_poll::{self, Line};
+use crate::inline_poll::{self, InlineConnection};
 use crate::logging::throttle::Throttle;
-use crate::secure::Secured;
+use crate::secure::TlsAcceptor;
 use crate::write_timeout::WriteTimeout;
 use remote::{REFUSAL_LOG_INTERVAL, Sent};
 use sender_filter::SenderFilter;
@@ -105,26 +105,22 @@ impl Peers {
 
     /// Drops each peer's messages until its member list shows that this member has not run before. Must be called
     /// before the first link is added.
-    // RENAME: begin_first_start_check
-    pub fn be_wary(&self) {
+    pub fn begin_first_start_check(&self) {
         self.transport.sender_filter.begin();
     }
 
     /// Whether the first-start check is in progress.
-    // RENAME: is_checking_first_start
-    pub fn is_wary(&self) -> bool {
+    pub fn is_checking_first_start(&self) -> bool {
         self.transport.sender_filter.is_enabled()
     }
 
     /// Accepts the messages of all peers from now on. Called once a checked member is the leader.
-    // RENAME: end_first_start_check
-    pub fn be_trusting(&self) {
+    pub fn end_first_start_check(&self) {
         self.transport.sender_filter.end();
     }
 
     /// Why the first-start check drops the messages of a peer, which may otherwise be reachable.
-    // RENAME: first_start_error
-    pub fn why_deaf_to(&self, id: u64) -> Option<String> {
+    pub fn first_start_error(&self, id: u64) -> Option<String> {
         self.transport.sender_filter.drop_reason(id)
     }
 
@@ -167,7 +163,7 @@ impl Peers {
         }
         let remotes = self.transport.remotes.load();
         let ((), woken) = inline_poll::woken_by(|| self.queue(&remotes, messages));
-        woken.iter().for_each(Line::push);
+        woken.iter().for_each(InlineConnection::poll_inline);
     }
 
     fn queue(&self, remotes: &Remotes, messages: impl Iterator<Item = Message>) {
@@ -204,8 +200,7 @@ impl Peers {
     }
 
     /// The last error of an unreachable member, if any.
-    // RENAME: last_error
-    pub fn trouble(&self, id: u64) -> Option<String> {
+    pub fn last_error(&self, id: u64) -> Option<String> {
         self.transport.remotes.load().members.get(&id)?.last_error()
     }
 
@@ -222,13 +217,12 @@ impl Peers {
     }
 
     /// Serves peers until the future is dropped, which closes every connection. If `tls` is set, TLS is required.
-    pub async fn serve(self, listener: tls::Listener, tls: Option<Secured>) {
+    pub async fn serve(self, listener: tls::Listener, tls: Option<TlsAcceptor>) {
         server::serve(self.transport, listener, tls).await;
     }
 
     /// Serves one connection until it closes. `address` is used in log lines.
-    // RENAME: serve_connection
-    pub async fn talk<S>(&self, stream: S, address: SocketAddr)
+    pub async fn serve_connection<S>(&self, stream: S, address: SocketAddr)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {

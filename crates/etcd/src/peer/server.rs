@@ -32,12 +32,12 @@ use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
 use super::{admission, pipeline, promotion, refusals, wire};
-use crate::inline_poll::Line;
-use crate::listen::Speech;
+use crate::inline_poll::InlineConnection;
+use crate::listen::TlsMode;
 use crate::listen::protocol::open;
 use crate::listen::rejected::Rejections;
-use crate::pending_connections::Undecided;
-use crate::secure::Secured;
+use crate::pending_connections::PendingConnections;
+use crate::secure::TlsAcceptor;
 use crate::version;
 use crate::write_timeout::WriteTimeout;
 
@@ -53,14 +53,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Accepts connections until the future is dropped, which closes all of them.
 ///
 /// A TLS connection counts towards the limit only after its handshake, so stalled handshakes cannot lock members out.
-pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Option<Secured>) {
+pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Option<TlsAcceptor>) {
     let mut connections = JoinSet::new();
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let undecided = Undecided::new(CONNECTIONS_MAX);
-    let shared = Arc::new((tls.map_or(Speech::Plain, Speech::Tls), Rejections::of_peers()));
+    let undecided = PendingConnections::new(CONNECTIONS_MAX);
+    let shared = Arc::new((tls.map_or(TlsMode::Plain, TlsMode::Tls), Rejections::for_peers()));
     loop {
         while connections.try_join_next().is_some() {}
-        if matches!(shared.0, Speech::Plain) && permits.acquire().await.is_err() {
+        if matches!(shared.0, TlsMode::Plain) && permits.acquire().await.is_err() {
             return;
         }
         match listener.accept().await {
@@ -68,7 +68,7 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
                 let (transport, shared, permits) = (transport.clone(), shared.clone(), permits.clone());
                 let (mut slot, _) = undecided.enter();
                 connections.spawn(async move {
-                    let (security, rejections): &(Speech, Rejections) = &shared;
+                    let (security, rejections): &(TlsMode, Rejections) = &shared;
                     let address = socket.peer();
                     // Messages are small and latency matters. The socket still works if the option cannot be set.
                     let _slower = socket.set_nodelay();
@@ -77,9 +77,9 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
                         let stream = open(security, socket, rejections).await?;
                         Ok((stream, permits.acquire_owned().await))
                     };
-                    let (stream, _permit) = match slot.hold(timeout(HEAD_TIMEOUT, admitting)).await {
+                    let (stream, _permit) = match slot.unless_evicted(timeout(HEAD_TIMEOUT, admitting)).await {
                         Some(Ok(Ok((stream, Ok(permit))))) => (stream, permit),
-                        Some(Ok(Err(rejected))) => return rejections.tell(&rejected),
+                        Some(Ok(Err(rejected))) => return rejections.log(&rejected),
                         Some(Ok(Ok((_, Err(_)))) | Err(_)) | None => return,
                     };
                     drop(slot);
@@ -102,7 +102,7 @@ pub(super) async fn serve_connection<S>(transport: Arc<Transport>, stream: Write
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let inline_connection = Line::new(transport.runtimes.links.clone());
+    let inline_connection = InlineConnection::new(transport.runtimes.links.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
         let transport = transport.clone();
         request.extensions_mut().insert(admission::RemoteAddr(address));

@@ -115,7 +115,7 @@ impl Transport {
         if message.kind == MessageKind::Prop {
             let mut refused = None;
             let mut is_understood =
-                |entry: &_| member::core::understood(entry).map_err(|why| refused = Some(why)).is_ok();
+                |entry: &_| member::core::check_supported(entry).map_err(|why| refused = Some(why)).is_ok();
             message.entries.retain(&mut is_understood);
             match refused.map(Rejected::Proposal) {
                 Some(refused) if message.entries.is_empty() => return Err(refused),

@@ -101,14 +101,13 @@ pub(super) fn refused(refusal: Refusal) -> Status {
 pub(super) fn read_error(error: ReadError) -> Status {
     match error {
         ReadError::Refusal(refusal) => refused(refusal),
-        ReadError::Fault(fault) => end(&fault),
+        ReadError::Fault(fault) => exit_on_fault(&fault),
     }
 }
 
 /// Logs that the data on disk is corrupt, and panics, which exits the process. A restart recovers from the write-ahead
 /// log.
-// RENAME: exit_on_fault
-pub(super) fn end(fault: &Fault) -> ! {
+pub(super) fn exit_on_fault(fault: &Fault) -> ! {
     tracing::error!(error = %fault, "a read found corrupt data; this member is exiting");
     panic!("a read found corrupt data: {fault}");
 }

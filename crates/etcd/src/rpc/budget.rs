@@ -8,8 +8,8 @@
 //! longer need. A client that stops reading delays the large responses of others until it times out. It never delays
 //! small ones.
 
-use super::answer::{blocking, end};
-use crate::grpc::{Answer, Code, LongMessage, Piece, Status, held_by_all};
+use super::answer::{blocking, exit_on_fault};
+use crate::grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
 use crate::handle::Handle;
 use crate::handle::budget::{BUDGET_BYTES, Reservation};
 use crate::metrics;
@@ -32,16 +32,16 @@ pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
 
 /// The current size limit for a response that is built at once.
 pub(super) fn inline_bytes_max() -> usize {
-    if held_by_all() < UNREAD_BYTES_MAX { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
+    if total_unsent_bytes() < UNREAD_BYTES_MAX { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
 }
 
 /// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
 /// each key.
 pub(super) async fn long_range(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
     let (range, reservation) = measured(handle, request).await?;
-    let header = handle.header(range.numbers().revision);
+    let header = handle.header(range.summary().revision);
     let size_bytes = range.encoded_len(&header);
-    let _reading = metrics::Now::reading();
+    let _reading = metrics::InFlight::reading();
     Ok(Answer::Long(Box::new(StreamedRange {
         range: Some(range),
         header,
@@ -63,7 +63,7 @@ pub(super) async fn measured(
     let measured = blocking(move || {
         let started = Instant::now();
         let range = view.long_range(&request);
-        metrics::ranged(started.elapsed(), range.is_ok());
+        metrics::range_read(started.elapsed(), range.is_ok());
         range
     });
     let range = measured.await.map_err(super::answer::read_error)?;
@@ -78,7 +78,7 @@ struct StreamedRange {
     header: Header,
     size_bytes: usize,
     _reservation: Reservation,
-    _reading: metrics::Now,
+    _reading: metrics::InFlight,
 }
 
 impl LongMessage for StreamedRange {
@@ -96,7 +96,7 @@ impl LongMessage for StreamedRange {
             })
             .await;
             self.range = Some(range);
-            piece.map_err(|fault| -> Status { end(&fault) })
+            piece.map_err(|fault| -> Status { exit_on_fault(&fault) })
         })
     }
 }

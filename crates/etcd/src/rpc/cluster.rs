@@ -49,5 +49,5 @@ fn peer_urls(texts: &[String]) -> Result<Vec<String>, Status> {
     let urls: Result<Vec<Url>, String> = texts.iter().map(|text| Url::parse(text)).collect();
     let mut urls = urls.ok().filter(|urls| !urls.is_empty()).ok_or_else(|| refused(Refusal::MemberBadUrls))?;
     urls.sort();
-    Ok(url::texts(&urls))
+    Ok(url::to_strings(&urls))
 }

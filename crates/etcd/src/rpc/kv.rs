@@ -1,6 +1,6 @@
 //! `etcdserverpb.KV`: keys and values.
 
-use super::answer::{blocking_if, end, linearizable, propose, read_error, refused};
+use super::answer::{blocking_if, exit_on_fault, linearizable, propose, read_error, refused};
 use super::budget::{inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation};
 use crate::grpc::{Answer, Status};
 use crate::handle::{Handle, View};
@@ -35,7 +35,7 @@ pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Resul
 
 /// Serves any range.
 pub(super) async fn range(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
-    let timed = metrics::Reading::begin(metrics::Read::Range);
+    let timed = metrics::ReadTimer::begin(metrics::Read::Range);
     let answer = range_untimed(handle, request).await;
     timed.end(answer.is_ok());
     answer
@@ -65,7 +65,7 @@ fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<B
     let started = Instant::now();
     let reply = view.range_within(request, inline_bytes_max());
     if !matches!(reply, Ok(None)) {
-        metrics::ranged(started.elapsed(), reply.is_ok());
+        metrics::range_read(started.elapsed(), reply.is_ok());
     }
     let reply = reply.map_err(read_error)?;
     Ok(reply.map(|reply| reply.encode(&handle.header(reply.revision)).into()))
@@ -88,7 +88,7 @@ pub(super) async fn delete_range(handle: &Handle, request: DeleteRangeRequest) -
 pub(super) async fn txn(handle: &Handle, request: TxnRequest) -> Result<Answer, Status> {
     check::txn(&request, handle.settings().max_txn_ops).map_err(refused)?;
     if check::is_read_only(&request) {
-        let timed = metrics::Reading::begin(metrics::Read::Txn);
+        let timed = metrics::ReadTimer::begin(metrics::Read::Txn);
         let answer = read_only_txn(handle, request).await;
         timed.end(answer.is_ok());
         return answer;
@@ -128,8 +128,8 @@ async fn txn_bytes(handle: &Handle, request: TxnRequest) -> (usize, TxnRequest) 
     let _reservation = Box::pin(reserve_temporary(handle, sorted)).await;
     let view = handle.view();
     let is_long = has_long(&view, &request);
-    let (bytes, request) = blocking_if(is_long, move || (view.txn_answer_bytes(&request), request)).await;
-    (bytes.unwrap_or_else(|fault| end(&fault)), request)
+    let (bytes, request) = blocking_if(is_long, move || (view.txn_response_bytes(&request), request)).await;
+    (bytes.unwrap_or_else(|fault| exit_on_fault(&fault)), request)
 }
 
 /// Whether any range or deletion in a txn scans many keys.

@@ -1,6 +1,6 @@
 //! `etcdserverpb.Maintenance`: administration of one member.
 
-use super::answer::{blocking, encoded, end, propose, read_error, status_of, wire_header};
+use super::answer::{blocking, encoded, exit_on_fault, propose, read_error, status_of, wire_header};
 use crate::grpc::{Code, Status};
 use crate::handle::Handle;
 use crate::metrics;
@@ -48,7 +48,7 @@ pub(super) async fn hash(handle: &Handle) -> Result<Bytes, Status> {
     let view = handle.view();
     let header = handle.header(view.revision());
     let started = Instant::now();
-    let hash = blocking(move || view.hash().unwrap_or_else(|fault| end(&fault))).await;
+    let hash = blocking(move || view.hash().unwrap_or_else(|fault| exit_on_fault(&fault))).await;
     metrics::hashed(started, false);
     Ok(encoded(&HashResponse { header: Some(wire_header(&header)), hash }))
 }

@@ -32,7 +32,7 @@ mod tests;
 use crate::grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
 use crate::handle::Handle;
 use crate::metrics;
-use crate::metrics::calls::Counted;
+use crate::metrics::calls::CallMetrics;
 use crate::slow::Call;
 use admission::Admission;
 use answer::{decode, decode_txn, encoded, status_of};
@@ -211,7 +211,7 @@ impl Service for Router {
     }
 
     async fn unary(&self, method: Method, metadata: Metadata, message: Bytes) -> Result<Answer, Status> {
-        let counted = Counted::begin(method.index, metadata.deadline);
+        let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
         let call = Call::begin(&self.handle, method.index, &message);
         let answer = self.answer(METHODS[method.index].path, &metadata, message).await;
@@ -230,7 +230,7 @@ impl Service for Router {
         inbound: &mut Inbound,
         outbound: Outbound,
     ) -> Result<(), Status> {
-        let counted = Counted::begin(method.index, metadata.deadline);
+        let counted = CallMetrics::begin(method.index, metadata.deadline);
         let mut messages = Messages::new(inbound, outbound, &counted);
         let ended = self.serve_stream(METHODS[method.index].path, &metadata, &mut messages).await;
         drop(messages);
@@ -239,7 +239,7 @@ impl Service for Router {
     }
 
     async fn plain(&self, request: ::http::Request<HttpBody>) -> ::http::Response<HttpBody> {
-        metrics::touch();
+        metrics::register_all();
         (self.http)(self.handle.clone(), request).await
     }
 }

@@ -4,7 +4,7 @@
 //! client, so a stream buffers one part regardless of the size of the range. Only the last part has a header, `more`
 //! and `count`. Merging the parts gives the response of a Range.
 
-use super::answer::{blocking, blocking_if, end, linearizable, read_error, refused};
+use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, read_error, refused};
 use super::budget::measured;
 use super::kv::read_range;
 use super::streams::Messages;
@@ -71,7 +71,7 @@ pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -
 /// Streams a range that is not in key order. The whole range is sorted, whereas etcd sorts each part.
 async fn sorted(handle: &Handle, request: RangeRequest, messages: &mut Messages<'_>) -> Result<(), Status> {
     let (mut range, _reservation) = measured(handle, request).await?;
-    let _reading = crate::metrics::Now::reading();
+    let _reading = crate::metrics::InFlight::reading();
     loop {
         let kvs;
         (range, kvs) = blocking(move || {
@@ -79,12 +79,12 @@ async fn sorted(handle: &Handle, request: RangeRequest, messages: &mut Messages<
             (range, kvs)
         })
         .await;
-        let kvs = kvs.unwrap_or_else(|fault| end(&fault));
+        let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(&fault));
         // The sorted keys are not kept for a client that has stopped reading.
         let ready = timeout(Limits::default().stall_timeout, messages.outbound.ready()).await;
         ready.map_err(|_| Status::canceled())??;
         if range.held_bytes() == 0 {
-            let reply = RangeReply { kvs, ..range.numbers() };
+            let reply = RangeReply { kvs, ..range.summary() };
             return messages.outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
         }
         messages.outbound.send(part(&kvs))?;

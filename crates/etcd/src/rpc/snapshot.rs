@@ -7,7 +7,7 @@
 //! The image is made while it is sent, from one moment that stays as it is. Writes go on meanwhile, and memory holds a few
 //! pieces however large the state is.
 
-use super::answer::{blocking, encoded, end, status_of};
+use super::answer::{blocking, encoded, exit_on_fault, status_of};
 use super::streams::Messages;
 use crate::grpc::{Code, Limits, Status};
 use crate::handle::{Handle, Unavailable};
@@ -38,10 +38,10 @@ pub(super) async fn snapshot(handle: &Handle, messages: &mut Messages<'_>) -> Re
     let started = Instant::now();
     let view = handle.view();
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
-    let _reading = crate::metrics::Now::reading();
+    let _reading = crate::metrics::InFlight::reading();
     // Held by the threads: a call that is given up ends before they do.
     let plan = blocking(move || (view.image(), room)).await;
-    let (plan, room) = (plan.0.unwrap_or_else(|fault| end(&fault)), plan.1);
+    let (plan, room) = (plan.0.unwrap_or_else(|fault| exit_on_fault(&fault)), plan.1);
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");
 
@@ -91,7 +91,7 @@ fn write(plan: &ImagePlan<disk::OsDisk>, pieces: &mpsc::Sender<Bytes>) -> io::Re
     match written {
         Ok(()) => {}
         Err(WriteError::Sink(error)) => return Err(error),
-        Err(WriteError::Fault(fault)) => end(&fault),
+        Err(WriteError::Fault(fault)) => exit_on_fault(&fault),
     }
     if !piece.is_empty() {
         hash.update(&piece);

@@ -1,7 +1,7 @@
 //! Both directions of a streaming call, with decoding and metrics.
 
 use crate::grpc::{Code, Inbound, Outbound, Status};
-use crate::metrics::calls::Counted;
+use crate::metrics::calls::CallMetrics;
 use bytes::Bytes;
 use prost::Message;
 
@@ -13,17 +13,17 @@ pub(super) struct Messages<'a> {
 /// The requests from the client.
 pub(super) struct Requests<'a> {
     inbound: &'a mut Inbound,
-    counted: &'a Counted,
+    counted: &'a CallMetrics,
 }
 
 /// The responses to the client.
 pub(super) struct Responses<'a> {
     outbound: Outbound,
-    counted: &'a Counted,
+    counted: &'a CallMetrics,
 }
 
 impl<'a> Messages<'a> {
-    pub(super) fn new(inbound: &'a mut Inbound, outbound: Outbound, counted: &'a Counted) -> Messages<'a> {
+    pub(super) fn new(inbound: &'a mut Inbound, outbound: Outbound, counted: &'a CallMetrics) -> Messages<'a> {
         Messages { inbound: Requests { inbound, counted }, outbound: Responses { outbound, counted } }
     }
 }
@@ -31,13 +31,13 @@ impl<'a> Messages<'a> {
 impl Requests<'_> {
     /// The next request, or `None` after the last. Cancel safe.
     pub(super) async fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
-        let next = self.inbound.next().await.inspect_err(|status| self.counted.broke(status));
+        let next = self.inbound.next().await.inspect_err(|status| self.counted.stream_failed(status));
         let Some(message) = next? else { return Ok(None) };
         self.counted.received(message.len());
         // grpc-go uses a different message here than for unary requests.
         let unreadable = |error| format!("grpc: failed to unmarshal the received message: {error}");
         let decoded = M::decode(message).map_err(|error| Status::new(Code::Internal, unreadable(error)));
-        decoded.map(Some).inspect_err(|status| self.counted.broke(status))
+        decoded.map(Some).inspect_err(|status| self.counted.stream_failed(status))
     }
 }
 

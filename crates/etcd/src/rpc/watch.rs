@@ -51,7 +51,7 @@ pub(super) async fn watch(handle: &Handle, messages: &mut Messages<'_>) -> Resul
                 is_writable = false;
                 let started = Instant::now();
                 outbound.send(encode(&handle.header(response.revision), &response))?;
-                metrics::told(started, &response);
+                metrics::watch_response_sent(started, &response);
             }
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }

@@ -3,7 +3,7 @@
 //! A diverged member gets a CORRUPT alarm through the log, as in etcd. From then on all members reject writes, and the
 //! corrupt member also rejects reads.
 
-use super::store_executor::StoreDoor;
+use super::store_executor::StoreExecutor;
 use super::store_worker::StoreJob;
 use crate::handle::Handle;
 use member::chain_driver::{ChainDriver, Effect};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Runs until the member stops.
-pub async fn drive(handle: Handle, store: Arc<StoreDoor>) {
+pub async fn drive(handle: Handle, store: Arc<StoreExecutor>) {
     let mut due = tokio::time::interval(Duration::from_millis(CHAIN_CHECK_INTERVAL_MS));
     due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut driver = ChainDriver::new(handle.settings().member_id);

@@ -6,12 +6,12 @@ use super::inbox::{Batch, Consumer, Inbox, Wakeup};
 use super::keeper_loop::KeeperInput;
 use super::log_executor::{LogExecutor, LogJob};
 use super::raft_log::{self, RaftLogger};
-use super::store_executor::StoreDoor;
+use super::store_executor::StoreExecutor;
 use super::store_worker::StoreJob;
 use super::waiters::AllWaiters;
 use crate::peer::Peers;
 use arc_swap::ArcSwap;
-use member::core::{Apply, Core, Executor, Input, Outputs, Status, Strange, TurnedBack};
+use member::core::{Apply, Core, Executor, Input, InvalidMessage, Outputs, Rejection, Status};
 use member::ids::{Index, ReadId, RequestId};
 use raft::{Append, Message};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use tokio::sync::watch;
 /// The destinations of Core's outputs. Dropping this shuts down Log and Store.
 pub struct Downstream {
     pub log: Arc<LogExecutor>,
-    pub store: Arc<StoreDoor>,
+    pub store: Arc<StoreExecutor>,
     pub keeper: Sender<KeeperInput>,
     pub peers: Peers,
     pub waiters: Arc<AllWaiters>,
@@ -75,9 +75,9 @@ impl Driver {
     fn dispatch_outputs(&mut self) -> bool {
         let Driver { outputs, downstream, raft_log, .. } = self;
         crate::metrics::sending(&outputs.messages);
-        crate::metrics::reads_given_up(&outputs.failed_reads);
+        crate::metrics::reads_failed(&outputs.failed_reads);
         let mut dispatcher = Dispatcher { downstream, raft_log, is_running: true };
-        outputs.hand_on(&mut dispatcher);
+        outputs.dispatch(&mut dispatcher);
         dispatcher.is_running
     }
 
@@ -114,7 +114,7 @@ impl Consumer for Driver {
         batch.requests.drain(..).for_each(|input| core.step(input));
         (batch.message_bytes, batch.request_bytes) = (0, 0);
         core.take(outputs);
-        self.downstream.deferred_commits.set_pending(core.owes_commits());
+        self.downstream.deferred_commits.set_pending(core.has_unsent_commits());
         self.publish_status();
         self.dispatch_outputs()
     }
@@ -158,23 +158,23 @@ impl Executor for Dispatcher<'_> {
         self.is_running &= self.downstream.log.put(LogJob::Release(index)).is_ok();
     }
 
-    fn read(&mut self, id: ReadId, result: Result<(), TurnedBack>) {
+    fn read(&mut self, id: ReadId, result: Result<(), Rejection>) {
         self.downstream.waiters.read(id, result);
     }
 
-    fn turned_back(&mut self, id: RequestId, reason: TurnedBack) {
+    fn rejected(&mut self, id: RequestId, reason: Rejection) {
         if !self.downstream.waiters.proposals.answer(id, Err(reason)) {
             let _ = self.downstream.keeper.send(KeeperInput::Rejected(id));
         }
     }
 
-    fn overtaken(&mut self, id: RequestId) {
+    fn superseded(&mut self, id: RequestId) {
         // Usually the proposal has been applied and has no waiter any more.
-        self.downstream.waiters.proposals.answer(id, Err(TurnedBack::Overtaken));
+        self.downstream.waiters.proposals.answer(id, Err(Rejection::Superseded));
     }
 
-    fn strange(&mut self, strange: Strange) {
-        self.raft_log.on_invalid_message(&strange, Instant::now());
+    fn invalid_message(&mut self, invalid_message: InvalidMessage) {
+        self.raft_log.on_invalid_message(&invalid_message, Instant::now());
     }
 }
 

@@ -1,12 +1,12 @@
 //! Disk error handling: writes are retried while the disk is full, and any other fault exits the process.
 
-use disk::Told;
+use disk::PathAndReason;
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use store::Held;
+use store::BlockedSweep;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::Notify;
 
@@ -123,7 +123,7 @@ impl Fatal {
     ) -> Result<T, Fault> {
         loop {
             match write().map_err(Into::into) {
-                Err(fault) if fault.is_full() => self.wait(kind, fault.told()),
+                Err(fault) if fault.is_full() => self.wait(kind, fault.disk_error()),
                 done => {
                     self.written(kind);
                     return done;
@@ -135,7 +135,7 @@ impl Fatal {
     /// Marks the disk as full and sleeps for one retry interval.
     ///
     /// During shutdown the process exits instead. No acknowledged write is lost by that.
-    pub fn wait(&self, kind: LogKind, cause: Option<Told<'_>>) {
+    pub fn wait(&self, kind: LogKind, cause: Option<PathAndReason<'_>>) {
         if self.stopping.load(Ordering::Relaxed) {
             tracing::warn!("stopping with a full disk; nothing that was acknowledged is lost");
             std::process::exit(crate::signals::exit_by_signal(SignalKind::terminate()));
@@ -172,8 +172,8 @@ impl Fatal {
     }
 
     /// Logs a rate-limited warning if there is too little free space to rewrite the files that contain deleted data.
-    pub fn warn_if_unreclaimable(&self, held: Option<Held>) {
-        let Some(Held { dead_bytes, needs_bytes, free_bytes }) = held else { return };
+    pub fn warn_if_unreclaimable(&self, held: Option<BlockedSweep>) {
+        let Some(BlockedSweep { dead_bytes, required_bytes: needs_bytes, free_bytes }) = held else { return };
         let mut last_warning = self.last_reclaim_warning.lock().expect("the timestamp lock is not poisoned");
         if last_warning.is_some_and(|at| at.elapsed() < RECLAIM_LOG_INTERVAL) {
             return;

@@ -102,8 +102,8 @@ impl HubQueue {
         let bytes = bytes_of(&changes);
         let mut counts = self.backlog.lock();
         if counts.streams > 0 {
-            let full = counts.updates >= limits::WATCH_MOMENTS_MAX
-                || counts.updates > 0 && counts.bytes + bytes > limits::WATCH_NEWS_BYTES_MAX;
+            let full = counts.updates >= limits::WATCH_QUEUED_VIEWS_MAX
+                || counts.updates > 0 && counts.bytes + bytes > limits::WATCH_QUEUED_BYTES_MAX;
             if counts.overflow.is_some() || full {
                 if counts.overflow.replace(view.clone()).is_none() {
                     self.send(HubInput::Overflow);

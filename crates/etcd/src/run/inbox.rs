@@ -259,7 +259,7 @@ impl Inbox {
     ///
     /// Responses are written to clients only after that, because polling their connections may re-enter the inbox.
     pub fn run(&self) {
-        inline_poll::push_after(|| self.run_rounds());
+        inline_poll::with_deferred_polls(|| self.run_rounds());
     }
 
     fn run_rounds(&self) {

@@ -66,9 +66,9 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
-        if now >= next_scan || driver.wants_look() {
+        if now >= next_scan || driver.needs_poll() {
             next_scan = now + SCAN_INTERVAL;
-            crate::metrics::proposals_failed(driver.look(now_ms));
+            crate::metrics::proposals_failed(driver.poll(now_ms));
             crate::metrics::keeper(driver.stats());
         }
         execute(&mut driver, &context, now_ms);
@@ -77,10 +77,10 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
 
 fn process(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, input: KeeperInput, now: Millis) {
     match input {
-        KeeperInput::Leads(term) => driver.leads(term, now),
+        KeeperInput::Leads(term) => driver.set_leader_term(term, now),
         KeeperInput::Leases(changes) => changes.into_iter().for_each(|change| driver.changed(change, now)),
         KeeperInput::Reset(view) => driver.reset(leases_of(&view), now),
-        KeeperInput::Rejected(id) => drop(driver.turned_back(id)),
+        KeeperInput::Rejected(id) => drop(driver.rejected(id)),
         KeeperInput::KeepAlive(id, reply_to) => driver.keep_alive(id, reply_to, now),
         // The client may have disconnected.
         KeeperInput::Remaining(id, reply_to) => drop(reply_to.send(driver.remaining(id, now))),
@@ -96,7 +96,7 @@ fn execute(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, context: &Context
                 let id = (context.next_id)();
                 driver.proposed(id, purpose, now);
                 if context.inbox.propose(Proposal::new(id, *request, Some(term))).is_err() {
-                    driver.turned_back(id);
+                    driver.rejected(id);
                 }
             }
         }

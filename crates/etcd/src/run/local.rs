@@ -7,7 +7,7 @@ use crate::peer::{BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingL
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
-use member::boot::{self, Receipts};
+use member::boot::{self, ReceivedSnapshots};
 use member::core::Input;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +23,7 @@ pub struct LocalMember {
     /// Numbers the temporary files of incoming snapshots.
     pub parts: AtomicU64,
     /// Locked while snapshot files are renamed or removed.
-    pub received: Arc<Mutex<Receipts>>,
+    pub received: Arc<Mutex<ReceivedSnapshots>>,
     /// Set when a peer reports that this member was removed.
     pub removed: tokio::sync::watch::Sender<bool>,
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
@@ -78,7 +78,7 @@ impl Local for LocalMember {
         };
         Ok(SnapshotBody {
             meta,
-            data: plan.beside().into(),
+            data: plan.snapshot_data().into(),
             size_bytes: plan.size_bytes(),
             write: Box::new(move |sink| plan.write(sink).map_err(io::Error::other)),
         })
@@ -175,7 +175,7 @@ struct SnapshotFile {
     file: disk::OsFile,
     part: String,
     index: u64,
-    received: Arc<Mutex<Receipts>>,
+    received: Arc<Mutex<ReceivedSnapshots>>,
     /// The data of the snapshot message that accompanied the file.
     metadata: Bytes,
     length: u64,
@@ -194,7 +194,7 @@ impl SnapshotSink for SnapshotFile {
         // Validate first: a snapshot that raft has accepted cannot be rolled back.
         boot::check_image(&self.disk, &self.part, &self.metadata).map_err(io::Error::other)?;
         let mut received = self.received.lock().expect("the snapshot lock is not poisoned");
-        received.name(&self.disk, &self.part, self.index, &self.metadata)?;
+        received.add(&self.disk, &self.part, self.index, &self.metadata)?;
         self.is_complete = true;
         Ok(())
     }

@@ -229,7 +229,7 @@ impl<D: Disk> LogExecutor<D> {
     fn write(&self, batch: &[Append]) -> Result<Option<AppendMark>, Fault> {
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
-            let mark = log.append_with(batch, || timed.syncs())?;
+            let mark = log.append_with(batch, || timed.begin_sync())?;
             if mark.is_some() {
                 timed.end(log.stats());
             }

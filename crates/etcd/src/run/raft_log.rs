@@ -4,7 +4,7 @@
 //! suppressed lines.
 
 use crate::logging::throttle::Throttle;
-use member::core::{Status, Strange};
+use member::core::{InvalidMessage, Status};
 use std::time::{Duration, Instant};
 
 /// The minimum interval between lines about invalid messages.
@@ -22,7 +22,7 @@ impl Default for RaftLogger {
 
 impl RaftLogger {
     /// Logs a refused message, unless the rate limit suppresses it.
-    pub fn on_invalid_message(&mut self, Strange { from, kind, why }: &Strange, now: Instant) {
+    pub fn on_invalid_message(&mut self, InvalidMessage { from, kind, why }: &InvalidMessage, now: Instant) {
         let Some(suppressed) = self.0.due("invalid-message", now) else { return };
         let from = crate::peer::hex(*from);
         tracing::warn!("remote-peer-id" = %from, ?kind, reason = %why, "suppressed-lines" = suppressed, "refused a Raft message");

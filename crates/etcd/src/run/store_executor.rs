@@ -37,13 +37,12 @@ impl Queue for StoreQueue {
 }
 
 /// Queues jobs for Store and runs them.
-// RENAME: StoreExecutor
-pub struct StoreDoor {
+pub struct StoreExecutor {
     combiner: Combiner<StoreQueue, Worker>,
     deferred_commits: Arc<DeferredCommits>,
 }
 
-impl StoreDoor {
+impl StoreExecutor {
     /// An executor whose thread also polls `deferred_commits`.
     pub fn new(worker: Worker, deferred_commits: Arc<DeferredCommits>) -> Self {
         Self { combiner: Combiner::new(Some(worker)), deferred_commits }
@@ -112,7 +111,7 @@ impl StoreDoor {
             }
             self.combiner.lock().release();
             if self.deferred_commits.is_due() {
-                inbox.report(Input::TellCommits);
+                inbox.report(Input::SendCommits);
             }
             if is_last {
                 break;
@@ -150,7 +149,7 @@ impl StoreDoor {
 }
 
 /// The sync thread: syncs the revision log, so that applying entries does not wait for it. Exits when Store stops.
-pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreDoor, fatal: &Fatal) {
+pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor, fatal: &Fatal) {
     while let Ok(job) = jobs.recv() {
         let started = Instant::now();
         if let Err(source) = job.0.sync() {
@@ -171,7 +170,7 @@ mod tests {
     #[test]
     fn commit_deferred_before_the_wait_shortens_the_timeout() {
         let deferred_commits = Arc::new(DeferredCommits::default());
-        let executor = StoreDoor { combiner: Combiner::new(None), deferred_commits: deferred_commits.clone() };
+        let executor = StoreExecutor { combiner: Combiner::new(None), deferred_commits: deferred_commits.clone() };
         deferred_commits.set_pending(true);
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || {

@@ -51,7 +51,7 @@ pub struct Context {
 /// The pause between sweep steps while Store is idle.
 pub const SWEEP_PAUSE: Duration = Duration::from_millis(2);
 /// The interval at which buffered frames are written. A full buffer is written immediately.
-pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_EVERY_MS);
+pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_INTERVAL_MS);
 
 /// Store and its context. The executor ensures that only one thread at a time runs it.
 pub struct Worker {
@@ -65,7 +65,7 @@ impl Worker {
     pub fn new(mut driver: StoreDriver<OsDisk>, context: Context) -> Worker {
         let full = context.fatal.clone();
         driver.store_mut().wait_when_full(Box::new(move |fault| {
-            full.wait(LogKind::Revisions, fault.told());
+            full.wait(LogKind::Revisions, fault.io_error());
             true
         }));
         Worker { driver, context, defragmenting: Vec::new() }
@@ -121,7 +121,7 @@ impl Worker {
     fn apply(&mut self, entries: &[store::Entry]) -> Result<(), Fault> {
         let started = Instant::now();
         let slow_threshold = self.context.slow_threshold;
-        let catches_up = self.driver.catches_up();
+        let catches_up = self.driver.is_replaying();
         self.driver.apply(entries, |applied, store| {
             let took = started.elapsed();
             crate::metrics::applied(took, entries, applied, &store.stats());
@@ -136,7 +136,7 @@ impl Worker {
 
     fn restore(&mut self, meta: &raft::SnapshotMeta) -> Result<(), Fault> {
         tracing::info!(index = meta.index, term = meta.term, "applying snapshot");
-        let _applying = crate::metrics::Now::applying_snapshot();
+        let _applying = crate::metrics::InFlight::applying_snapshot();
         let Worker { driver, context, .. } = self;
         let install = || boot::install(&context.disk, driver.store_mut(), meta);
         context.fatal.retry_while_full(LogKind::Revisions, install)?;
@@ -166,7 +166,7 @@ impl Worker {
                     let _ = done.send(());
                 }
             }
-            return self.context.fatal.warn_if_unreclaimable(self.driver.store().held());
+            return self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
         }
         let started = Instant::now();
         if let Err(fault) = self.driver.store_mut().sweep(limits::SWEEP_BYTES) {
@@ -208,11 +208,11 @@ impl Context {
                         self.waiters.outcome(id, outcome);
                     }
                 };
-                if is_single { inline_poll::leave(answer) } else { answer() }
+                if is_single { inline_poll::defer_poll(answer) } else { answer() }
             }
             Effect::Applied(applied) => self.inbox.applied(applied),
             Effect::Notify => self.roster_changed.send_modify(|count| *count += 1),
-            Effect::Forget(index) => {
+            Effect::Durable(index) => {
                 self.inbox.report_without_running(Input::Synced(index));
                 tracing::debug!(index, "saved snapshot");
             }

@@ -3,7 +3,7 @@
 //! A waiter is registered before its request is submitted. It is removed when its result arrives, or when its ticket is
 //! dropped because the client has disconnected.
 
-use member::core::TurnedBack;
+use member::core::Rejection;
 use member::ids::{ReadId, RequestId};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -12,9 +12,9 @@ use store::reply::Reply;
 use tokio::sync::oneshot;
 
 /// The result of a proposal.
-pub type ProposalAnswer = Result<Result<Reply, Refusal>, TurnedBack>;
+pub type ProposalAnswer = Result<Result<Reply, Refusal>, Rejection>;
 /// The result of a read round. `Ok` means that the View is recent enough.
-pub type ReadAnswer = Result<(), TurnedBack>;
+pub type ReadAnswer = Result<(), Rejection>;
 
 const SHARDS: usize = 16;
 

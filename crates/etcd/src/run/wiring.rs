@@ -7,7 +7,7 @@ use super::inbox::Inbox;
 use super::keeper_loop::{self, KeeperInput};
 use super::local::LocalMember;
 use super::log_executor::LogExecutor;
-use super::store_executor::{self, StoreDoor};
+use super::store_executor::{self, StoreExecutor};
 use super::waiters::AllWaiters;
 use super::{core_loop, hub_loop, store_worker};
 use crate::dial::Dialer;
@@ -18,7 +18,7 @@ use arc_swap::ArcSwap;
 use disk::OsDisk;
 use member::core::{Core, Status};
 use member::hub;
-use member::ids::{IdMaker, Index};
+use member::ids::{IdGenerator, Index};
 use member::log::Log;
 use member::store_driver::{StoreDriver, SyncRule};
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -63,7 +63,7 @@ pub struct Wiring {
     disk: OsDisk,
     fatal: Fatal,
     view: Arc<ArcSwap<View>>,
-    ids: Arc<Mutex<IdMaker>>,
+    ids: Arc<Mutex<IdGenerator>>,
     latest_status: Arc<ArcSwap<Status>>,
     status: watch::Sender<Arc<Status>>,
     roster_changed: watch::Sender<u64>,
@@ -73,7 +73,7 @@ pub struct Wiring {
 /// The queues of the components downstream of Core.
 pub struct Queues {
     pub log: Arc<LogExecutor>,
-    pub store: Arc<StoreDoor>,
+    pub store: Arc<StoreExecutor>,
     pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
 }
@@ -90,7 +90,7 @@ impl Wiring {
             has_run: watch::Sender::new(None),
             fatal: Fatal::new(disk.root(), stopping.clone()),
             view: Arc::new(ArcSwap::from_pointee(view)),
-            ids: Arc::new(Mutex::new(IdMaker::new(options.settings.member_id, options.id_seed))),
+            ids: Arc::new(Mutex::new(IdGenerator::new(options.settings.member_id, options.id_seed))),
             latest_status: Arc::new(ArcSwap::from_pointee(core.status())),
             status: watch::Sender::new(Arc::new(core.status())),
             deferred_commits: Arc::default(),
@@ -134,7 +134,7 @@ impl Wiring {
         committed: Index,
         hub: &HubQueue,
         keeper: &Sender<KeeperInput>,
-    ) -> (Arc<StoreDoor>, JoinHandle<()>) {
+    ) -> (Arc<StoreExecutor>, JoinHandle<()>) {
         let (syncs, sync_jobs) = mpsc::channel();
         let context = store_worker::Context {
             disk: self.disk.clone(),
@@ -151,7 +151,7 @@ impl Wiring {
         let rule = SyncRule::after(self.options.snapshot_count);
         let driver = StoreDriver::new(store, self.options.settings.member_id, committed, rule);
         let worker = store_worker::Worker::new(driver, context);
-        let executor = Arc::new(StoreDoor::new(worker, self.deferred_commits.clone()));
+        let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone()));
         let (for_syncs, fatal, inbox) = (executor.clone(), self.fatal.clone(), self.inbox.clone());
         spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs, &fatal));
         (executor.clone(), spawn("store", move || executor.drive(&inbox)))

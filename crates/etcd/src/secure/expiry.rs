@@ -1,6 +1,6 @@
 //! Reports the expiry of certificates in the metrics, and warns in the log weeks before.
 
-use super::Secure;
+use super::TlsContext;
 use crate::logging::timestamp::rfc3339;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
@@ -24,7 +24,7 @@ fn expiries() -> MutexGuard<'static, Vec<Expiry>> {
 }
 
 /// Periodically updates the metrics and warns about certificates that expire soon. Runs until shutdown.
-pub async fn watch(secure: Secure) {
+pub async fn watch(secure: TlsContext) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     let mut warned_at: Option<Instant> = None;
     loop {

@@ -1,4 +1,4 @@
-use super::Secure;
+use super::TlsContext;
 use crate::config::Config;
 use crate::flags::{Action, parse};
 use std::fs;
@@ -13,8 +13,8 @@ fn config(line: &str) -> Config {
     }
 }
 
-fn open(line: &str) -> Result<Secure, String> {
-    Secure::open(&config(line))
+fn open(line: &str) -> Result<TlsContext, String> {
+    TlsContext::open(&config(line))
 }
 
 const CLIENTS: &str = "--advertise-client-urls=https://h:1 --listen-client-urls=https://127.0.0.1:1";

@@ -1,8 +1,8 @@
 //! Binds the member's listeners: TCP ports and Unix sockets.
 
 use crate::config::{Config, Url};
-use crate::listen::{Endpoint, Speech};
-use crate::secure::Secured;
+use crate::listen::{Endpoint, TlsMode};
+use crate::secure::TlsAcceptor;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -26,14 +26,14 @@ pub(super) struct Bound {
 
 impl Bound {
     /// Converts this into a client endpoint. `secured` is the TLS configuration, used if a URL requires TLS.
-    pub fn endpoint(self, secured: Option<&Secured>) -> Endpoint {
+    pub fn endpoint(self, secured: Option<&TlsAcceptor>) -> Endpoint {
         let secured = secured.filter(|_| self.is_secure).cloned();
         let transport = match secured {
-            None => Speech::Plain,
-            Some(secured) if self.is_plain => Speech::Both(secured),
-            Some(secured) => Speech::Tls(secured),
+            None => TlsMode::Plain,
+            Some(secured) if self.is_plain => TlsMode::Both(secured),
+            Some(secured) => TlsMode::Tls(secured),
         };
-        Endpoint { listener: self.listener, speech: transport }
+        Endpoint { listener: self.listener, tls_mode: transport }
     }
 }
 
@@ -60,7 +60,7 @@ impl Drop for File {
 pub(super) async fn shared(config: &Config, urls: &[Url], flag: &str, files: &mut Files) -> Result<Vec<Bound>, String> {
     let mut all: Vec<(&Url, Bound)> = Vec::new();
     for url in urls {
-        if let Some((_, bound)) = all.iter_mut().find(|(other, _)| other.is_beside(url)) {
+        if let Some((_, bound)) = all.iter_mut().find(|(other, _)| other.has_same_address(url)) {
             bound.is_plain |= !url.is_secure();
             bound.is_secure |= url.is_secure();
         } else {

@@ -33,11 +33,11 @@ pub(super) fn serving(config: &Config, handle: &Handle) {
     tracing::info!(local_member_id, local_server_version, cluster_version, "starting etcd server");
     tracing::info!(
         local_member_id,
-        initial_advertise_peer_urls = ?url::texts(&config.initial_advertise_peer_urls),
-        listen_peer_urls = ?url::texts(&config.listen_peer_urls),
-        advertise_client_urls = ?url::texts(&config.advertise_client_urls),
-        listen_client_urls = ?url::texts(&config.listen_client_urls),
-        listen_metrics_urls = ?url::texts(&config.listen_metrics_urls),
+        initial_advertise_peer_urls = ?url::to_strings(&config.initial_advertise_peer_urls),
+        listen_peer_urls = ?url::to_strings(&config.listen_peer_urls),
+        advertise_client_urls = ?url::to_strings(&config.advertise_client_urls),
+        listen_client_urls = ?url::to_strings(&config.listen_client_urls),
+        listen_metrics_urls = ?url::to_strings(&config.listen_metrics_urls),
         "now serving peer/client/metrics"
     );
 }
@@ -47,8 +47,8 @@ pub(super) fn closing(config: &Config, message: &'static str) {
     tracing::info!(
         name = config.name,
         data_dir = %config.data_dir.display(),
-        advertise_peer_urls = ?url::texts(&config.initial_advertise_peer_urls),
-        advertise_client_urls = ?url::texts(&config.advertise_client_urls),
+        advertise_peer_urls = ?url::to_strings(&config.initial_advertise_peer_urls),
+        advertise_client_urls = ?url::to_strings(&config.advertise_client_urls),
         "{message}"
     );
 }

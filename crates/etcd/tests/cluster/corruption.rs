@@ -3,7 +3,7 @@
 
 use crate::harness::{self, Cluster, TIMEOUT};
 use client::Client;
-use disk::{OsDisk, SegmentReader, SegmentWriter, Standing};
+use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use std::path::Path;
 
@@ -19,7 +19,7 @@ fn number(bytes: &[u8]) -> u32 {
 fn forge(path: &Path, old: &[u8], new: &[u8]) {
     let (directory, name) = (path.parent().expect("a directory"), path.file_name().expect("a name").to_string_lossy());
     let disk = OsDisk::new(directory).expect("the directory is there");
-    let mut reader = SegmentReader::open(&disk, &name, Standing::Last).expect("a segment");
+    let mut reader = SegmentReader::open(&disk, &name, SegmentPosition::Last).expect("a segment");
     let mut writer = SegmentWriter::create(&disk, "forged", reader.header()).expect("a segment like it");
     let mut forged = 0;
     while let Some(frame) = reader.next().expect("valid frames") {
@@ -117,7 +117,7 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
         corrupt.watch_stream(WatchCreateRequest { key: "held/7".into(), start_revision: 1, ..Default::default() });
     refused("a watch on the corrupt member", first_response(watched).await).await;
     let name = format!("\"member-id\":\"{:x}\"", named.member_id);
-    let names = |line: &str| line.contains("differs from what the majority holds") && line.contains(&name);
+    let names = |line: &str| line.contains("differs from the majority") && line.contains(&name);
     let output = cluster.members[0].output() + &cluster.members[1].output() + &cluster.members[2].output();
     assert!(output.lines().any(names), "the logs name the cause and the member");
 }

@@ -3,7 +3,7 @@
 
 use crate::harness::{self, Cluster};
 use crate::load::{self, Load};
-use disk::{OsDisk, OsFile, SegmentReader, SegmentWriter, Standing};
+use disk::{OsDisk, OsFile, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
 
@@ -44,7 +44,7 @@ async fn torn(title: &str, tear: impl Fn(&Path)) {
 fn open_segment(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
     let (directory, name) = (path.parent().expect("a directory"), path.file_name().expect("a name").to_string_lossy());
     let disk = OsDisk::new(directory).expect("the directory is there");
-    let reader = SegmentReader::open(&disk, &name, Standing::Last).expect("a segment");
+    let reader = SegmentReader::open(&disk, &name, SegmentPosition::Last).expect("a segment");
     (disk, reader)
 }
 

@@ -60,7 +60,7 @@ pub async fn within<T>(what: &str, timeout: Duration, poll: &mut impl AsyncFnMut
         if let Some(found) = poll().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited {timeout:?} in vain until {what}");
+        assert!(Instant::now() < deadline, "timed out after {timeout:?} waiting until {what}");
         tokio::time::sleep(POLL).await;
     }
 }
@@ -90,7 +90,7 @@ pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) ->
     if tokio::time::timeout(TIMEOUT, listen).await.is_err() {
         let stored = client.range(range).await.expect("a range").kvs;
         assert_ne!(stored.len(), count, "the watch of {key} has not sent all events: {keys:?}, stored are {stored:?}");
-        panic!("waited {TIMEOUT:?} in vain until there are {count} keys at {key}: {stored:?}");
+        panic!("timed out after {TIMEOUT:?} waiting until there are {count} keys at {key}: {stored:?}");
     }
     keys.into_values().collect()
 }
@@ -271,7 +271,7 @@ impl Member {
     pub async fn ended(&mut self) -> ExitStatus {
         let child = self.child.take().expect("the process is running");
         let ended = tokio::task::spawn_blocking(move || wait_for_exit(child)).await.expect("waiting does not panic");
-        ended.unwrap_or_else(|| panic!("waited {TIMEOUT:?} in vain until {} ended", self.name))
+        ended.unwrap_or_else(|| panic!("timed out after {TIMEOUT:?} waiting until {} ended", self.name))
     }
 
     /// Its stdout and stderr so far, across restarts.
@@ -434,7 +434,7 @@ impl Drop for Cluster {
         for member in self.members.iter_mut().filter(|_| std::thread::panicking()) {
             // `cargo x check` recognizes a crash by this text.
             if let Some(Ok(Some(status))) = member.child.as_mut().map(Child::try_wait) {
-                println!("{} has ended by itself: {status}", member.name);
+                println!("{} exited unexpectedly: {status}", member.name);
             }
         }
         self.kill_all();

@@ -173,7 +173,7 @@ async fn restored_with_the_same_flag() {
         initial_advertise_peer_urls: member.peer_url(),
         skip_hash_check: false,
         bump_revision: 0,
-        patience: Some(TIMEOUT),
+        lock_timeout: Some(TIMEOUT),
     })
     .expect("the data directory is valid");
     set_wal_dir(member, &wal);

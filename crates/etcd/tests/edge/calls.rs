@@ -84,7 +84,7 @@ async fn non_grpc_requests_get_an_http_status() {
 
 #[tokio::test]
 async fn the_content_type_selects_grpc_or_plain_http() {
-    let server = Server::new(Limits { answers_http: true, ..Limits::default() }).await;
+    let server = Server::new(Limits { serves_http: true, ..Limits::default() }).await;
     let mut client = Client::new(server.connect().await).await;
     for method in ["GET", "POST"] {
         let answer = client.send(request(method, "text/plain"), true).answer().await;
@@ -106,7 +106,7 @@ async fn the_content_type_selects_grpc_or_plain_http() {
 #[tokio::test]
 async fn plain_http_bodies_are_full_duplex() {
     const BYTES: usize = 100_000;
-    let server = Server::new(Limits { answers_http: true, ..Limits::default() }).await;
+    let server = Server::new(Limits { serves_http: true, ..Limits::default() }).await;
     let mut client = Client::new(server.connect().await).await;
     let mut asked = client.send(request("PUT", "text/plain"), false);
     let mut body = asked.body().await;

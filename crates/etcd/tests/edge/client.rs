@@ -16,7 +16,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Awaits a future, and panics after the timeout.
 pub async fn in_time<T>(what: &str, awaited: impl IntoFuture<Output = T>) -> T {
     let waited = timeout(RESPONSE_TIMEOUT, awaited.into_future()).await;
-    waited.unwrap_or_else(|_| panic!("waited {RESPONSE_TIMEOUT:?} in vain for {what}"))
+    waited.unwrap_or_else(|_| panic!("timed out after {RESPONSE_TIMEOUT:?} waiting for {what}"))
 }
 
 /// A stream of bytes to a server, over TCP or anything else.

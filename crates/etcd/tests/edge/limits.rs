@@ -67,7 +67,7 @@ async fn a_stalled_reader_blocks_only_its_stream() {
 
 #[tokio::test]
 async fn unread_responses_delay_further_calls() {
-    let limits = Limits { held_bytes_max: 50_000, ..Limits::default() };
+    let limits = Limits { unsent_bytes_max: 50_000, ..Limits::default() };
     let mut server = Server::new(limits).await;
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100);
@@ -217,7 +217,7 @@ async fn a_long_response_whose_deadline_passes_is_reset() {
 
 #[tokio::test]
 async fn unfinished_messages_share_a_size_limit() {
-    let limits = Limits { begun_bytes_max: 50_000, ..Limits::default() };
+    let limits = Limits { partial_bytes_max: 50_000, ..Limits::default() };
     let server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
     let mut begun = Vec::new();

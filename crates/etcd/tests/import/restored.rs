@@ -45,7 +45,7 @@ fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Opt
             initial_advertise_peer_urls: peer,
             skip_hash_check: false,
             bump_revision: bump,
-            patience: Some(TIMEOUT),
+            lock_timeout: Some(TIMEOUT),
         });
         restored.expect("the backup is valid");
         return;

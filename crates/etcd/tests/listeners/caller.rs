@@ -20,7 +20,7 @@ pub async fn unix(path: &Path) -> Socket {
 
 /// A TLS handshake with these ALPN protocols and this certificate. The server's certificate is not verified.
 pub async fn handshake(socket: Socket, speaks: &[&'static str], pair: Option<&Pair>) -> Result<Stream, HandshakeError> {
-    let settings = ClientSettings { pair: pair.cloned(), speaks: speaks.to_vec(), ..ClientSettings::default() };
+    let settings = ClientSettings { pair: pair.cloned(), alpn_protocols: speaks.to_vec(), ..ClientSettings::default() };
     Client::new(settings).expect("the files are good").connect(socket, "localhost", TIMEOUT).await
 }
 

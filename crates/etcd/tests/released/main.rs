@@ -64,7 +64,7 @@ fn config(identity: Identity) -> member::core::Config {
         bounds: member::core::Bounds::default(),
         checks_changes: true,
         backlog_bytes_max: 1 << 20,
-        birth: 1,
+        incarnation: 1,
     }
 }
 
@@ -92,8 +92,8 @@ fn carry_out(member: &mut Opened<OsDisk>, outputs: Outputs) {
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
         member.core.step(Input::Applied(Applied { index: applied.index, changes }));
     }
-    if member.core.owes_commits() {
-        member.core.step(Input::TellCommits);
+    if member.core.has_unsent_commits() {
+        member.core.step(Input::SendCommits);
     }
 }
 

@@ -116,7 +116,7 @@ pub fn restore_with(
         initial_advertise_peer_urls: PEER_URLS.value(matches),
         skip_hash_check: SKIP_HASH_CHECK.is_on(matches),
         bump_revision,
-        patience: lock_timeout,
+        lock_timeout,
     })?;
     let fields = [
         ("path", snapshot.display().to_string()),

@@ -74,7 +74,7 @@ async fn exchange(bytes: &[u8]) -> (Vec<u8>, Received) {
     };
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let serving = async {
-        peers.talk(server, address).await;
+        peers.serve_connection(server, address).await;
         pending().await
     };
     with_timeout("a connection", async {

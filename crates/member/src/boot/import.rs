@@ -40,8 +40,7 @@ pub const WAL: &str = "member/wal";
 /// archived.
 pub const OLD_WAL: &str = "member/wal.before-wal-dir";
 /// The directory to which etcd's files are moved.
-// RENAME: ARCHIVE
-pub const ASIDE: &str = "member/before-import";
+pub const ARCHIVE: &str = "member/before-import";
 
 const BEGUN: &str = "member/import.begun";
 const DONE: &str = "member/import.done";
@@ -61,8 +60,7 @@ pub enum Found {
         missing: &'static str,
     },
     /// etcd files next to the data of a Quorate member that was not imported from them.
-    // RENAME: Mixed
-    Beside(&'static str),
+    Mixed(&'static str),
 }
 
 /// The result of an import.
@@ -91,7 +89,7 @@ pub fn find<D: Disk>(disk: &D) -> Result<Found, Fault> {
     let has_ours = !exists(disk, BEGUN)? && (Log::exists(disk, dirs::LOG)? || Store::exists(disk, dirs::STORE)?);
     Ok(match (has_database, has_log) {
         (false, false) => Found::Nothing,
-        _ if has_ours => Found::Beside(if has_log { WAL } else { DATABASE }),
+        _ if has_ours => Found::Mixed(if has_log { WAL } else { DATABASE }),
         (true, true) => Found::Member,
         (true, false) => Found::Incomplete { present: DATABASE, missing: WAL },
         (false, true) => Found::Incomplete { present: WAL, missing: DATABASE },
@@ -115,8 +113,7 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Identity, Fault> {
 ///
 /// # Errors
 /// If the log cannot be read.
-// RENAME: entries_after
-pub fn entries_behind<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
+pub fn entries_after<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
     let contents = WalContents::read(disk, applied)?;
     if contents.snapshot.index > applied {
         return Err(Fault::Mismatch(format!(
@@ -205,7 +202,7 @@ fn read_checked<D: Disk>(disk: &D) -> Result<(WalContents, Image<D::File>), Faul
         return Err(Fault::Mismatch(format!("{path} and etcd's log come from different members or different times")));
     }
     for entry in &contents.entries {
-        crate::core::understood(entry).map_err(|why| {
+        crate::core::check_supported(entry).map_err(|why| {
             let index = entry.index;
             Fault::Mismatch(format!("entry {index} in etcd's log is not supported: {why}"))
         })?;
@@ -216,7 +213,7 @@ fn read_checked<D: Disk>(disk: &D) -> Result<(WalContents, Image<D::File>), Faul
 /// The last entry that a database has applied, and its term.
 fn position<D: Disk>(disk: &D, path: &str) -> Result<(Index, Term), Fault> {
     let reader = Reader::open(open(disk, path)?)?;
-    Ok((reader.facts().applied, reader.facts().term))
+    Ok((reader.metadata().applied, reader.metadata().term))
 }
 
 /// The contents of etcd's log, relative to an applied index.
@@ -320,7 +317,7 @@ fn archive<D: Disk>(disk: &D) -> Result<(), Fault> {
             continue;
         }
         let fault = |source| Fault::Log { path: dir.to_owned(), source };
-        let destination = format!("{ASIDE}/{}", dir.rsplit('/').next().unwrap_or(dir));
+        let destination = format!("{ARCHIVE}/{}", dir.rsplit('/').next().unwrap_or(dir));
         match move_files(disk, dir, &destination) {
             // The log may be a link to another disk.
             Err(error) if error.kind() == std::io::ErrorKind::CrossesDevices => {
@@ -335,7 +332,7 @@ fn archive<D: Disk>(disk: &D) -> Result<(), Fault> {
 
 /// Whether any file of etcd's log is archived. The log is archived before the database.
 fn is_archiving<D: Disk>(disk: &D) -> Result<bool, Fault> {
-    for dir in [format!("{ASIDE}/wal"), format!("{WAL}/before-import")] {
+    for dir in [format!("{ARCHIVE}/wal"), format!("{WAL}/before-import")] {
         match disk.list(&dir) {
             Ok(names) if names.is_empty() => {}
             Ok(_) => return Ok(true),
@@ -380,7 +377,7 @@ fn exists<D: Disk>(disk: &D, path: &str) -> Result<bool, Fault> {
 }
 
 fn mark<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
-    let made = disk.remove_if_there(path).and_then(|()| disk.open(path, OpenMode::Create));
+    let made = disk.remove_if_exists(path).and_then(|()| disk.open(path, OpenMode::Create));
     let synced = made.and_then(|_| disk.sync_dir(disk::parent(path)));
     synced.map_err(|source| Fault::Log { path: path.to_owned(), source })
 }
@@ -391,7 +388,7 @@ fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> Result<(), Fault> {
 }
 
 fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
-    let removed = disk.remove_if_there(path).and_then(|()| disk.sync_dir(disk::parent(path)));
+    let removed = disk.remove_if_exists(path).and_then(|()| disk.sync_dir(disk::parent(path)));
     removed.map_err(|source| Fault::Log { path: path.to_owned(), source })
 }
 

@@ -55,7 +55,7 @@ pub fn commit_snapshot<D: Disk>(disk: &D, part: &str, index: Index, sidecar: &[u
 }
 
 fn recreate<D: Disk>(disk: &D, path: &str) -> std::io::Result<D::File> {
-    disk.remove_if_there(path)?;
+    disk.remove_if_exists(path)?;
     disk.open(path, OpenMode::Create)
 }
 
@@ -67,16 +67,14 @@ fn encode_sidecar(sidecar: &[u8]) -> Vec<u8> {
 /// Reference counts of stored snapshots that Core has not rejected. A snapshot of one index can arrive from two
 /// senders, or twice from one. The copies share their files, which are removed with the last reference.
 #[derive(Debug, Default)]
-// RENAME: ReceivedSnapshots
-pub struct Receipts(BTreeMap<Index, usize>);
+pub struct ReceivedSnapshots(BTreeMap<Index, usize>);
 
-impl Receipts {
+impl ReceivedSnapshots {
     /// Calls [`commit_snapshot`] and adds a reference. A failure leaves no unreferenced files.
     ///
     /// # Errors
     /// If a disk operation fails.
-    // RENAME: add
-    pub fn name<D: Disk>(&mut self, disk: &D, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
+    pub fn add<D: Disk>(&mut self, disk: &D, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
         let named = commit_snapshot(disk, part, index, sidecar);
         match &named {
             Ok(()) => *self.0.entry(index).or_default() += 1,
@@ -129,7 +127,7 @@ pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, F
 pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::File>, Fault> {
     let path = snapshot_path(index);
     let file = disk.open(&path, OpenMode::Read).map_err(|error| {
-        let disk::Told { file, reason } = disk::told(&path, &error);
+        let disk::PathAndReason { file, reason } = disk::path_and_reason(&path, &error);
         Fault::Mismatch(format!(
             "the log starts from a snapshot at index {index}, but its file {file} cannot be opened: {reason}; \
              this member must be removed and added again"
@@ -160,7 +158,7 @@ pub(super) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
         let Some((stem, _)) = name.split_once(".snap.") else { continue };
         if u64::from_str_radix(stem, 16).is_ok_and(|of| of <= index) {
             // The thread that stores a snapshot may have removed the file meanwhile.
-            disk.remove_if_there(&format!("{}/{name}", dirs::SNAPSHOTS)).map_err(fault)?;
+            disk.remove_if_exists(&format!("{}/{name}", dirs::SNAPSHOTS)).map_err(fault)?;
         }
     }
     Ok(())
@@ -168,8 +166,8 @@ pub(super) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
 
 /// Removes the files of an unreferenced snapshot.
 fn discard_snapshot<D: Disk>(disk: &D, index: Index) -> std::io::Result<()> {
-    let image = disk.remove_if_there(&snapshot_path(index));
-    let sidecar = disk.remove_if_there(&sidecar_path(index));
+    let image = disk.remove_if_exists(&snapshot_path(index));
+    let sidecar = disk.remove_if_exists(&sidecar_path(index));
     image.and(sidecar)
 }
 

@@ -8,7 +8,7 @@ use bolt::ReadAt;
 use disk::Disk;
 use raft::{Append, AppendMark, HardState, SnapshotMeta};
 use store::Store;
-use store::snapshot::Beginning;
+use store::snapshot::RestoredCluster;
 
 /// Writes the two logs of a member from a backup. The write-ahead log is empty and starts at the store's position, so
 /// members that join later receive a snapshot and not only the later entries.
@@ -23,12 +23,12 @@ pub fn restore<D: Disk, S: ReadAt>(
     disk: &D,
     identity: Identity,
     image: S,
-    beginning: &Beginning,
+    beginning: &RestoredCluster,
     settings: store::Settings,
 ) -> Result<Store<D>, Fault> {
     let mut store = Store::create(disk.clone(), dirs::STORE, settings)?;
     store.restore(image, beginning)?;
-    let Beginning { index, term, .. } = *beginning;
+    let RestoredCluster { index, term, .. } = *beginning;
     let conf_state = raft_conf_state(&store.view().conf_state());
     let vote = conf_state.voters.first().copied().unwrap_or_default();
     begin_log(disk, identity, SnapshotMeta { index, term, conf_state }, HardState { term, vote, commit: index }, &[])?;

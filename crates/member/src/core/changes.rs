@@ -4,7 +4,7 @@
 //! leader therefore queues local and forwarded changes until the previous one is applied. A follower forwards its
 //! changes as soon as it knows a leader.
 
-use super::{Bounds, TurnedBack};
+use super::{Bounds, Rejection};
 use crate::ids::RequestId;
 use bytes::Bytes;
 use prost::Message as _;
@@ -63,9 +63,9 @@ impl Changes {
         since_ticks: u64,
         was_blocked: bool,
         bounds: &Bounds,
-    ) -> Option<(RequestId, TurnedBack)> {
+    ) -> Option<(RequestId, Rejection)> {
         if self.0.len() >= bounds.changes {
-            return change.rejection(TurnedBack::TooMany);
+            return change.rejection(Rejection::TooMany);
         }
         let was_blocked = was_blocked || !self.0.is_empty();
         self.0.push_back(Waiting { change, since_ticks, was_blocked });
@@ -83,10 +83,10 @@ impl Changes {
     }
 
     /// Drops the changes that have timed out, and returns rejections for the local ones.
-    pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) -> Vec<(RequestId, TurnedBack)> {
+    pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) -> Vec<(RequestId, Rejection)> {
         let is_over = |waiting: &mut Waiting| now_ticks - waiting.since_ticks > u64::from(hold_ticks);
         let over = std::iter::from_fn(|| self.0.pop_front_if(is_over));
-        over.filter_map(|waiting| waiting.change.rejection(TurnedBack::NoLeader)).collect()
+        over.filter_map(|waiting| waiting.change.rejection(Rejection::NoLeader)).collect()
     }
 }
 
@@ -109,7 +109,7 @@ impl Change {
     }
 
     /// Returns the rejection for the client, if the change is local.
-    fn rejection(&self, why: TurnedBack) -> Option<(RequestId, TurnedBack)> {
+    fn rejection(&self, why: Rejection) -> Option<(RequestId, Rejection)> {
         match self {
             Change::Local { request, .. } => Some((*request, why)),
             Change::Forwarded(_) => None,

@@ -25,8 +25,7 @@ pub struct Config {
     /// Limits on batches and queues.
     pub bounds: Bounds,
     /// A random number that differs at each start, so that read round numbers are not reused after a restart.
-    // RENAME: incarnation
-    pub birth: u64,
+    pub incarnation: u64,
 }
 
 /// The intervals from which Core's timeouts are derived.
@@ -62,7 +61,7 @@ impl Config {
             backlog_bytes_max: limits::APPLY_BACKLOG_BYTES_MAX,
             checks_changes: true,
             bounds: Bounds::default(),
-            birth: incarnation,
+            incarnation,
         }
     }
 }

@@ -8,7 +8,7 @@
 //! it is woken. A single entry is written locally while it is sent to the second peer. The threads of crate `etcd` and
 //! the loop of crate `sim` implement [`Executor`].
 
-use super::{Apply, Outputs, Strange, TurnedBack};
+use super::{Apply, InvalidMessage, Outputs, Rejection};
 use crate::ids::{Index, ReadId, RequestId};
 use raft::{Append, Message};
 use std::vec::Drain;
@@ -26,22 +26,18 @@ pub trait Executor {
     /// Lets the write-ahead log release the entries up to `index`.
     fn release(&mut self, index: Index);
     /// Completes a read, which can now be served or has failed.
-    fn read(&mut self, id: ReadId, ended: Result<(), TurnedBack>);
+    fn read(&mut self, id: ReadId, ended: Result<(), Rejection>);
     /// Reports that a proposal was not appended to the log.
-    // RENAME: rejected
-    fn turned_back(&mut self, id: RequestId, why: TurnedBack);
-    /// Reports that a proposal is [superseded](TurnedBack::Overtaken), unless it already has a response.
-    // RENAME: superseded
-    fn overtaken(&mut self, id: RequestId);
+    fn rejected(&mut self, id: RequestId, why: Rejection);
+    /// Reports that a proposal is [superseded](Rejection::Overtaken), unless it already has a response.
+    fn superseded(&mut self, id: RequestId);
     /// Reports an invalid message.
-    // RENAME: invalid_message
-    fn strange(&mut self, message: Strange);
+    fn invalid_message(&mut self, message: InvalidMessage);
 }
 
 impl Outputs {
     /// Dispatches all outputs. Leaves the vectors empty for reuse.
-    // RENAME: dispatch
-    pub fn hand_on(&mut self, to: &mut impl Executor) {
+    pub fn dispatch(&mut self, to: &mut impl Executor) {
         // Each field is named, so that a new one does not compile until it has its place in the order.
         let Outputs {
             messages,
@@ -69,8 +65,8 @@ impl Outputs {
         }
         reads.drain(..).for_each(|id| to.read(id, Ok(())));
         failed_reads.drain(..).for_each(|(id, why)| to.read(id, Err(why)));
-        rejected.drain(..).for_each(|(id, why)| to.turned_back(id, why));
-        superseded.drain(..).for_each(|id| to.overtaken(id));
-        invalid_messages.drain(..).for_each(|message| to.strange(message));
+        rejected.drain(..).for_each(|(id, why)| to.rejected(id, why));
+        superseded.drain(..).for_each(|id| to.superseded(id));
+        invalid_messages.drain(..).for_each(|message| to.invalid_message(message));
     }
 }

@@ -4,9 +4,8 @@
 ///
 /// # Errors
 /// The reason why it cannot.
-// RENAME: check_supported
-pub fn understood(entry: &raft::Entry) -> Result<(), String> {
-    store::understood(&store_entry(entry.clone()))
+pub fn check_supported(entry: &raft::Entry) -> Result<(), String> {
+    store::check_decodable(&store_entry(entry.clone()))
 }
 
 /// Converts an entry to Store's type.

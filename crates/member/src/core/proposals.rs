@@ -1,6 +1,6 @@
 //! Queues proposals until the next round, or until there is a leader.
 
-use super::TurnedBack;
+use super::Rejection;
 use crate::ids::{RequestId, Term};
 use bytes::Bytes;
 use prost::Message;
@@ -35,7 +35,7 @@ pub(super) struct ProposalQueue {
     bytes: usize,
     /// The ids passed to raft in the current attempt.
     attempt: Vec<RequestId>,
-    pub rejected: Vec<(RequestId, TurnedBack)>,
+    pub rejected: Vec<(RequestId, Rejection)>,
 }
 
 impl ProposalQueue {
@@ -44,7 +44,7 @@ impl ProposalQueue {
         self.queue.push_back((proposal, now_ticks));
     }
 
-    pub fn reject(&mut self, id: RequestId, why: TurnedBack) {
+    pub fn reject(&mut self, id: RequestId, why: Rejection) {
         self.rejected.push((id, why));
     }
 
@@ -60,7 +60,7 @@ impl ProposalQueue {
         self.bytes
     }
 
-    pub fn reject_all(&mut self, why: TurnedBack) {
+    pub fn reject_all(&mut self, why: Rejection) {
         self.bytes = 0;
         self.rejected.extend(self.queue.drain(..).map(|(proposal, _)| (proposal.id, why)));
     }
@@ -73,14 +73,14 @@ impl ProposalQueue {
             let keep = proposal.only_in.is_none();
             if !keep {
                 *bytes -= proposal.data.len();
-                rejected.push((proposal.id, TurnedBack::NotLeader));
+                rejected.push((proposal.id, Rejection::NotLeader));
             }
             keep
         });
         while self.queue.len() > count_max || (self.bytes > bytes_max && self.queue.len() > 1) {
             let (newest, _) = self.queue.pop_back().expect("longer than the bound");
             self.bytes -= newest.data.len();
-            self.rejected.push((newest.id, TurnedBack::TooMany));
+            self.rejected.push((newest.id, Rejection::TooMany));
         }
     }
 
@@ -88,7 +88,7 @@ impl ProposalQueue {
     pub fn expire(&mut self, now_ticks: u64, hold_ticks: u32) {
         while let Some((late, _)) = self.queue.pop_front_if(|(_, since)| now_ticks - *since > u64::from(hold_ticks)) {
             self.bytes -= late.data.len();
-            self.rejected.push((late.id, TurnedBack::NoLeader));
+            self.rejected.push((late.id, Rejection::NoLeader));
         }
     }
 
@@ -104,7 +104,7 @@ impl ProposalQueue {
             let (proposal, _) = self.queue.pop_front().expect("the queue is not empty");
             self.bytes -= size;
             if proposal.only_in.is_some() && proposal.only_in != leads {
-                self.rejected.push((proposal.id, TurnedBack::NotLeader));
+                self.rejected.push((proposal.id, Rejection::NotLeader));
                 continue;
             }
             bytes += size;
@@ -125,7 +125,7 @@ impl ProposalQueue {
     }
 
     /// Returns rejections for an attempt that raft dropped.
-    pub fn dropped(&mut self) -> Vec<(RequestId, TurnedBack)> {
-        self.attempt.drain(..).map(|id| (id, TurnedBack::TooMany)).collect()
+    pub fn dropped(&mut self) -> Vec<(RequestId, Rejection)> {
+        self.attempt.drain(..).map(|id| (id, Rejection::TooMany)).collect()
     }
 }

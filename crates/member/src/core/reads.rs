@@ -3,8 +3,8 @@
 //! A round's number is never reused: not by a retry, after a restart or by another member. A delayed response can
 //! therefore only confirm its own round (etcd #20418). A read is ready when this member has applied the round's index.
 
-use super::TurnedBack;
-use crate::ids::{IdMaker, Index, ReadId};
+use super::Rejection;
+use crate::ids::{IdGenerator, Index, ReadId};
 use bytes::Bytes;
 use raft::Raft;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ struct Waiting {
 
 #[derive(Debug)]
 pub(super) struct Reads {
-    numbers: IdMaker,
+    numbers: IdGenerator,
     retry_ticks: u32,
     waiting: Vec<Waiting>,
     /// Whether any pending read may need this member to be the leader.
@@ -32,7 +32,7 @@ pub(super) struct Reads {
     rounds: BTreeMap<u64, Round>,
     /// Index that must be applied → reads.
     confirmed: BTreeMap<Index, Vec<Waiting>>,
-    pub failed: Vec<(ReadId, TurnedBack)>,
+    pub failed: Vec<(ReadId, Rejection)>,
     /// Rounds that a leader change aborted.
     pub lost: u64,
 }
@@ -44,7 +44,7 @@ struct Round {
 }
 
 impl Reads {
-    pub fn new(numbers: IdMaker, retry_ticks: u32) -> Reads {
+    pub fn new(numbers: IdGenerator, retry_ticks: u32) -> Reads {
         Reads {
             numbers,
             retry_ticks,
@@ -75,7 +75,7 @@ impl Reads {
         }
         let failed = &mut self.failed;
         let mut reject = |reads: &mut Vec<Waiting>| {
-            failed.extend(reads.extract_if(.., |read| read.as_leader).map(|read| (read.id, TurnedBack::NotLeader)));
+            failed.extend(reads.extract_if(.., |read| read.as_leader).map(|read| (read.id, Rejection::NotLeader)));
         };
         reject(&mut self.waiting);
         self.rounds.values_mut().for_each(|round| reject(&mut round.reads));
@@ -101,7 +101,7 @@ impl Reads {
         self.waiting.retain(|&Waiting { id, since, .. }| {
             let keep = now_ticks - since <= u64::from(hold_ticks);
             if !keep {
-                failed.push((id, TurnedBack::NoLeader));
+                failed.push((id, Rejection::NoLeader));
             }
             keep
         });
@@ -110,7 +110,7 @@ impl Reads {
             reads.retain(|&Waiting { id, since, .. }| {
                 let keep = now_ticks - since <= u64::from(hold_ticks);
                 if !keep {
-                    failed.push((id, TurnedBack::NotApplied));
+                    failed.push((id, Rejection::NotApplied));
                 }
                 keep
             });

@@ -2,13 +2,11 @@
 
 /// Why this member currently rejects a read or a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-// RENAME: Rejection
-pub enum TurnedBack {
+pub enum Rejection {
     /// There is no leader.
     NoLeader,
     /// A later term began without committing the proposal. It is safe to propose it again.
-    // RENAME: Superseded
-    Overtaken,
+    Superseded,
     /// Too many entries are unapplied, or too many proposals are queued.
     TooMany,
     /// The request needs this member to be the leader.

@@ -72,8 +72,7 @@ impl<A> LeaseDriver<A> {
     }
 
     /// Sets the term in which this member is the leader, or `None` if it is not.
-    // RENAME: set_leader_term
-    pub fn leads(&mut self, term: Option<Term>, now: Millis) {
+    pub fn set_leader_term(&mut self, term: Option<Term>, now: Millis) {
         match term {
             Some(term) => self.keeper.lead(term, now, self.extend),
             None => self.keeper.follow(),
@@ -131,8 +130,7 @@ impl<A> LeaseDriver<A> {
     }
 
     /// Proposes the revocations and checkpoints that are due. Returns the number of proposals that timed out.
-    // RENAME: poll
-    pub fn look(&mut self, now: Millis) -> usize {
+    pub fn poll(&mut self, now: Millis) -> usize {
         self.may_revoke_more = false;
         let late = |since: Millis| now.saturating_sub(since) > self.retry;
         let late: Vec<RequestId> =
@@ -157,8 +155,7 @@ impl<A> LeaseDriver<A> {
     }
 
     /// Whether more leases can be revoked now, before the next periodic poll.
-    // RENAME: needs_poll
-    pub fn wants_look(&self) -> bool {
+    pub fn needs_poll(&self) -> bool {
         self.may_revoke_more
     }
 
@@ -171,8 +168,7 @@ impl<A> LeaseDriver<A> {
     }
 
     /// Handles a rejected proposal. Returns false if this driver did not make it.
-    // RENAME: rejected
-    pub fn turned_back(&mut self, request: RequestId) -> bool {
+    pub fn rejected(&mut self, request: RequestId) -> bool {
         let Some((what, _)) = self.proposed.remove(&request) else { return false };
         self.failed(what);
         true
@@ -256,7 +252,7 @@ mod tests {
     /// A leader with one lease of 10 seconds and a checkpoint interval of 2 seconds.
     fn driver() -> LeaseDriver<u32> {
         let mut driver = LeaseDriver::new(Some(2_000), EXTEND, RETRY);
-        driver.leads(Some(3), 0);
+        driver.set_leader_term(Some(3), 0);
         driver.changed(LeaseChange::Granted { id: 7, ttl_seconds: 10 }, 0);
         driver
     }
@@ -274,7 +270,7 @@ mod tests {
         let mut driver = driver();
         driver.keep_alive(7, 1, 100);
         assert_eq!(effects(&mut driver), ["answer 1 Ok(Some(10))"]);
-        driver.look(2_200);
+        driver.poll(2_200);
         assert_eq!(effects(&mut driver), ["propose Checkpoints([7]) in 3"]);
         driver.keep_alive(7, 2, 2_300);
         driver.keep_alive(7, 3, 2_300);
@@ -286,26 +282,26 @@ mod tests {
     #[test]
     fn a_revocation_without_an_outcome_is_proposed_again() {
         let mut driver = driver();
-        driver.look(10_001);
+        driver.poll(10_001);
         assert_eq!(effects(&mut driver)[0], "propose Revocation(7) in 3");
         driver.proposed(40, Proposed::Revocation(7), 10_001);
-        assert_eq!(driver.look(10_001 + RETRY), 0);
+        assert_eq!(driver.poll(10_001 + RETRY), 0);
         assert!(effects(&mut driver).is_empty(), "the revocation is in flight");
-        assert_eq!(driver.look(10_002 + RETRY), 1);
+        assert_eq!(driver.poll(10_002 + RETRY), 1);
         assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
         driver.proposed(41, Proposed::Revocation(7), 20_000);
-        assert!(driver.turned_back(41) && !driver.turned_back(41));
-        driver.look(20_001);
+        assert!(driver.rejected(41) && !driver.rejected(41));
+        driver.poll(20_001);
         assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
     }
 
     #[test]
     fn waiting_renewals_fail_when_leadership_is_lost() {
         let mut driver = driver();
-        driver.look(2_200);
+        driver.poll(2_200);
         driver.keep_alive(7, 1, 2_300);
         effects(&mut driver);
-        driver.leads(None, 2_400);
+        driver.set_leader_term(None, 2_400);
         assert_eq!(effects(&mut driver), ["answer 1 Err(NotLeading)"]);
     }
 }

@@ -5,7 +5,7 @@ use super::segment::{Segment, path_of};
 use super::terms::Terms;
 use crate::Fault;
 use crate::ids::{Index, Term};
-use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
+use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail};
 use raft::{Entry, HardState};
 
 /// The contents of the log when it was opened. All of it is durable.
@@ -20,8 +20,7 @@ pub struct Recovered {
     /// Contiguous after `base`.
     pub entries: Vec<Entry>,
     /// The file and offset at which a torn tail was truncated.
-    // RENAME: torn_tail
-    pub cut: Option<(String, u64)>,
+    pub torn_tail: Option<(String, u64)>,
 }
 
 /// Sequence numbers of the segments in `dir`, ascending.
@@ -45,7 +44,7 @@ pub(super) fn sequences<D: Disk>(disk: &D, dir: &str) -> Result<Vec<u64>, Fault>
 pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>, Fault> {
     let Some(&newest) = sequences(disk, dir)?.last() else { return Ok(None) };
     let path = path_of(dir, newest);
-    let mut reader = SegmentReader::open(disk, &path, Standing::Last)?;
+    let mut reader = SegmentReader::open(disk, &path, SegmentPosition::Last)?;
     if let Some(frame) = reader.next()?
         && let Read::Identity(identity) = frame::read(frame.kind, frame.body)?
     {
@@ -76,10 +75,10 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
     let mut replay = Replay::default();
     let mut segments = Vec::new();
     for &sequence in older {
-        let last_index = replay.segment(disk, dir, sequence, Standing::Sealed)?.last_index;
+        let last_index = replay.segment(disk, dir, sequence, SegmentPosition::Sealed)?.last_index;
         segments.push(Segment { sequence, last_index });
     }
-    let end = replay.segment(disk, dir, newest, Standing::Last)?;
+    let end = replay.segment(disk, dir, newest, SegmentPosition::Last)?;
     segments.push(Segment { sequence: newest, last_index: end.last_index });
 
     let path = path_of(dir, newest);
@@ -98,7 +97,7 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
         hard_state: replay.hard_state,
         base: replay.base,
         entries: replay.entries,
-        cut: end.cut.map(|offset| (path, offset)),
+        torn_tail: end.cut.map(|offset| (path, offset)),
     };
     Ok(Reopened { segments, writer, terms, recovered })
 }
@@ -123,7 +122,13 @@ struct Replay {
 }
 
 impl Replay {
-    fn segment<D: Disk>(&mut self, disk: &D, dir: &str, sequence: u64, standing: Standing) -> Result<End, Fault> {
+    fn segment<D: Disk>(
+        &mut self,
+        disk: &D,
+        dir: &str,
+        sequence: u64,
+        standing: SegmentPosition,
+    ) -> Result<End, Fault> {
         let path = path_of(dir, sequence);
         let mut reader = SegmentReader::open(disk, &path, standing)?;
         let chain_seed = self.chain.unwrap_or(reader.header().chain_seed);

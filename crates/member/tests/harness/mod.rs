@@ -3,7 +3,7 @@
 #![allow(dead_code, reason = "each test file uses its own part")]
 
 use bytes::Bytes;
-use member::core::{Applied, Apply, Config, Core, Input, Outputs, Proposal, Strange, TurnedBack};
+use member::core::{Applied, Apply, Config, Core, Input, InvalidMessage, Outputs, Proposal, Rejection};
 use raft::{Append, ConfChange, ConfState, Message, Restored, Role, SnapshotMeta};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,7 +21,7 @@ pub fn config(id: u64) -> Config {
         bounds: member::core::Bounds::default(),
         checks_changes: true,
         backlog_bytes_max: BACKLOG_BYTES,
-        birth: 1_000,
+        incarnation: 1_000,
     }
 }
 
@@ -39,13 +39,13 @@ pub struct Node {
     /// The applied entries: index and command.
     pub applied: Vec<(u64, String)>,
     pub reads: Vec<u64>,
-    pub failed_reads: Vec<(u64, TurnedBack)>,
-    pub rejected: Vec<(u64, TurnedBack)>,
+    pub failed_reads: Vec<(u64, Rejection)>,
+    pub rejected: Vec<(u64, Rejection)>,
     /// Superseded proposals, without those that this node has applied.
     pub superseded: Vec<u64>,
     pub releases: Vec<u64>,
     pub sent: Vec<Message>,
-    pub invalid_messages: Vec<Strange>,
+    pub invalid_messages: Vec<InvalidMessage>,
     pub unwanted_snapshots: Vec<u64>,
     /// Suspends writes to the log.
     pub hold_log: bool,

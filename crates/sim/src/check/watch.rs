@@ -2,7 +2,7 @@
 //! whole revisions and with the right values.
 
 use crate::model::{Change, Model, covers};
-use crate::record::{Record, Run, Told, Watched};
+use crate::record::{Record, Run, WatchEvent, WatchHistory};
 use prost::Message;
 use proto::mvccpb::KeyValue;
 
@@ -31,7 +31,7 @@ pub fn check(record: &Record, model: &Model) {
 ///
 /// # Panics
 /// If an event is missing, comes twice, out of order or with another value.
-pub fn check_run(watched: &Watched, run: &Run, model: &Model) {
+pub fn check_run(watched: &WatchHistory, run: &Run, model: &Model) {
     let first = model.changes.partition_point(|change| change.revision < run.from);
     let expected: Vec<&Change> = model.changes[first..]
         .iter()
@@ -47,7 +47,7 @@ pub fn check_run(watched: &Watched, run: &Run, model: &Model) {
     }
 }
 
-fn check_event(watched: &Watched, event: &Told, change: &Change, model: &Model) {
+fn check_event(watched: &WatchHistory, event: &WatchEvent, change: &Change, model: &Model) {
     let got = KeyValue::decode(event.kv.clone()).expect("events carry key-values");
     assert_eq!(event.delete, change.after.is_none(), "the kind of event {change:?}");
     let expected = change.after.clone().unwrap_or_else(|| KeyValue {

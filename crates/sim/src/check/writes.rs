@@ -1,7 +1,7 @@
 //! Checks writes: their order respects real time, their responses match that order, and every response has a committed
 //! entry.
 
-use crate::model::Said;
+use crate::model::ModelResponse;
 use crate::record::{Answer, Record};
 use prost::Message;
 use proto::etcdserverpb::{
@@ -11,7 +11,7 @@ use proto::etcdserverpb::{
 use store::{Header, Refusal};
 
 /// Checks the response to the request committed at `index`, if the client received one.
-pub fn check(record: &Record, id: u64, index: u64, response: &Result<Said, Refusal>) {
+pub fn check(record: &Record, id: u64, index: u64, response: &Result<ModelResponse, Refusal>) {
     let Some(answer) = record.answers.get(&id) else { return };
     assert_eq!(record.index_of[&id], index, "request {id:x} is in the log twice");
     assert!(
@@ -26,15 +26,15 @@ pub fn check(record: &Record, id: u64, index: u64, response: &Result<Said, Refus
     }
 }
 
-fn compare(place: &str, expected: &Said, answer: &Answer, bytes: &[u8]) {
+fn compare(place: &str, expected: &ModelResponse, answer: &Answer, bytes: &[u8]) {
     match expected {
-        Said::Put(expected) => same_bytes(place, expected, &answer.header, bytes),
-        Said::Delete(expected) => same_bytes(place, expected, &answer.header, bytes),
-        Said::Txn(expected) => same_bytes(place, expected, &answer.header, bytes),
-        Said::Grant(expected) => same_bytes(place, expected, &answer.header, bytes),
-        Said::Compaction(expected) => same_bytes(place, expected, &answer.header, bytes),
-        Said::Revoked(expected) => same_bytes(place, expected, &answer.header, bytes),
-        Said::Nothing => {}
+        ModelResponse::Put(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Delete(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Txn(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Grant(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Compaction(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Revoked(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Nothing => {}
     }
 }
 

@@ -48,7 +48,7 @@ impl Leases {
             }
             _ => {}
         }
-        self.driver.leads(term, now / 1_000);
+        self.driver.set_leader_term(term, now / 1_000);
     }
 
     /// Store has applied a change of a lease.
@@ -78,7 +78,7 @@ impl Leases {
             Some(Mutant::EndsWithinItsLast) => 1,
             _ => 0,
         };
-        self.driver.look(now / 1_000 + early);
+        self.driver.poll(now / 1_000 + early);
     }
 
     /// The number of leases that the driver tracks.
@@ -88,7 +88,7 @@ impl Leases {
 
     /// Whether the driver needs another poll immediately.
     pub fn needs_poll(&self) -> bool {
-        self.driver.wants_look()
+        self.driver.needs_poll()
     }
 
     /// Returns the next proposal. Responses to renewals that precede it are added to [`Leases::renewed`] and
@@ -130,12 +130,12 @@ impl Leases {
         self.driver.proposed(request, what, now / 1_000);
         if is_end && self.mutant == Some(Mutant::EndsTwice) {
             // The driver immediately loses track of the proposal.
-            self.driver.turned_back(request);
+            self.driver.rejected(request);
         }
     }
 
     /// Handles a rejected proposal. Returns false if this driver did not make it.
     pub fn reject(&mut self, request: u64) -> bool {
-        self.driver.turned_back(request)
+        self.driver.rejected(request)
     }
 }

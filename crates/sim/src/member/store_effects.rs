@@ -11,7 +11,7 @@ use member::{Fault, boot, limits};
 use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 
 /// The interval at which staged frames are written.
-const FLUSH_EVERY: Micros = limits::FLUSH_EVERY_MS * 1_000;
+const FLUSH_EVERY: Micros = limits::FLUSH_INTERVAL_MS * 1_000;
 
 impl Member {
     /// Whether a sync waits for the disk.
@@ -82,7 +82,7 @@ impl Member {
             Effect::Applied(applied) if self.has_mutant(Mutant::ForgetsChanges) && self.is_even() => {
                 applied.changes.clear();
             }
-            Effect::Sync(sync) if self.has_mutant(Mutant::LogForgetsEarly) => effect = Effect::Forget(sync.1),
+            Effect::Sync(sync) if self.has_mutant(Mutant::LogForgetsEarly) => effect = Effect::Durable(sync.1),
             _ => {}
         }
         Ok(Some(effect))
@@ -135,7 +135,7 @@ impl Member {
             Effect::Leases(changes) => changes.into_iter().for_each(|change| self.leases.changed(change, now)),
             Effect::ReplaceLeases(view) => self.leases.reset(&view, now),
             Effect::Applied(applied) => self.core.step(Input::Applied(applied)),
-            Effect::Forget(index) => self.core.step(Input::Synced(index)),
+            Effect::Durable(index) => self.core.step(Input::Synced(index)),
             Effect::Sync(sync) => {
                 self.syncs.push_back(sync);
                 self.store.store_mut().sweep(limits::SWEEP_BYTES)?;
@@ -159,8 +159,8 @@ impl Member {
     /// Finishes a job after all its effects were executed.
     pub fn end_store_job(&mut self, now: Micros) -> Result<(), Fault> {
         self.flush_if_due(now)?;
-        if self.store_jobs.is_empty() && self.core.owes_commits() {
-            self.core.step(Input::TellCommits);
+        if self.store_jobs.is_empty() && self.core.has_unsent_commits() {
+            self.core.step(Input::SendCommits);
         }
         Ok(())
     }

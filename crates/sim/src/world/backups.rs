@@ -7,7 +7,7 @@ use member::boot;
 use member::log::Identity;
 use store::Settings;
 use store::roster::Member;
-use store::snapshot::Beginning;
+use store::snapshot::RestoredCluster;
 
 /// The first term of a restored cluster.
 const FIRST_TERM: u64 = 1;
@@ -38,7 +38,7 @@ impl World {
             self.slots.iter().map(|slot| Member { id: slot.id, ..Member::default() }).collect();
         members.sort_unstable_by_key(|member| member.id);
         let index = members.len() as u64;
-        let beginning = Beginning { members, index, term: FIRST_TERM, bump };
+        let beginning = RestoredCluster { members, index, term: FIRST_TERM, bump };
         for slot in &self.slots {
             let identity = Identity { member_id: slot.id, cluster_id: CLUSTER };
             let settings = Settings { member_id: slot.id, cluster_id: CLUSTER, ..Settings::default() };

@@ -60,7 +60,7 @@ impl World {
         let identity = Identity { member_id: target.id, cluster_id: CLUSTER };
         let startup = Startup { now: target.monotonic(self.now), id_seed: self.rngs.members.u64(..) };
         let seed = self.rngs.members.u64(..);
-        let opened = Member::open(target.disk.clone(), identity, Start::Alone, seed, startup, self.tuning);
+        let opened = Member::open(target.disk.clone(), identity, Start::ForceNewCluster, seed, startup, self.tuning);
         opened.expect("the disk is healthy");
         target.disk = target.disk.restart_process();
         let (_, recovered) = Log::open(target.disk.clone(), boot::dirs::LOG, self.tuning.log_segment_bytes)

@@ -34,7 +34,7 @@ impl World {
         let (monotonic, member_id) = (self.slots[slot].monotonic(self.now), self.slots[slot].id);
         let Some(member) = self.slots[slot].alive.as_mut() else { return self.at(again, Event::Request(client)) };
         let view = member.view();
-        if corruption::concerns(view.alarms(), member_id) {
+        if corruption::is_marked_corrupt(view.alarms(), member_id) {
             // The edge rejects requests on a corrupt member.
             self.record.counts.refused_as_corrupt += 1;
             return self.at(again, Event::Request(client));

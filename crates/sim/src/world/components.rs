@@ -7,7 +7,7 @@ use crate::member::{Image, Job, Member};
 use crate::mutant::Mutant;
 use crate::random::between;
 use crate::time::Micros;
-use member::core::{Apply, Executor, Input, Outputs, Strange, TurnedBack};
+use member::core::{Apply, Executor, Input, InvalidMessage, Outputs, Rejection};
 use member::store_driver::Effect;
 use proto::etcdserverpb::InternalRaftRequest;
 use raft::{Append, Message, MessageKind};
@@ -197,7 +197,7 @@ impl World {
                 self.record.leads(term, id);
             }
             // The member may crash at any of the outputs.
-            outputs.hand_on(&mut Dispatcher { world: self, slot });
+            outputs.dispatch(&mut Dispatcher { world: self, slot });
         }
         if let Some(member) = &self.slots[slot].alive {
             check::queues::check(&mut self.record.peak_queues, &member.bounds(), &member.queue_sizes());
@@ -311,30 +311,30 @@ impl Executor for Dispatcher<'_> {
         }
     }
 
-    fn read(&mut self, id: u64, ended: Result<(), TurnedBack>) {
+    fn read(&mut self, id: u64, ended: Result<(), Rejection>) {
         if ended.is_err() {
-            return self.turned_back(id, TurnedBack::NoLeader);
+            return self.rejected(id, Rejection::NoLeader);
         }
         if self.survives_output() {
             self.world.answered_read(self.slot, id);
         }
     }
 
-    fn turned_back(&mut self, id: u64, why: TurnedBack) {
+    fn rejected(&mut self, id: u64, why: Rejection) {
         let Some(member) = self.member() else { return };
-        let is_bounded = why == TurnedBack::TooMany && member.core.status().leader == 0;
+        let is_bounded = why == Rejection::TooMany && member.core.status().leader == 0;
         self.world.record.counts.limit_hits.held += u64::from(is_bounded);
         self.world.reject(self.slot, id);
     }
 
-    fn overtaken(&mut self, id: u64) {
+    fn superseded(&mut self, id: u64) {
         if self.member().is_some() {
             self.world.retry_superseded(self.slot, id);
         }
     }
 
-    fn strange(&mut self, strange: Strange) {
+    fn invalid_message(&mut self, invalid_message: InvalidMessage) {
         // All simulated members are correct, so an invalid message is a bug.
-        panic!("m{} received an invalid message: {strange:?}", self.slot);
+        panic!("m{} received an invalid message: {invalid_message:?}", self.slot);
     }
 }

@@ -85,8 +85,8 @@ impl World {
         let identity = Identity { member_id: machine.id, cluster_id: super::CLUSTER };
         let start = if machine.joins { Start::Join } else { Start::New(self.first_changes.clone()) };
         match self.tuning.mutant {
-            Some(Mutant::NamesUnsynced) => machine.disk.lie_about_names(member::boot::dirs::LOG),
-            Some(Mutant::SweepsUnsynced) => machine.disk.lie_about_names(member::boot::dirs::STORE),
+            Some(Mutant::NamesUnsynced) => machine.disk.ignore_dir_syncs(member::boot::dirs::LOG),
+            Some(Mutant::SweepsUnsynced) => machine.disk.ignore_dir_syncs(member::boot::dirs::STORE),
             _ => {}
         }
         let seed = self.rngs.members.u64(..);

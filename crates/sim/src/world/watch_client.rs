@@ -2,7 +2,7 @@
 //! disconnect.
 
 use crate::load;
-use crate::record::{Record, Run, Told, Watched};
+use crate::record::{Record, Run, WatchEvent, WatchHistory};
 use crate::time::Micros;
 use bytes::Bytes;
 use fastrand::Rng;
@@ -46,7 +46,7 @@ pub(super) struct Watch {
     /// The next expected revision, or 0 if it is not known yet.
     next: i64,
     /// The fragments of an incomplete response.
-    parts: Vec<(i64, Told)>,
+    parts: Vec<(i64, WatchEvent)>,
     /// The index in the record's watches.
     record: usize,
 }
@@ -143,8 +143,8 @@ impl Watch {
     }
 
     /// Describes the watch for the checker.
-    fn watched(&self) -> Watched {
-        Watched {
+    fn watched(&self) -> WatchHistory {
+        WatchHistory {
             key: self.key.clone(),
             range_end: self.range_end.clone(),
             runs: Vec::new(),
@@ -254,7 +254,7 @@ impl Watcher {
                 "revision {revision} is duplicated or out of order: expected {} or later",
                 watch.next
             );
-            let event = Told { delete: event.kind == EventKind::Delete, kv: event.kv, previous: event.previous };
+            let event = WatchEvent { delete: event.kind == EventKind::Delete, kv: event.kv, previous: event.previous };
             watch.parts.push((revision, event));
         }
         let last = watch.parts.last().expect("a response with events").0;
@@ -290,11 +290,11 @@ impl Watcher {
             watch.next = response.revision + 1;
         }
         while record.watches.len() <= watch.record {
-            record.watches.push(Watched::default());
+            record.watches.push(WatchHistory::default());
         }
         let watched = &mut record.watches[watch.record];
         let runs = std::mem::take(&mut watched.runs);
-        *watched = Watched { runs, ..watch.watched() };
+        *watched = WatchHistory { runs, ..watch.watched() };
         watched.runs.push(Run { from: watch.next, upto: watch.next - 1, events: Vec::new() });
     }
 

@@ -1,6 +1,6 @@
 //! The directory of the revision log: its location and size limits, and finding and removing its files.
 
-use disk::{Disk, SegmentReader, Standing};
+use disk::{Disk, SegmentPosition, SegmentReader};
 
 use super::frame::FRAME_CHECKPOINT;
 use super::name::{Name, TEMPORARY};
@@ -35,7 +35,7 @@ pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
         return Ok(false);
     }
     for name in disk.list(dir).map_err(disk_fault)?.iter().rev().filter_map(|file| Name::parse(file)) {
-        let mut reader = SegmentReader::open(disk, &name.path(dir), Standing::Last)?;
+        let mut reader = SegmentReader::open(disk, &name.path(dir), SegmentPosition::Last)?;
         if reader.next()?.is_some_and(|frame| frame.kind == FRAME_CHECKPOINT) {
             return Ok(true);
         }

@@ -43,6 +43,6 @@ pub(crate) use layout::{Layout, exists};
 pub(crate) use replay::open;
 pub(crate) use rewrite::Sweep;
 pub(crate) use roster_item::put_roster;
-pub use sweep::Held;
+pub use sweep::BlockedSweep;
 pub(crate) use sweep::{SweepStart, blocked};
 pub(crate) use writer::Writer;

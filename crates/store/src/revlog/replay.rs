@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use disk::{Disk, Ending, Frame, LogKind, SegmentHeader, SegmentReader, SegmentWriter, Standing, Tail};
+use disk::{Disk, Ending, Frame, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail};
 
 use super::append_list::AppendList;
 use super::checkpoint::{replay_item, take_chain};
@@ -55,13 +55,14 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
         return Err(Fault::corrupt(&path, 0, format!("segment {} is missing before this one", ending.base)));
     }
     for (id, name) in names.iter().enumerate() {
-        let (segment, chain, _) = replay.segment(&layout, *name, id as u32, Standing::Sealed, expected, u64::MAX)?;
+        let (segment, chain, _) =
+            replay.segment(&layout, *name, id as u32, SegmentPosition::Sealed, expected, u64::MAX)?;
         sealed.push(Arc::new(segment));
         expected = Some((name.last + 1, chain));
     }
     replay.at_end = true;
     let id = names.len() as u32;
-    let (mut segment, _, tail) = replay.segment(&layout, active, id, Standing::Last, expected, ending.at)?;
+    let (mut segment, _, tail) = replay.segment(&layout, active, id, SegmentPosition::Last, expected, ending.at)?;
     let writer =
         SegmentWriter::resume(&layout.disk, &segment.path, &tail).map_err(|error| Fault::disk(&segment.path, error))?;
     segment.file = writer.file();
@@ -123,7 +124,7 @@ struct End {
 fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<End, Fault> {
     while let Some(name) = names.last().copied() {
         let path = name.path(&layout.dir);
-        let mut reader = SegmentReader::open(&layout.disk, &path, Standing::Last)?;
+        let mut reader = SegmentReader::open(&layout.disk, &path, SegmentPosition::Last)?;
         let first = reader.next()?;
         if let Some(frame) = first.filter(|frame| frame.kind == FRAME_CHECKPOINT) {
             let mut prelude = prelude_in(&path, &frame)?;
@@ -186,7 +187,7 @@ impl Replay {
         layout: &Layout<D>,
         name: Name,
         id: u32,
-        standing: Standing,
+        standing: SegmentPosition,
         expected: Option<(u64, u32)>,
         end: u64,
     ) -> Result<(Segment<D::File>, u32, Tail), Fault> {
@@ -221,7 +222,7 @@ impl Replay {
             return Err(Fault::corrupt(&path, tail.offset, "the last frame of a batch is missing"));
         }
         if let Some(ending) = reader.ending() {
-            assert!(ending == Ending::Clean || standing == Standing::Last);
+            assert!(ending == Ending::Clean || standing == SegmentPosition::Last);
             // An empty frame may follow the last one.
             tail = reader.tail();
         }

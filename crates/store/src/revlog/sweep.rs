@@ -66,13 +66,11 @@ struct Run {
 
 /// Dead records that cannot be reclaimed, because there is no space to rewrite the live records of their segments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-// RENAME: BlockedSweep
-pub struct Held {
+pub struct BlockedSweep {
     /// The bytes of dead data.
     pub dead_bytes: u64,
     /// The free space needed to reclaim the first of it.
-    // RENAME: required_bytes
-    pub needs_bytes: u64,
+    pub required_bytes: u64,
     /// The current free space, if known.
     pub free_bytes: Option<u64>,
 }
@@ -106,7 +104,7 @@ impl<D: Disk> Sweep<D> {
         writer.next_id += 1;
         let seed = sealed[first].chain_seed;
         // An aborted rewrite may have left its file.
-        writer.layout.disk.remove_if_there(&path).map_err(|error| Fault::disk(&path, error))?;
+        writer.layout.disk.remove_if_exists(&path).map_err(|error| Fault::disk(&path, error))?;
         let part = match Part::create(&writer.layout.disk, path.clone(), name.last, seed, id, Some(origin)) {
             Err(fault) if fault.is_full() => {
                 return Ok(SweepStart::NoSpace(abort(&writer.layout, writer.size_bytes(), &path, is_dead)));
@@ -191,16 +189,16 @@ fn complete<D: Disk>(part: Part<D>, writer: &mut Writer<D>, path: &str) -> Resul
 }
 
 /// The dead data that cannot be reclaimed for lack of free space, if any.
-pub(crate) fn blocked<D: Disk>(writer: &Writer<D>) -> Option<Held> {
+pub(crate) fn blocked<D: Disk>(writer: &Writer<D>) -> Option<BlockedSweep> {
     choose(writer, None)?;
     if next_run(writer).is_some() {
         return None;
     }
     let dirty = (0..writer.log.sealed.len()).filter(|&at| is_dirty(writer, at));
     let needs = dirty.map(|at| needs_bytes(live_bytes(writer, at)) + reserve_bytes(writer, is_dead(writer, at)));
-    Some(Held {
+    Some(BlockedSweep {
         dead_bytes: writer.size_bytes().saturating_sub(writer.size_in_use_bytes()),
-        needs_bytes: needs.min()?,
+        required_bytes: needs.min()?,
         free_bytes: writer.layout.free_bytes(),
     })
 }

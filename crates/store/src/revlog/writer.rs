@@ -228,7 +228,7 @@ impl<D: Disk> Writer<D> {
                 Err(fault) if fault.is_full() => {
                     let path = name.path(&self.layout.dir);
                     // Even creating the empty file may have failed.
-                    self.layout.disk.remove_if_there(&path).map_err(|error| Fault::disk(&path, error))?;
+                    self.layout.disk.remove_if_exists(&path).map_err(|error| Fault::disk(&path, error))?;
                     // Keep appending to the active segment until there is space for the next one.
                     if self.segment.len() < size_limit {
                         return Ok(());

@@ -94,14 +94,14 @@ fn a_higher_limit_allows_more_learners() {
 fn promotion_needs_a_quorum_of_started_voters() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);
-    assert!(!roster.can_take_voter(), "one of two would have started: the promoted one");
+    assert!(!roster.can_promote_learner(), "one of two would have started: the promoted one");
     roster.set_attributes(1, "one".into(), vec![]);
-    assert!(roster.can_take_voter());
+    assert!(roster.can_promote_learner());
     accepted(&mut roster, "add 2 b", ChangeKind::AddVoter);
     accepted(&mut roster, "learner 9 z", ChangeKind::AddLearner);
-    assert!(roster.can_take_voter(), "two of three");
+    assert!(roster.can_promote_learner(), "two of three");
     accepted(&mut roster, "add 3 c", ChangeKind::AddVoter);
-    assert!(!roster.can_take_voter(), "two of four");
+    assert!(!roster.can_promote_learner(), "two of four");
 }
 
 #[test]

@@ -50,7 +50,7 @@ impl<D: Disk> Store<D> {
         published: Published,
     ) -> Result<(Index, Term), Fault> {
         let reader = Reader::open(image)?;
-        let (index, term) = (reader.facts().applied, reader.facts().term);
+        let (index, term) = (reader.metadata().applied, reader.metadata().term);
         self.replace(reader, |mut metadata, sum| {
             let roster = Arc::make_mut(&mut metadata.roster);
             publish(roster, published);

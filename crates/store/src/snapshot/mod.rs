@@ -50,7 +50,7 @@ pub use hash_kv::{Position, hash_kv, position};
 pub use import::Published;
 pub use metadata::Metadata;
 pub use read::Reader;
-pub use restore::Beginning;
+pub use restore::RestoredCluster;
 pub use write::{Pair, Plan, WriteError, hash, pairs, storage_version};
 
 /// The state of an image, without its keys. `snapshot_data` is the raft snapshot data sent with it.

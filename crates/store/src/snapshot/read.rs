@@ -82,8 +82,7 @@ impl<S: ReadAt> Reader<S> {
     }
 
     /// The metadata before the rows are read: leases have no keys yet, and the revision may still increase.
-    // RENAME: metadata
-    pub fn facts(&self) -> &Metadata {
+    pub fn metadata(&self) -> &Metadata {
         &self.metadata
     }
 

@@ -17,8 +17,7 @@ use crate::store::Store;
 
 /// The cluster state that replaces the backup's in a restored store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-// RENAME: RestoredCluster
-pub struct Beginning {
+pub struct RestoredCluster {
     /// The initial members, all voters.
     pub members: Vec<Member>,
     /// The applied index of the restored store.
@@ -37,7 +36,7 @@ impl<D: Disk> Store<D> {
     ///
     /// # Errors
     /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.
-    pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &Beginning) -> Result<(), Fault> {
+    pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &RestoredCluster) -> Result<(), Fault> {
         let reader = Reader::open_backup(image)?.raised_by(cluster.bump);
         self.replace(reader, |metadata, sum| {
             let state = state(with_members(metadata, &cluster.members), cluster.index, cluster.term, None, &[]);

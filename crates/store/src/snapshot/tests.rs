@@ -206,7 +206,7 @@ fn a_backup_needs_no_term() {
     // etcd 3.4 keeps no term.
     let old = bare(&[("key", &[]), ("meta", &[(b"consistent_index", &[0, 0, 0, 0, 0, 0, 0, 9])])]);
     refused(&old, "older than 3.5");
-    assert_eq!(Reader::open_backup(&old[..]).unwrap().facts().applied, 9);
+    assert_eq!(Reader::open_backup(&old[..]).unwrap().metadata().applied, 9);
 }
 
 #[test]

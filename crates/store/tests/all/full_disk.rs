@@ -147,10 +147,10 @@ fn a_sweep_starts_only_if_it_fits_on_the_disk() {
     idle(&mut store, 1_000, 64 << 10);
     assert_eq!(disk.stats().written_bytes, before.written_bytes, "no rewrite was started");
     assert!(!store.wants_sweep());
-    let blocked = store.held().expect("the blocked sweep is reported");
+    let blocked = store.blocked_sweep().expect("the blocked sweep is reported");
     let free = RESERVE_BYTES + 5_000;
     assert!(
-        blocked.free_bytes == Some(free) && blocked.needs_bytes > free && blocked.dead_bytes > 10_000,
+        blocked.free_bytes == Some(free) && blocked.required_bytes > free && blocked.dead_bytes > 10_000,
         "{blocked:?}"
     );
     // Client writes that fit still succeed.
@@ -187,7 +187,7 @@ fn dead_segments_are_swept_below_the_reserve() {
     idle(&mut store, 1_000, 64 << 10);
     let after = store.stats();
     assert!(after.size_bytes < 2 * 8_192 && after.sweeps_aborted == 0, "{after:?}");
-    assert_eq!((store.wants_sweep(), store.held(), disk.stats().no_space), (false, None, 0));
+    assert_eq!((store.wants_sweep(), store.blocked_sweep(), disk.stats().no_space), (false, None, 0));
     assert_eq!(reopened(store, &disk).view().hash_kv(0).unwrap(), hash);
 }
 

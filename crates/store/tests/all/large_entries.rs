@@ -2,7 +2,9 @@
 
 use crate::support::{self, *};
 use bytes::Bytes;
-use disk::{Disk, DiskFile, OpenMode, SegmentHeader, SegmentReader, SegmentWriter, SimDisk, SimFaults, Standing};
+use disk::{
+    Disk, DiskFile, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults,
+};
 use proto::etcdserverpb as pb;
 use store::{Settings, Store};
 
@@ -32,7 +34,7 @@ fn with_keys(disk: &SimDisk, settings: Settings) -> Store<SimDisk> {
 fn frames(disk: &SimDisk) -> Vec<(u8, u64)> {
     let names = disk.list(DIR).unwrap();
     assert_eq!(names.len(), 1);
-    let mut reader = SegmentReader::open(disk, &format!("{DIR}/{}", names[0]), Standing::Last).unwrap();
+    let mut reader = SegmentReader::open(disk, &format!("{DIR}/{}", names[0]), SegmentPosition::Last).unwrap();
     let mut frames = Vec::new();
     while let Some(frame) = reader.next().unwrap() {
         frames.push((frame.kind, reader.tail().offset));
@@ -134,7 +136,7 @@ fn a_batch_that_does_not_end_in_a_sealed_segment_is_corruption() {
     // Rewrite both segments with valid chained checksums, but without the last frame of the first.
     let mut chain_seed = 0;
     for at in 0..2 {
-        let mut reader = SegmentReader::open(&disk, &path(at), Standing::Last).unwrap();
+        let mut reader = SegmentReader::open(&disk, &path(at), SegmentPosition::Last).unwrap();
         let mut frames = Vec::new();
         while let Some(frame) = reader.next().unwrap() {
             frames.push((frame.kind, frame.body));

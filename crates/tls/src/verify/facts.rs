@@ -9,8 +9,7 @@ use super::certificate::Certificate;
 
 /// Certificate fields for logs, metrics and authentication by common name. They are not verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-// RENAME: CertificateInfo
-pub struct Facts {
+pub struct CertificateInfo {
     /// The last part first: `CN=node1,O=etcd`. Empty if the certificate has none.
     pub subject: String,
     /// Empty if there is none.
@@ -32,11 +31,11 @@ pub struct Facts {
     pub public_key: SubjectPublicKeyInfoDer<'static>,
 }
 
-impl Facts {
+impl CertificateInfo {
     /// An error if the certificate cannot be read.
-    pub fn of(certificate: &CertificateDer<'_>) -> Result<Facts, Unreadable> {
+    pub fn of(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, Unreadable> {
         let certificate = Certificate::read(certificate)?;
-        Ok(Facts {
+        Ok(CertificateInfo {
             subject: certificate.subject.text,
             common_name: certificate.subject.common_name,
             not_before: certificate.not_before,

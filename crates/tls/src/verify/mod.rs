@@ -27,7 +27,7 @@ mod signature;
 
 pub use allowed::Allowed;
 pub use chain::{Usage, chain};
-pub use facts::Facts;
+pub use facts::CertificateInfo;
 pub use host::host;
 pub use refusal::{Refusal, Unreadable};
 pub use revocation::RevocationList;

@@ -21,7 +21,7 @@ fn server(authority: &Path, pair: &Pair) -> ServerSettings {
         pair: pair.clone(),
         clients: Some(trust(authority)),
         protocol: Protocol::default(),
-        speaks: vec!["h2", "http/1.1"],
+        alpn_protocols: vec!["h2", "http/1.1"],
     }
 }
 
@@ -30,7 +30,7 @@ fn client(authority: &Path, pair: Option<&Pair>) -> ClientSettings {
     ClientSettings {
         pair: pair.cloned(),
         servers: Some(trust(authority)),
-        speaks: vec!["h2"],
+        alpn_protocols: vec!["h2"],
         ..ClientSettings::default()
     }
 }

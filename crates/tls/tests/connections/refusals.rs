@@ -48,7 +48,7 @@ const CASES: [Case; 7] = [
         "no version or cipher suite in common",
         "it does not support a TLS version that this side speaks",
     ),
-    ("no protocol", |_, client| client.speaks = vec!["spdy"], "protocol", "no application protocol in common"),
+    ("no protocol", |_, client| client.alpn_protocols = vec!["spdy"], "protocol", "no application protocol in common"),
 ];
 
 fn allow(server: &mut ServerSettings, allowed: Allowed) {
@@ -98,6 +98,6 @@ async fn a_stalled_handshake_times_out() {
     let server = Server::new(server(&authority.certificate(), &pair)).unwrap();
     let (near, mut far) = sockets().await;
     let error = server.accept(near, Duration::from_millis(20)).await.unwrap_err();
-    assert!(matches!(error.cause, HandshakeError::Late(_)), "{error}");
+    assert!(matches!(error.cause, HandshakeError::TimedOut(_)), "{error}");
     assert_eq!(far.read(&mut [0]).await.unwrap(), 0, "the connection is closed");
 }

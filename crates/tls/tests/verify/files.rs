@@ -1,6 +1,6 @@
 //! Files with trusted and with revoked certificates.
 
-use tls::verify::{Facts, RevocationList, Roots};
+use tls::verify::{CertificateInfo, RevocationList, Roots};
 
 use crate::assertions::{pem, server};
 use crate::der::{NULL, bits, oid, sequence, small, time, value};
@@ -86,10 +86,10 @@ fn revoked_certificates_are_refused_by_serial_number() {
 #[test]
 fn certificate_fields_are_extracted() {
     let node = Draft::authority("node").dns("a.example").dns("*.b.example").ip(&[10, 0, 0, 1]).self_signed();
-    let facts = Facts::of(&node.der).unwrap();
+    let facts = CertificateInfo::of(&node.der).unwrap();
     assert_eq!(
         facts,
-        Facts {
+        CertificateInfo {
             subject: "CN=node".into(),
             common_name: "node".into(),
             dns_names: vec!["a.example".into(), "*.b.example".into()],
@@ -101,5 +101,5 @@ fn certificate_fields_are_extracted() {
             public_key: node.key.private().public_key().unwrap().into_owned(),
         }
     );
-    assert!(Facts::of(&b"0".as_slice().into()).is_err());
+    assert!(CertificateInfo::of(&b"0".as_slice().into()).is_err());
 }

@@ -2,7 +2,7 @@
 
 use rcgen::{KeyPair, RsaKeySize, SignatureAlgorithm};
 use rustls::SignatureScheme;
-use tls::verify::Facts;
+use tls::verify::CertificateInfo;
 
 use crate::assertions::server;
 use crate::der::{NULL, bits, oid, sequence, value};
@@ -31,7 +31,7 @@ fn every_kind_of_key_signs() {
     for key in keys {
         let root = Draft::authority("root").with(|draft| draft.key = key).self_signed();
         server(&Draft::new("node").signed_by(&root), &[], &[&root]).accepted();
-        assert_eq!(Facts::of(&root.der).unwrap().public_key, root.key.private().public_key().unwrap());
+        assert_eq!(CertificateInfo::of(&root.der).unwrap().public_key, root.key.private().public_key().unwrap());
     }
 }
 

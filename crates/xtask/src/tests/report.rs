@@ -105,7 +105,7 @@ failures:
 ---- leases::renewed stdout ----
 
 thread 'leases::renewed' (12) panicked at crates/etcd/tests/cluster/harness.rs:58:9:
-waited 30s in vain until all running members agree on a leader
+timed out after 30s waiting until all running members agree on a leader
 
 --- the end of what m1 said (m1.log)
 {\"level\":\"info\"}
@@ -140,7 +140,7 @@ error: 2 targets failed:
         let failed = failed("in time: Elapsed(())");
         assert_eq!(Target::names(&failed), "--test cluster leases::renewed locks::order, --test checkpoints");
         assert_eq!(failed[0].selector, ["--test", "cluster"]);
-        assert!(failed[0].tests[0].output.contains("in vain until all running members"));
+        assert!(failed[0].tests[0].output.contains("waiting until all running members"));
         assert!(failed[1].tests.is_empty());
     }
 

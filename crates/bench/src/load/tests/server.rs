@@ -66,7 +66,7 @@ pub fn with_server<T>(fault: Fault, test: impl FnOnce(&[Endpoint]) -> T) -> T {
 pub fn with_secured_server<T>(security: &Security, test: impl FnOnce(String) -> T) -> T {
     let pair = security.pair.clone();
     let clients = Some(Trust { authorities: Some(security.authority.clone()), ..Trust::default() });
-    let settings = ServerSettings { pair, clients, protocol: Protocol::default(), speaks: vec!["h2"] };
+    let settings = ServerSettings { pair, clients, protocol: Protocol::default(), alpn_protocols: vec!["h2"] };
     serving(Fault::None, Some(Arc::new(tls::Server::new(settings).unwrap())), test)
 }
 

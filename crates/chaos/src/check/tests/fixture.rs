@@ -8,7 +8,7 @@ use proto::etcdserverpb::{LeaseKeepAliveResponse, LeaseRevokeRequest, PutRequest
 use proto::etcdserverpb::{ResponseHeader, TxnRequest, WatchResponse, request_op};
 use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
-use sim::model::{Model, Said};
+use sim::model::{Model, ModelResponse};
 
 /// A second, in nanoseconds.
 pub(super) const SECOND: Nanos = 1_000_000_000;
@@ -94,7 +94,7 @@ impl Fixture {
             }
             Request::Put(request) => {
                 match self.apply(InternalRaftRequest { put: Some(request.clone()), ..Default::default() }) {
-                    Said::Put(mut result) => {
+                    ModelResponse::Put(mut result) => {
                         result.header = header(self.model.revision);
                         Response::Put(result)
                     }
@@ -103,7 +103,7 @@ impl Fixture {
             }
             Request::Delete(request) => {
                 match self.apply(InternalRaftRequest { delete_range: Some(request.clone()), ..Default::default() }) {
-                    Said::Delete(mut result) => {
+                    ModelResponse::Delete(mut result) => {
                         result.header = header(self.model.revision);
                         Response::Delete(result)
                     }
@@ -112,7 +112,7 @@ impl Fixture {
             }
             Request::Txn(request) => {
                 match self.apply(InternalRaftRequest { txn: Some(request.clone()), ..Default::default() }) {
-                    Said::Txn(mut result) => {
+                    ModelResponse::Txn(mut result) => {
                         result.header = header(self.model.revision);
                         Response::Txn(result)
                     }
@@ -147,7 +147,7 @@ impl Fixture {
         response
     }
 
-    pub(super) fn apply(&mut self, request: InternalRaftRequest) -> Said {
+    pub(super) fn apply(&mut self, request: InternalRaftRequest) -> ModelResponse {
         self.model.apply(&request).expect("the request is valid")
     }
 

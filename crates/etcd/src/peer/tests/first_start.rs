@@ -12,7 +12,7 @@ const VALID_HEADERS: &str =
 #[tokio::test]
 async fn a_new_member_accepts_messages_from_checked_peers() {
     let (one, mut two) = (node(1).await, node(ADDED).await);
-    two.peers.be_wary();
+    two.peers.begin_first_start_check();
     // A pipeline message from an unknown sender that cannot be checked.
     let posted = wire::encode(&message(MessageKind::Heartbeat, 1, ADDED, 4));
     assert_eq!(send_request(&two, "POST /raft", VALID_HEADERS, posted).await.0, 204);
@@ -34,12 +34,12 @@ async fn a_new_member_accepts_messages_from_checked_peers() {
 #[tokio::test]
 async fn a_member_that_has_run_is_notified_and_drops_messages() {
     let (one, mut lost) = (node(1).await, node(HAS_RUN).await);
-    lost.peers.be_wary();
+    lost.peers.begin_first_start_check();
     lost.set_peers(&[&one]);
     lost.expect(Event::HasRun(one.url.clone())).await;
     for (index, ends_check) in [(5, false), (6, true)] {
         if ends_check {
-            lost.peers.be_trusting();
+            lost.peers.end_first_start_check();
         }
         let posted = wire::encode(&message(MessageKind::Heartbeat, 1, HAS_RUN, index));
         assert_eq!(send_request(&lost, "POST /raft", VALID_HEADERS, &posted).await.0, 204);

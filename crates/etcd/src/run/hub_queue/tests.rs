@@ -125,7 +125,7 @@ fn queue_is_bounded_by_count_and_events_arrive_once_in_order() {
     client.watch(0);
     other.watch(0);
     fixture.run_hub(&mut [&mut client, &mut other]);
-    let limit = limits::WATCH_MOMENTS_MAX;
+    let limit = limits::WATCH_QUEUED_VIEWS_MAX;
     for _ in 0..3 * limit {
         fixture.put(b"v");
     }
@@ -160,16 +160,16 @@ fn queue_is_bounded_by_bytes() {
     let mut client = fixture.stream();
     client.watch(0);
     fixture.run_hub(&mut [&mut client]);
-    let value = vec![b'v'; limits::WATCH_NEWS_BYTES_MAX / 4];
+    let value = vec![b'v'; limits::WATCH_QUEUED_BYTES_MAX / 4];
     for _ in 0..8 {
         fixture.put(&value);
     }
     let (updates, bytes) = fixture.counts();
     assert_eq!(updates, 3, "the fourth value and its key exceed the limit");
-    assert!(bytes <= limits::WATCH_NEWS_BYTES_MAX);
+    assert!(bytes <= limits::WATCH_QUEUED_BYTES_MAX);
     fixture.run_hub(&mut [&mut client]);
     // An empty queue accepts an update of any size.
-    fixture.put(&vec![b'v'; limits::WATCH_NEWS_BYTES_MAX + 1]);
+    fixture.put(&vec![b'v'; limits::WATCH_QUEUED_BYTES_MAX + 1]);
     assert_eq!(fixture.counts().0, 1);
     fixture.put(b"v");
     assert_eq!(fixture.counts().0, 1);
@@ -189,7 +189,7 @@ fn watch_from_now_starts_after_the_published_revision() {
     fixture.run_hub(&mut [&mut first]);
     fixture.put(b"after the first watch");
     // Create watches while updates are queued, and after the queue has overflowed.
-    for number in 1..=2 * limits::WATCH_MOMENTS_MAX as i64 {
+    for number in 1..=2 * limits::WATCH_QUEUED_VIEWS_MAX as i64 {
         expected.insert(number, fixture.published());
         first.watch(0);
         fixture.put(b"v");
@@ -247,7 +247,7 @@ fn compaction_during_overflow_cancels_the_watch() {
     late.watch(0);
     fixture.run_hub(&mut [&mut client, &mut late]);
     let inputs = |fixture: &mut Fixture| -> Vec<HubInput> { fixture.worker.queue.inputs.try_iter().collect() };
-    for _ in 0..limits::WATCH_MOMENTS_MAX {
+    for _ in 0..limits::WATCH_QUEUED_VIEWS_MAX {
         fixture.put(b"v");
     }
     let before = inputs(&mut fixture);

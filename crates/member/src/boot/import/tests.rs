@@ -66,7 +66,7 @@ fn log_around(
 
 fn write(disk: &SimDisk, path: &str, bytes: &[u8]) {
     disk.create_dir(disk::parent(path)).unwrap();
-    disk.remove_if_there(path).unwrap();
+    disk.remove_if_exists(path).unwrap();
     let file = disk.open(path, OpenMode::Create).unwrap();
     file.write_at(0, &[bytes]).unwrap();
     file.sync().unwrap();
@@ -112,7 +112,7 @@ fn open(disk: &SimDisk) -> Opened<SimDisk> {
         bounds: Bounds::default(),
         checks_changes: true,
         backlog_bytes_max: 1 << 20,
-        birth: 1,
+        incarnation: 1,
     };
     let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config, settings());
     opened.unwrap_or_else(|fault| panic!("the imported member opens: {fault}"))
@@ -140,8 +140,8 @@ fn a_member_keeps_its_vote_and_its_entries() {
     let imported = import(&disk, settings()).unwrap();
     assert_eq!(imported, Some(Imported { identity: IDENTITY, applied: APPLIED, last: LAST, torn: None }));
     expect_all(&disk);
-    assert_eq!(disk.list(&format!("{ASIDE}/snap")).unwrap(), ["db"]);
-    assert_eq!(disk.list(&format!("{ASIDE}/wal")).unwrap().len(), 1);
+    assert_eq!(disk.list(&format!("{ARCHIVE}/snap")).unwrap(), ["db"]);
+    assert_eq!(disk.list(&format!("{ARCHIVE}/wal")).unwrap().len(), 1);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn missing_data_is_reported() {
     // A Quorate member is never replaced, even if it has lost its log.
     let disk = etcd();
     drop(Store::create(disk.clone(), dirs::STORE, settings()).unwrap());
-    assert_eq!(find(&disk).unwrap(), Found::Beside(WAL));
+    assert_eq!(find(&disk).unwrap(), Found::Mixed(WAL));
 }
 
 #[test]
@@ -228,8 +228,8 @@ fn a_partly_archived_log_is_not_read_again() {
     let disk = etcd();
     super::write(&disk, settings()).unwrap();
     write(&disk, "member/wal/0000000000000001-000000000000000a.wal", b"the next file");
-    disk.create_dir(&format!("{ASIDE}/wal")).unwrap();
-    disk.rename(FILE, &format!("{ASIDE}/wal/0000000000000000-0000000000000000.wal")).unwrap();
+    disk.create_dir(&format!("{ARCHIVE}/wal")).unwrap();
+    disk.rename(FILE, &format!("{ARCHIVE}/wal/0000000000000000-0000000000000000.wal")).unwrap();
     assert_eq!(import(&disk, settings()).unwrap(), None);
     expect_all(&disk);
 }
@@ -257,7 +257,7 @@ fn an_uninstalled_snapshot_is_imported() {
     write(&disk, FILE, &log_around((1..=APPLIED + 1).map(entry), snapshot, after, snapshot + 1).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
     assert!(fault.contains("member/snap/000000000000000c.snap.db is missing"), "{fault}");
-    let fault = entries_behind(&disk, APPLIED).unwrap_err().to_string();
+    let fault = entries_after(&disk, APPLIED).unwrap_err().to_string();
     assert!(fault.contains("start the member once"), "{fault}");
 
     write(&disk, "member/snap/000000000000000c.snap.db", &database(snapshot));
