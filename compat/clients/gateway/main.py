@@ -1,8 +1,7 @@
-"""Programs that speak to etcd's JSON gateway, against three members: OpenStack's
-etcd3gw, Patroni's own class, and the requests of APISIX.
+"""Tests JSON gateway clients against three members: OpenStack's etcd3gw, Patroni's Etcd3, and APISIX's requests.
 
-Every part asserts what it sees and leaves the cluster usable for the next
-one; the last part kills a member. Nothing here depends on which server it is.
+Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold for
+etcd and for any compatible server.
 """
 
 import os
@@ -16,12 +15,12 @@ import openstack
 import openstack_watch
 import patroni_class
 import patroni_loss
-from world import World
+from fixture import Fixture
 
-# How long one part may take; the longest needs about five seconds.
-PATIENCE = 40
-# The exit code when no part failed but of its time.
-TOOK_TOO_LONG = 75
+# The slowest part takes about five seconds.
+PART_TIMEOUT = 40
+# The exit code when all failures are timeouts.
+EXIT_TIMEOUT = 75
 
 PARTS = [
     ("keys", openstack.keys),
@@ -37,44 +36,44 @@ PARTS = [
     ("apisix-config", apisix.configuration),
     ("apisix-watch", apisix.watched),
     ("apisix-lease", apisix.leases),
-    # Patroni replaces how urllib3 connects, in the whole process: the others come before.
+    # Patroni patches urllib3's connection code for the whole process, so its parts run last.
     ("patroni-keys", patroni_class.keys),
     ("patroni-leader", patroni_class.leader),
     ("patroni-expiry", patroni_class.expiry),
     ("patroni-topology", patroni_loss.topology),
     ("patroni-silence", patroni_loss.silent_member),
-    ("patroni-loss", patroni_loss.leader_dies),  # kills a member: nothing may follow
+    ("patroni-loss", patroni_loss.leader_dies),  # kills a member, so it must run last
 ]
 
 
 def main():
-    world = World.from_environment()
-    failed = late = 0
+    fixture = Fixture.from_environment()
+    failed = timed_out = 0
     for name, part in PARTS:
         started = time.monotonic()
         errors = []
-        # The libraries wait without a limit in places, and leave threads behind.
-        thread = threading.Thread(target=attempt, args=(part, world, errors), daemon=True)
+        # Some library calls have no timeout, and some leak threads.
+        thread = threading.Thread(target=attempt, args=(part, fixture, errors), daemon=True)
         thread.start()
-        thread.join(PATIENCE)
+        thread.join(PART_TIMEOUT)
         if thread.is_alive():
-            late += 1
-            errors.append(f"not done after {PATIENCE} s")
+            timed_out += 1
+            errors.append(f"timed out after {PART_TIMEOUT} s")
         if errors:
             failed += 1
             print(f"FAILED {name}: {errors[0]}", flush=True)
         else:
             print(f"ok {name} ({(time.monotonic() - started) * 1000:.0f} ms)", flush=True)
     if failed > 0:
-        print(f"{failed} of {len(PARTS)} parts failed, {late} of them took too long", flush=True)
-        return TOOK_TOO_LONG if late == failed else 1
+        print(f"{failed} of {len(PARTS)} parts failed, {timed_out} of them timed out", flush=True)
+        return EXIT_TIMEOUT if timed_out == failed else 1
     return 0
 
 
-def attempt(part, world, errors):
-    """Runs a part; what went wrong is appended to the errors."""
+def attempt(part, fixture, errors):
+    """Runs a part and appends its failure, if any, to `errors`."""
     try:
-        part(world)
+        part(fixture)
     except Exception as error:
         traceback.print_exc()
         errors.append(f"{type(error).__name__}: {error}")
@@ -82,5 +81,5 @@ def attempt(part, world, errors):
 
 code = main()
 sys.stderr.flush()
-# Threads of the libraries would keep the process.
+# Library threads would keep the process alive.
 os._exit(code)

@@ -1,25 +1,25 @@
-"""Patroni while members of etcd come, do not answer, and die."""
+"""Patroni while etcd members are added, paused and killed."""
 
 import os
 import signal
 import socket
 
 from etcd3gw import exceptions
+from fixture import assert_equal, wait_until
 from patroni.exceptions import DCSError
-from patroni_class import node, seen
-from world import same, until
+from patroni_class import node, wait_for
 
 
-def topology(world):
+def topology(fixture):
     """From one address the client learns the others."""
-    one = node(world, "one", "topology", hosts=world.endpoints[:1])
-    same(sorted(one._client.machines_cache), sorted(world.endpoints), "the addresses learned from one member")
+    one = node(fixture, "one", "topology", hosts=fixture.endpoints[:1])
+    assert_equal(sorted(one._client.machines_cache), sorted(fixture.endpoints), "the addresses learned from one member")
     # A member that has not started has no client URLs yet. It never starts: its
     # address is held here, and refuses connections.
-    client = world.client()
+    client = fixture.client()
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
-        scheme = world.endpoints[0].split(":")[0]
+        scheme = fixture.endpoints[0].split(":")[0]
         new = {"peerURLs": [f"{scheme}://127.0.0.1:{held.getsockname()[1]}"], "isLearner": True}
 
         def add():
@@ -28,18 +28,18 @@ def topology(world):
             except exceptions.ConnectionFailedError:
                 return None  # Members must have been connected for five seconds.
 
-        added = until(add, "a new member")
+        added = wait_until(add, "a new member")
         try:
-            same((added["isLearner"], added.get("clientURLs")), (True, None), "the new member")
-            same(len(client.members()), 4, "the number of members")
-            same(one._client._refresh_machines_cache(), False, "whether the addresses have changed")
-            same(sorted(one._client.machines_cache), sorted(world.endpoints), "the addresses")
+            assert_equal((added["isLearner"], added.get("clientURLs")), (True, None), "the new member")
+            assert_equal(len(client.members()), 4, "the number of members")
+            assert_equal(one._client._refresh_machines_cache(), False, "whether the addresses have changed")
+            assert_equal(sorted(one._client.machines_cache), sorted(fixture.endpoints), "the addresses")
         finally:
             client.post(client.get_url("/cluster/member/remove"), json={"ID": added["ID"]})
 
 
 def renew(one, cluster, position):
-    """The leader's renewal, by any member of etcd that answers."""
+    """Renews the leader key, retrying until an etcd member responds."""
 
     def renewed():
         try:
@@ -47,37 +47,37 @@ def renew(one, cluster, position):
         except DCSError:
             return False  # No member has answered in time.
 
-    until(renewed, "a renewal by another member", 20)
+    wait_until(renewed, "a renewal by another member", 20)
 
 
-def silent_member(world):
+def silent_member(fixture):
     """The member in use accepts connections and does not answer."""
-    one = node(world, "one", "silence")
-    same(bool(one.attempt_to_acquire_leader()), True, "the leader")
-    cluster = seen(one, lambda c: c.leader, "the leader")
-    place = world.endpoints.index(one._client._base_uri)
-    os.kill(world.pids[place], signal.SIGSTOP)
+    one = node(fixture, "one", "silence")
+    assert_equal(bool(one.attempt_to_acquire_leader()), True, "the leader")
+    cluster = wait_for(one, lambda c: c.leader, "the leader")
+    index = fixture.endpoints.index(one._client._base_uri)
+    os.kill(fixture.pids[index], signal.SIGSTOP)
     try:
         renew(one, cluster, 2000)
-        assert one._client._base_uri != world.endpoints[place], "another member answers"
-        seen(one, lambda c: c.status.last_lsn == 2000, "the position, by a new watch")
+        assert one._client._base_uri != fixture.endpoints[index], "another member answers"
+        wait_for(one, lambda c: c.status.last_lsn == 2000, "the position, by a new watch")
     finally:
-        os.kill(world.pids[place], signal.SIGCONT)
+        os.kill(fixture.pids[index], signal.SIGCONT)
 
 
-def leader_dies(world):
+def leader_dies(fixture):
     """etcd's leader, which both nodes use, is killed."""
-    place = world.leader()
-    one, other = node(world, "one", "loss"), node(world, "other", "loss")
+    index = fixture.leader()
+    one, other = node(fixture, "one", "loss"), node(fixture, "other", "loss")
     for each in (one, other):
-        each._client.set_base_uri(world.endpoints[place])
+        each._client.set_base_uri(fixture.endpoints[index])
         each.touch_member({"role": "replica"})
-    same(bool(one.attempt_to_acquire_leader()), True, "the leader")
-    cluster = seen(other, lambda c: c.leader and len(c.members) == 2, "the leader")
-    os.kill(world.pids[place], signal.SIGKILL)
+    assert_equal(bool(one.attempt_to_acquire_leader()), True, "the leader")
+    cluster = wait_for(other, lambda c: c.leader and len(c.members) == 2, "the leader")
+    os.kill(fixture.pids[index], signal.SIGKILL)
     for position in range(1, 6):
         renew(one, cluster, position)
-    same(one.touch_member({"role": "primary"}), True, "a member's key")
-    after = seen(other, lambda c: c.status.last_lsn == 5, "what is written after the loss")
-    same((after.leader.name, after.leader.session), ("one", one._lease), "the leader has kept its lease")
-    same(bool(other.attempt_to_acquire_leader()), False, "an attempt to lead beside the leader")
+    assert_equal(one.touch_member({"role": "primary"}), True, "a member's key")
+    after = wait_for(other, lambda c: c.status.last_lsn == 5, "what is written after the loss")
+    assert_equal((after.leader.name, after.leader.session), ("one", one._lease), "the leader has kept its lease")
+    assert_equal(bool(other.attempt_to_acquire_leader()), False, "an attempt to take a held leader key")

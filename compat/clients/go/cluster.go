@@ -11,53 +11,53 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// One client, three members: each of them answers.
-func balancing(ctx context.Context, w *world) {
-	c := w.dial(w.endpoints...)
+// One client spreads its requests over all three members.
+func balancing(ctx context.Context, f *fixture) {
+	c := f.dial(f.endpoints...)
 	defer c.Close()
 	answered := map[uint64]int{}
-	for len(answered) < len(w.endpoints) {
+	for len(answered) < len(f.endpoints) {
 		got, err := c.Get(ctx, "balance/a", clientv3.WithSerializable())
 		check(err)
 		answered[got.Header.MemberId]++
 	}
 	// A client that knows one member learns of the others.
-	one := w.dial(w.endpoints[0])
+	one := f.dial(f.endpoints[0])
 	defer one.Close()
 	check(one.Sync(ctx))
 	known := one.Endpoints()
-	same(len(known), len(w.endpoints), "the number of endpoints after Sync")
+	assertEqual(len(known), len(f.endpoints), "the number of endpoints after Sync")
 	list, err := c.MemberList(ctx)
 	check(err)
 	for _, member := range list.Members {
-		must(answered[member.ID] > 0, "member %x answers nobody", member.ID)
+		must(answered[member.ID] > 0, "member %x served no request", member.ID)
 		must(!member.IsLearner && len(member.ClientURLs) == 1, "a member: %v", member)
 	}
 }
 
-// The index of the member that leads, by its own word.
-func leader(ctx context.Context, w *world) int {
+// Returns the index of the member that reports itself as leader.
+func leader(ctx context.Context, f *fixture) int {
 	for {
-		for number, endpoint := range w.endpoints {
-			status, err := w.client.Status(ctx, endpoint)
+		for number, endpoint := range f.endpoints {
+			status, err := f.client.Status(ctx, endpoint)
 			if err == nil && status.Leader == status.Header.MemberId {
 				return number
 			}
 		}
-		must(ctx.Err() == nil, "nobody leads")
+		must(ctx.Err() == nil, "no leader")
 	}
 }
 
 // Status, hashes, alarms, a change of leader.
-func maintenance(ctx context.Context, w *world) {
-	c := w.client
+func maintenance(ctx context.Context, f *fixture) {
+	c := f.client
 	put, err := c.Put(ctx, "maintenance/a", "1")
 	check(err)
-	w.settle(ctx)
+	f.settle(ctx)
 	var hashes []uint32
 	leaders := map[uint64]bool{}
 	ids := map[int]uint64{}
-	for number, endpoint := range w.endpoints {
+	for number, endpoint := range f.endpoints {
 		status, err := c.Status(ctx, endpoint)
 		check(err)
 		must(status.Version != "" && status.DbSize > 0 && status.RaftTerm > 0 && status.RaftIndex > 0, "a status: %v", status)
@@ -68,53 +68,53 @@ func maintenance(ctx context.Context, w *world) {
 		check(err)
 		hashes = append(hashes, hash.Hash)
 	}
-	same(len(leaders), 1, "the number of leaders")
+	assertEqual(len(leaders), 1, "the number of leaders")
 	for _, hash := range hashes {
-		same(hash, hashes[0], "the hash of a member")
+		assertEqual(hash, hashes[0], "the hash of a member")
 	}
 	alarms, err := c.AlarmList(ctx)
 	check(err)
-	same(len(alarms.Alarms), 0, "the number of alarms")
+	assertEqual(len(alarms.Alarms), 0, "the number of alarms")
 
-	old := leader(ctx, w)
-	next := (old + 1) % len(w.endpoints)
-	follower := w.dial(w.endpoints[next])
+	old := leader(ctx, f)
+	next := (old + 1) % len(f.endpoints)
+	follower := f.dial(f.endpoints[next])
 	defer follower.Close()
 	_, err = follower.MoveLeader(ctx, ids[next])
 	refused(err, rpctypes.ErrNotLeader)
-	own := w.dial(w.endpoints[old])
+	own := f.dial(f.endpoints[old])
 	defer own.Close()
 	_, err = own.MoveLeader(ctx, ids[next])
 	check(err)
-	same(leader(ctx, w), next, "the leader after the move")
+	assertEqual(leader(ctx, f), next, "the leader after the move")
 	_, err = c.Put(ctx, "maintenance/a", "2")
 	check(err)
 }
 
-// The leader is killed under a watch and a contended mutex; then the majority.
-func losses(ctx context.Context, w *world) {
+// Kills the leader while a watch and a contended mutex are active, then a second member to lose quorum.
+func losses(ctx context.Context, f *fixture) {
 	const numbers, contenders, turns = 40, 3, 4
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	seen := watch(ctx, w.client, "loss/number")
-	first := leader(ctx, w)
+	seen := watch(ctx, f.client, "loss/number")
+	first := leader(ctx, f)
 	killed := make(chan struct{})
 
 	done := make(chan any, 1)
 	go func() {
 		defer func() { done <- recover() }()
-		together(1+contenders, func(worker int) {
+		runParallel(1+contenders, func(worker int) {
 			if worker < contenders {
-				contend(ctx, w, worker, turns, killed)
+				contend(ctx, f, worker, turns, killed)
 				return
 			}
 			for number := 0; number < numbers; number++ {
 				if number == numbers/4 {
-					kill(w.pids[first])
+					kill(f.pids[first])
 					close(killed)
 				}
-				again(ctx, func(ctx context.Context) error {
-					_, err := w.client.Put(ctx, "loss/number", fmt.Sprint(number))
+				retry(ctx, func(ctx context.Context) error {
+					_, err := f.client.Put(ctx, "loss/number", fmt.Sprint(number))
 					return err
 				})
 			}
@@ -122,19 +122,19 @@ func losses(ctx context.Context, w *world) {
 	}()
 
 	// Every number, in order; a retry may repeat one, nothing may be missing.
-	wanted, revision := 0, int64(0)
-	for wanted < numbers {
+	expected, revision := 0, int64(0)
+	for expected < numbers {
 		response := next(ctx, seen)
 		check(response.Err())
 		for _, event := range response.Events {
 			must(event.Kv.ModRevision > revision, "revision %d after %d", event.Kv.ModRevision, revision)
 			revision = event.Kv.ModRevision
 			switch value := string(event.Kv.Value); value {
-			case fmt.Sprint(wanted):
-				wanted++
-			case fmt.Sprint(wanted - 1):
+			case fmt.Sprint(expected):
+				expected++
+			case fmt.Sprint(expected - 1):
 			default:
-				must(false, "the watch tells %s and should tell %d", value, wanted)
+				must(false, "the watch delivered %s, expected %d", value, expected)
 			}
 		}
 	}
@@ -142,46 +142,46 @@ func losses(ctx context.Context, w *world) {
 		panic(reason)
 	}
 
-	// The majority goes: who asked for a leader is told, others wait on.
-	last := (first + 1) % len(w.endpoints)
-	second := (first + 2) % len(w.endpoints)
-	alone := w.dial(w.endpoints[last])
+	// After quorum loss, a watch that requires a leader fails. Other watches stay open.
+	last := (first + 1) % len(f.endpoints)
+	second := (first + 2) % len(f.endpoints)
+	alone := f.dial(f.endpoints[last])
 	defer alone.Close()
-	demanding := watch(clientv3.WithRequireLeader(ctx), alone, "loss/number")
-	patient := watch(ctx, alone, "loss/number")
+	leaderWatch := watch(clientv3.WithRequireLeader(ctx), alone, "loss/number")
+	plainWatch := watch(ctx, alone, "loss/number")
 	_, err := alone.Get(ctx, "loss/number") // then this member has the last number
 	check(err)
-	kill(w.pids[second])
-	response := next(ctx, demanding)
+	kill(f.pids[second])
+	response := next(ctx, leaderWatch)
 	refused(response.Err(), rpctypes.ErrNoLeader)
 	select {
-	case response := <-patient:
-		must(false, "a watch without the demand ends: %v", response)
+	case response := <-plainWatch:
+		must(false, "a watch that requires no leader ended: %v", response)
 	default:
 	}
 	got, err := alone.Get(ctx, "loss/number", clientv3.WithSerializable())
 	check(err)
-	same(string(got.Kvs[0].Value), fmt.Sprint(numbers-1), "what the last member holds")
+	assertEqual(string(got.Kvs[0].Value), fmt.Sprint(numbers-1), "the value on the last member")
 	brief, stop := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer stop()
 	_, err = alone.Get(brief, "loss/number")
 	must(err != nil, "a linearizable read without a majority is answered")
-	_, err = alone.Put(clientv3.WithRequireLeader(ctx), "loss/number", "nobody hears")
+	_, err = alone.Put(clientv3.WithRequireLeader(ctx), "loss/number", "rejected")
 	refused(err, rpctypes.ErrNoLeader)
 }
 
-// Takes turns in a lock, before and after the leader is gone. Who is inside
-// writes its name and must find nobody else's.
-func contend(ctx context.Context, w *world, worker, turns int, killed chan struct{}) {
-	own, err := concurrency.NewSession(w.client, concurrency.WithTTL(20))
+// Acquires a lock repeatedly, before and after the leader is killed. The holder writes its name and must not find
+// another holder's name.
+func contend(ctx context.Context, f *fixture, worker, turns int, killed chan struct{}) {
+	own, err := concurrency.NewSession(f.client, concurrency.WithTTL(20))
 	check(err)
 	defer own.Close()
 	for turn := 0; turn < turns; turn++ {
 		mutex := concurrency.NewMutex(own, "loss/lock")
-		again(ctx, mutex.Lock)
+		retry(ctx, mutex.Lock)
 		name := fmt.Sprintf("%d/%d", worker, turn)
-		again(ctx, func(ctx context.Context) error {
-			fenced, err := w.client.Txn(ctx).If(mutex.IsOwner(), clientv3.Compare(clientv3.Version("loss/inside"), "=", 0)).
+		retry(ctx, func(ctx context.Context) error {
+			fenced, err := f.client.Txn(ctx).If(mutex.IsOwner(), clientv3.Compare(clientv3.Version("loss/inside"), "=", 0)).
 				Then(clientv3.OpPut("loss/inside", name)).Else(clientv3.OpGet("loss/inside")).Commit()
 			if err == nil && !fenced.Succeeded {
 				found := fenced.Responses[0].GetResponseRange().Kvs
@@ -195,16 +195,16 @@ func contend(ctx context.Context, w *world, worker, turns int, killed chan struc
 			case <-ctx.Done():
 			}
 		}
-		again(ctx, func(ctx context.Context) error {
-			_, err := w.client.Delete(ctx, "loss/inside")
+		retry(ctx, func(ctx context.Context) error {
+			_, err := f.client.Delete(ctx, "loss/inside")
 			return err
 		})
-		again(ctx, mutex.Unlock)
+		retry(ctx, mutex.Unlock)
 	}
 }
 
-// Until it succeeds, each try for at most a second and a half.
-func again(ctx context.Context, attempt func(ctx context.Context) error) {
+// Retries until an attempt succeeds, with a timeout of 1.5 s per attempt.
+func retry(ctx context.Context, attempt func(ctx context.Context) error) {
 	for {
 		brief, stop := context.WithTimeout(ctx, 1500*time.Millisecond)
 		err := attempt(brief)
@@ -212,7 +212,7 @@ func again(ctx context.Context, attempt func(ctx context.Context) error) {
 		if err == nil {
 			return
 		}
-		must(ctx.Err() == nil, "in vain: %v", err)
+		must(ctx.Err() == nil, "retries timed out: %v", err)
 	}
 }
 

@@ -11,14 +11,14 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-func session(w *world) *concurrency.Session {
-	session, err := concurrency.NewSession(w.client, concurrency.WithTTL(15))
+func session(f *fixture) *concurrency.Session {
+	session, err := concurrency.NewSession(f.client, concurrency.WithTTL(15))
 	check(err)
 	return session
 }
 
-// Runs this in several goroutines; the first failure is the part's.
-func together(count int, run func(number int)) {
+// Calls run in count goroutines and propagates the first failure.
+func runParallel(count int, run func(number int)) {
 	var wait sync.WaitGroup
 	broken := make(chan any, count)
 	for number := 0; number < count; number++ {
@@ -41,56 +41,56 @@ func together(count int, run func(number int)) {
 	}
 }
 
-// One at a time, also among many.
-func mutexes(ctx context.Context, w *world) {
+// A contended mutex has at most one holder.
+func mutexes(ctx context.Context, f *fixture) {
 	const contenders, turns = 5, 6
 	var inside atomic.Int32
-	together(contenders, func(int) {
-		own := session(w)
+	runParallel(contenders, func(int) {
+		own := session(f)
 		defer own.Close()
 		for turn := 0; turn < turns; turn++ {
 			mutex := concurrency.NewMutex(own, "mutex/lock")
 			check(mutex.Lock(ctx))
-			must(inside.Add(1) == 1, "two hold the lock")
-			got, err := w.client.Get(ctx, "mutex/count")
+			must(inside.Add(1) == 1, "the lock has two holders")
+			got, err := f.client.Get(ctx, "mutex/count")
 			check(err)
 			count := 0
 			if got.Count == 1 {
 				count, err = strconv.Atoi(string(got.Kvs[0].Value))
 				check(err)
 			}
-			fenced, err := w.client.Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut("mutex/count", strconv.Itoa(count+1))).Commit()
+			fenced, err := f.client.Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut("mutex/count", strconv.Itoa(count+1))).Commit()
 			check(err)
 			must(fenced.Succeeded, "the holder owns the lock")
 			inside.Add(-1)
 			check(mutex.Unlock(ctx))
 		}
 	})
-	got, err := w.client.Get(ctx, "mutex/count")
+	got, err := f.client.Get(ctx, "mutex/count")
 	check(err)
-	same(string(got.Kvs[0].Value), strconv.Itoa(contenders*turns), "the number of turns")
+	assertEqual(string(got.Kvs[0].Value), strconv.Itoa(contenders*turns), "the number of turns")
 
-	first, second := session(w), session(w)
+	first, second := session(f), session(f)
 	defer second.Close()
 	held, waiting := concurrency.NewMutex(first, "mutex/try"), concurrency.NewMutex(second, "mutex/try")
 	check(held.Lock(ctx))
 	refused(waiting.TryLock(ctx), concurrency.ErrLocked)
 	must(held.Key() != "" && held.Header().Revision > 0, "a lock has a key")
-	// The end of the session is the end of the lock.
+	// Closing the session releases the lock.
 	check(first.Close())
 	check(waiting.Lock(ctx))
 	check(waiting.Unlock(ctx))
 	locker := concurrency.NewLocker(second, "mutex/locker")
 	locker.Lock()
-	locker.Unlock() //nolint: the point is that both come back
+	locker.Unlock() //nolint: only checks that both calls return
 }
 
-// Candidates take turns, in the order in which they came.
-func elections(ctx context.Context, w *world) {
+// Each candidate is elected after the previous leader resigns.
+func elections(ctx context.Context, f *fixture) {
 	const candidates = 3
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watcher := session(w)
+	watcher := session(f)
 	defer watcher.Close()
 	observer := concurrency.NewElection(watcher, "election/")
 	_, err := observer.Leader(ctx)
@@ -99,7 +99,7 @@ func elections(ctx context.Context, w *world) {
 
 	var own []*concurrency.Election
 	for number := 0; number < candidates; number++ {
-		candidate := session(w)
+		candidate := session(f)
 		defer candidate.Close()
 		own = append(own, concurrency.NewElection(candidate, "election/"))
 	}
@@ -124,7 +124,7 @@ func elections(ctx context.Context, w *world) {
 					return
 				}
 			case <-ctx.Done():
-				panic(failure("nobody sees " + value))
+				panic(failure("timed out waiting to observe " + value))
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func elections(ctx context.Context, w *world) {
 	expect("proclaimed")
 	leader, err := observer.Leader(ctx)
 	check(err)
-	same(string(leader.Kvs[0].Value), "proclaimed", "the leader")
+	assertEqual(string(leader.Kvs[0].Value), "proclaimed", "the leader")
 	resumed := concurrency.ResumeElection(watcher, "election/", own[0].Key(), own[0].Rev())
 	check(resumed.Proclaim(ctx, "resumed"))
 	expect("resumed")
@@ -144,7 +144,7 @@ func elections(ctx context.Context, w *world) {
 			expect(fmt.Sprintf("candidate%d", number))
 			check(own[number].Resign(ctx))
 		case <-ctx.Done():
-			panic(failure("nobody follows"))
+			panic(failure("no successor was elected"))
 		}
 	}
 	wait.Wait()
@@ -152,14 +152,14 @@ func elections(ctx context.Context, w *world) {
 	refused(err, concurrency.ErrElectionNoLeader)
 }
 
-// Money moves between accounts; none is made, none is lost.
-func softwareTransactions(ctx context.Context, w *world) {
+// Concurrent transfers between accounts preserve the total.
+func softwareTransactions(ctx context.Context, f *fixture) {
 	const accounts, start = 4, 100
 	account := func(number int) string { return fmt.Sprintf("stm/%d", number) }
 	total := func() int {
 		sum := 0
 		for number := 0; number < accounts; number++ {
-			got, err := w.client.Get(ctx, account(number))
+			got, err := f.client.Get(ctx, account(number))
 			check(err)
 			amount, err := strconv.Atoi(string(got.Kvs[0].Value))
 			check(err)
@@ -170,16 +170,16 @@ func softwareTransactions(ctx context.Context, w *world) {
 	levels := []concurrency.Isolation{concurrency.SerializableSnapshot, concurrency.Serializable, concurrency.RepeatableReads}
 	for _, level := range levels {
 		for number := 0; number < accounts; number++ {
-			_, err := w.client.Put(ctx, account(number), strconv.Itoa(start))
+			_, err := f.client.Put(ctx, account(number), strconv.Itoa(start))
 			check(err)
 		}
-		together(4, func(worker int) {
+		runParallel(4, func(worker int) {
 			for turn := 0; turn < 5; turn++ {
 				from, to := account((worker+turn)%accounts), account((worker+2*turn+1)%accounts)
 				if from == to {
 					continue
 				}
-				_, err := concurrency.NewSTM(w.client, func(stm concurrency.STM) error {
+				_, err := concurrency.NewSTM(f.client, func(stm concurrency.STM) error {
 					have, err := strconv.Atoi(stm.Get(from))
 					if err != nil {
 						return err
@@ -195,10 +195,10 @@ func softwareTransactions(ctx context.Context, w *world) {
 				check(err)
 			}
 		})
-		same(total(), accounts*start, fmt.Sprintf("the money after isolation level %d", level))
+		assertEqual(total(), accounts*start, fmt.Sprintf("the total at isolation level %d", level))
 	}
 
-	response, err := concurrency.NewSTM(w.client, func(stm concurrency.STM) error {
+	response, err := concurrency.NewSTM(f.client, func(stm concurrency.STM) error {
 		stm.Put("stm/committed", stm.Get(account(0))+"!")
 		stm.Del(account(1))
 		must(stm.Get("stm/committed") != "" && stm.Rev(account(0)) > 0, "a transaction reads its own writes")
@@ -206,7 +206,7 @@ func softwareTransactions(ctx context.Context, w *world) {
 	}, concurrency.WithIsolation(concurrency.ReadCommitted), concurrency.WithAbortContext(ctx))
 	check(err)
 	must(response.Succeeded, "read committed commits")
-	got, err := w.client.Get(ctx, account(1))
+	got, err := f.client.Get(ctx, account(1))
 	check(err)
-	same(got.Count, 0, "the number of deleted accounts that are there")
+	assertEqual(got.Count, 0, "the number of deleted accounts that are there")
 }

@@ -9,16 +9,16 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Put, get and delete with every option that does not range.
-func keyValue(ctx context.Context, w *world) {
-	c := w.client
+// Put, get and delete with every single-key option.
+func keyValue(ctx context.Context, f *fixture) {
+	c := f.client
 	first, err := c.Put(ctx, "kv/a", "1")
 	check(err)
-	must(first.PrevKv == nil, "a put without WithPrevKV tells the previous value")
+	must(first.PrevKv == nil, "a put without WithPrevKV returned the previous value")
 	second, err := c.Put(ctx, "kv/a", "2", clientv3.WithPrevKV())
 	check(err)
-	same(string(second.PrevKv.Value), "1", "the previous value")
-	same(second.Header.Revision, first.Header.Revision+1, "the next revision")
+	assertEqual(string(second.PrevKv.Value), "1", "the previous value")
+	assertEqual(second.Header.Revision, first.Header.Revision+1, "the next revision")
 
 	lease, err := c.Grant(ctx, 60)
 	check(err)
@@ -28,34 +28,34 @@ func keyValue(ctx context.Context, w *world) {
 	check(err)
 	kept, err := c.Get(ctx, "kv/a")
 	check(err)
-	same(kept.Kvs[0].Lease, int64(lease.ID), "the lease after WithIgnoreLease")
-	same(string(kept.Kvs[0].Value), "4", "the value after WithIgnoreLease")
+	assertEqual(kept.Kvs[0].Lease, int64(lease.ID), "the lease after WithIgnoreLease")
+	assertEqual(string(kept.Kvs[0].Value), "4", "the value after WithIgnoreLease")
 	_, err = c.Put(ctx, "kv/a", "", clientv3.WithIgnoreValue())
 	check(err)
 	got, err := c.Get(ctx, "kv/a")
 	check(err)
-	same(string(got.Kvs[0].Value), "4", "the value after WithIgnoreValue")
-	same(got.Kvs[0].Lease, 0, "the lease after a put without one")
-	same(got.Kvs[0].Version, 5, "the version")
-	same(got.Kvs[0].CreateRevision, first.Header.Revision, "the create revision")
-	same(got.Kvs[0].ModRevision, first.Header.Revision+4, "the mod revision")
+	assertEqual(string(got.Kvs[0].Value), "4", "the value after WithIgnoreValue")
+	assertEqual(got.Kvs[0].Lease, 0, "the lease after a put without one")
+	assertEqual(got.Kvs[0].Version, 5, "the version")
+	assertEqual(got.Kvs[0].CreateRevision, first.Header.Revision, "the create revision")
+	assertEqual(got.Kvs[0].ModRevision, first.Header.Revision+4, "the mod revision")
 
 	old, err := c.Get(ctx, "kv/a", clientv3.WithRev(first.Header.Revision))
 	check(err)
-	same(string(old.Kvs[0].Value), "1", "the value at its first revision")
-	w.settle(ctx)
+	assertEqual(string(old.Kvs[0].Value), "1", "the value at its first revision")
+	f.settle(ctx)
 	local, err := c.Get(ctx, "kv/a", clientv3.WithSerializable())
 	check(err)
 	must(len(local.Kvs) == 1, "a serializable read finds the key")
 
 	deleted, err := c.Delete(ctx, "kv/a", clientv3.WithPrevKV())
 	check(err)
-	same(deleted.Deleted, 1, "the number of deleted keys")
-	same(string(deleted.PrevKvs[0].Value), "4", "the deleted value")
+	assertEqual(deleted.Deleted, 1, "the number of deleted keys")
+	assertEqual(string(deleted.PrevKvs[0].Value), "4", "the deleted value")
 	nothing, err := c.Delete(ctx, "kv/a", clientv3.WithPrevKV())
 	check(err)
-	same(nothing.Deleted, 0, "the number of keys deleted a second time")
-	same(nothing.Header.Revision, deleted.Header.Revision, "the revision after deleting nothing")
+	assertEqual(nothing.Deleted, 0, "the number of keys deleted a second time")
+	assertEqual(nothing.Header.Revision, deleted.Header.Revision, "the revision after deleting nothing")
 	_, err = c.Revoke(ctx, lease.ID)
 	check(err)
 
@@ -67,7 +67,7 @@ func keyValue(ctx context.Context, w *world) {
 	got, err = c.Get(ctx, "kv/empty")
 	check(err)
 	must(len(got.Kvs) == 1 && len(got.Kvs[0].Value) == 0, "an empty value is kept")
-	same(got.Header.Revision, empty.Header.Revision, "the revision of a read")
+	assertEqual(got.Header.Revision, empty.Header.Revision, "the revision of a read")
 }
 
 func keys(response *clientv3.GetResponse) string {
@@ -79,8 +79,8 @@ func keys(response *clientv3.GetResponse) string {
 }
 
 // Gets of many keys: bounds, limits, orders, filters.
-func ranges(ctx context.Context, w *world) {
-	c := w.client
+func ranges(ctx context.Context, f *fixture) {
+	c := f.client
 	var revisions []int64
 	for _, pair := range []string{"a=5", "b=4", "c=3", "d=2", "e=1", "b=9"} {
 		name, value, _ := strings.Cut(pair, "=")
@@ -89,9 +89,9 @@ func ranges(ctx context.Context, w *world) {
 		revisions = append(revisions, put.Header.Revision)
 	}
 	cases := []struct {
-		key     string
-		options []clientv3.OpOption
-		wanted  string
+		key      string
+		options  []clientv3.OpOption
+		expected string
 	}{
 		{"range/", []clientv3.OpOption{clientv3.WithPrefix()}, "a b c d e"},
 		{"range/b", []clientv3.OpOption{clientv3.WithRange("range/d")}, "b c"},
@@ -117,7 +117,7 @@ func ranges(ctx context.Context, w *world) {
 	for number, one := range cases {
 		response, err := c.Get(ctx, one.key, one.options...)
 		check(err)
-		same(keys(response), one.wanted, fmt.Sprintf("the answer of case %d", number))
+		assertEqual(keys(response), one.expected, fmt.Sprintf("the response of case %d", number))
 	}
 
 	limited, err := c.Get(ctx, "range/", clientv3.WithPrefix(), clientv3.WithLimit(2))
@@ -128,7 +128,7 @@ func ranges(ctx context.Context, w *world) {
 	must(!whole.More && whole.Count == 5, "five of five: more %v, count %d", whole.More, whole.Count)
 	counted, err := c.Get(ctx, "range/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	check(err)
-	must(counted.Count == 5 && len(counted.Kvs) == 0 && !counted.More, "a count is only a count: %v", counted)
+	must(counted.Count == 5 && len(counted.Kvs) == 0 && !counted.More, "a count-only range returns no keys: %v", counted)
 	named, err := c.Get(ctx, "range/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	check(err)
 	for _, kv := range named.Kvs {
@@ -143,9 +143,9 @@ func ranges(ctx context.Context, w *world) {
 	must(rest.Deleted == 3 && len(rest.PrevKvs) == 0, "three deleted: %v", rest)
 }
 
-// What the server must refuse, with the error that the client knows.
-func refusals(ctx context.Context, w *world) {
-	c := w.client
+// Invalid requests fail with errors that the client recognises.
+func refusals(ctx context.Context, f *fixture) {
+	c := f.client
 	put, err := c.Put(ctx, "no/key", "1")
 	check(err)
 	_, err = c.Put(ctx, "", "1")
@@ -174,12 +174,12 @@ func refusals(ctx context.Context, w *world) {
 	refused(err, rpctypes.ErrLeaseNotFound)
 	got, err := c.Get(ctx, "no/", clientv3.WithPrefix())
 	check(err)
-	must(got.Count == 1 && got.Header.Revision == put.Header.Revision, "what was refused left no trace: %v", got)
+	must(got.Count == 1 && got.Header.Revision == put.Header.Revision, "rejected requests change nothing: %v", got)
 }
 
-// History ends where it is told to.
-func compaction(ctx context.Context, w *world) {
-	c := w.client
+// Compaction discards the history before the given revision.
+func compaction(ctx context.Context, f *fixture) {
+	c := f.client
 	first, err := c.Put(ctx, "compact/a", "1")
 	check(err)
 	second, err := c.Put(ctx, "compact/a", "2")
@@ -192,10 +192,10 @@ func compaction(ctx context.Context, w *world) {
 	refused(err, rpctypes.ErrCompacted)
 	at, err := c.Get(ctx, "compact/a", clientv3.WithRev(second.Header.Revision))
 	check(err)
-	same(string(at.Kvs[0].Value), "2", "the value at the compacted revision")
+	assertEqual(string(at.Kvs[0].Value), "2", "the value at the compacted revision")
 	_, err = c.Compact(ctx, second.Header.Revision)
 	refused(err, rpctypes.ErrCompacted)
 	now, err := c.Get(ctx, "compact/a")
 	check(err)
-	same(now.Header.Revision, third.Header.Revision, "the revision after compaction")
+	assertEqual(now.Header.Revision, third.Header.Revision, "the revision after compaction")
 }

@@ -1,8 +1,7 @@
-// The official Go client, against three members.
+// Tests the official Go client against three members.
 //
-// Every part asserts what it sees and leaves the cluster usable for the next
-// one; the last part kills members. Knows of no server: what holds, holds for
-// etcd and for whatever stands in its place.
+// Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold
+// for etcd and for any compatible server.
 package main
 
 import (
@@ -19,25 +18,25 @@ import (
 	"go.uber.org/zap"
 )
 
-// How long one part may take; the longest needs about five seconds.
-const patience = 40 * time.Second
+// The slowest part takes about five seconds.
+const partTimeout = 40 * time.Second
 
-// The exit code when no part failed but of its time.
-const tookTooLong = 75
+// The exit code when all failures are timeouts.
+const exitTimeout = 75
 
-// What every part is given.
-type world struct {
+// The state shared by all parts.
+type fixture struct {
 	endpoints []string
 	pids      []int
 	client    *clientv3.Client
 }
 
-// What a failed assertion panics with, so that the other parts still run.
+// The panic value of a failed assertion. It is recovered so that the other parts still run.
 type failure string
 
 type part struct {
 	name string
-	run  func(ctx context.Context, w *world)
+	run  func(ctx context.Context, f *fixture)
 }
 
 func main() {
@@ -64,48 +63,48 @@ func main() {
 		{"kubernetes", kubernetesInterface},
 		{"balance", balancing},
 		{"maintenance", maintenance},
-		{"loss", losses}, // kills members: nothing may follow
+		{"loss", losses}, // kills members, so it must run last
 	}
-	w := fromEnvironment()
-	defer w.client.Close()
-	failed, late := 0, 0
+	f := fromEnvironment()
+	defer f.client.Close()
+	failed, timedOut := 0, 0
 	for _, p := range parts {
 		started := time.Now()
-		if err := w.attempt(p); err != nil {
+		if err := f.attempt(p); err != nil {
 			fmt.Printf("FAILED %s: %v\n", p.name, err)
 			failed++
-			if time.Since(started) >= patience {
-				late++
+			if time.Since(started) >= partTimeout {
+				timedOut++
 			}
 			continue
 		}
 		fmt.Printf("ok %s (%d ms)\n", p.name, time.Since(started).Milliseconds())
 	}
 	if failed > 0 {
-		fmt.Printf("%d of %d parts failed, %d of them took too long\n", failed, len(parts), late)
-		if late == failed {
-			os.Exit(tookTooLong)
+		fmt.Printf("%d of %d parts failed, %d of them timed out\n", failed, len(parts), timedOut)
+		if timedOut == failed {
+			os.Exit(exitTimeout)
 		}
 		os.Exit(1)
 	}
 }
 
-func fromEnvironment() *world {
-	w := &world{endpoints: strings.Split(os.Getenv("COMPAT_ENDPOINTS"), ",")}
+func fromEnvironment() *fixture {
+	f := &fixture{endpoints: strings.Split(os.Getenv("COMPAT_ENDPOINTS"), ",")}
 	for _, text := range strings.Split(os.Getenv("COMPAT_PIDS"), ",") {
 		pid, err := strconv.Atoi(text)
 		if err != nil {
 			fmt.Println("COMPAT_ENDPOINTS and COMPAT_PIDS name the members; see compat/clients/README.md")
 			os.Exit(2)
 		}
-		w.pids = append(w.pids, pid)
+		f.pids = append(f.pids, pid)
 	}
-	w.client = w.dial(w.endpoints...)
-	return w
+	f.client = f.dial(f.endpoints...)
+	return f
 }
 
-// A client of these endpoints that says nothing itself.
-func (w *world) dial(endpoints ...string) *clientv3.Client {
+// Returns a client for these endpoints, with logging disabled.
+func (f *fixture) dial(endpoints ...string) *clientv3.Client {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:            endpoints,
 		DialTimeout:          5 * time.Second,
@@ -118,7 +117,7 @@ func (w *world) dial(endpoints ...string) *clientv3.Client {
 	return client
 }
 
-// Nil in plain text.
+// Returns nil without TLS.
 func certificates() *tls.Config {
 	info := transport.TLSInfo{
 		TrustedCAFile: os.Getenv("COMPAT_CACERT"),
@@ -133,57 +132,57 @@ func certificates() *tls.Config {
 	return config
 }
 
-// Waits until every member has applied all that was answered so far: what is
-// read locally, or watched, may otherwise be behind.
-func (w *world) settle(ctx context.Context) {
-	for _, endpoint := range w.endpoints {
-		single := w.dial(endpoint)
+// Waits until every member has applied all acknowledged writes. Watches and serializable reads could otherwise be
+// stale.
+func (f *fixture) settle(ctx context.Context) {
+	for _, endpoint := range f.endpoints {
+		single := f.dial(endpoint)
 		_, err := single.Get(ctx, "settled")
 		check(err)
 		check(single.Close())
 	}
 }
 
-func (w *world) attempt(p part) (err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (f *fixture) attempt(p part) (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), partTimeout)
 	defer cancel()
 	defer func() {
 		if broken := recover(); broken != nil {
-			words, ours := broken.(failure)
+			message, ours := broken.(failure)
 			if !ours {
 				panic(broken)
 			}
-			err = fmt.Errorf("%s", string(words))
+			err = fmt.Errorf("%s", string(message))
 		}
 	}()
-	p.run(ctx, w)
+	p.run(ctx, f)
 	return nil
 }
 
-// Ends the part unless there is no error.
+// Fails the part on an error.
 func check(err error) {
 	if err != nil {
 		panic(failure(fmt.Sprintf("%s: unexpected error: %v", where(), err)))
 	}
 }
 
-// Ends the part unless this holds.
-func must(holds bool, words string, values ...any) {
+// Fails the part unless the condition is true.
+func must(holds bool, message string, values ...any) {
 	if !holds {
-		panic(failure(where() + ": " + fmt.Sprintf(words, values...)))
+		panic(failure(where() + ": " + fmt.Sprintf(message, values...)))
 	}
 }
 
-// Ends the part unless both are the same.
-func same[T comparable](got, wanted T, what string) {
-	if got != wanted {
-		panic(failure(fmt.Sprintf("%s: %s is %v and should be %v", where(), what, got, wanted)))
+// Fails the part unless the values are equal.
+func assertEqual[T comparable](got, expected T, what string) {
+	if got != expected {
+		panic(failure(fmt.Sprintf("%s: %s is %v and should be %v", where(), what, got, expected)))
 	}
 }
 
-// Ends the part unless the call failed with this error.
-func refused(err, wanted error) {
-	if err == nil || err.Error() != wanted.Error() {
-		panic(failure(fmt.Sprintf("%s: the error is %v and should be %v", where(), err, wanted)))
+// Fails the part unless the call failed with this error.
+func refused(err, expected error) {
+	if err == nil || err.Error() != expected.Error() {
+		panic(failure(fmt.Sprintf("%s: the error is %v and should be %v", where(), err, expected)))
 	}
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // Compares of every kind, branches, nesting.
-func transactions(ctx context.Context, w *world) {
-	c := w.client
+func transactions(ctx context.Context, f *fixture) {
+	c := f.client
 	lease, err := c.Grant(ctx, 60)
 	check(err)
 	put, err := c.Put(ctx, "txn/a", "m", clientv3.WithLease(lease.ID))
@@ -42,11 +42,11 @@ func transactions(ctx context.Context, w *world) {
 			Then(clientv3.OpGet("txn/a")).Else(clientv3.OpGet("txn/a"), clientv3.OpGet("txn/b")).Commit()
 		check(err)
 		must(response.Succeeded == one.holds, "compare %d gives %v", number, response.Succeeded)
-		wanted := 1
+		expected := 1
 		if !one.holds {
-			wanted = 2
+			expected = 2
 		}
-		same(len(response.Responses), wanted, "the number of answers in the branch taken")
+		assertEqual(len(response.Responses), expected, "the number of responses in the branch taken")
 	}
 
 	// Writes of one transaction share a revision; its reads see its writes.
@@ -66,16 +66,16 @@ func transactions(ctx context.Context, w *world) {
 	must(whole.Succeeded, "the transaction takes its first branch")
 	read := whole.Responses[1].GetResponseRange()
 	must(string(read.Kvs[0].Value) == "1" && read.Kvs[0].ModRevision == whole.Header.Revision, "it sees its own put: %v", read)
-	same(string(whole.Responses[2].GetResponseDeleteRange().PrevKvs[0].Value), "n", "what it deleted")
-	same(whole.Responses[3].GetResponseRange().Count, 2, "the count between its writes")
-	must(whole.Responses[4].GetResponseTxn().Succeeded, "nested compares look at the state before")
+	assertEqual(string(whole.Responses[2].GetResponseDeleteRange().PrevKvs[0].Value), "n", "the deleted value")
+	assertEqual(whole.Responses[3].GetResponseRange().Count, 2, "the count between its writes")
+	must(whole.Responses[4].GetResponseTxn().Succeeded, "nested compares see the state before the transaction")
 	nested, err := c.Get(ctx, "txn/nested")
 	check(err)
 	must(string(nested.Kvs[0].Value) == "then" && nested.Kvs[0].ModRevision == whole.Header.Revision, "nested: %v", nested.Kvs)
 
 	reply, err := c.Do(ctx, clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpGet("txn/a")}, nil))
 	check(err)
-	must(reply.Txn().Succeeded, "no compare holds")
+	must(reply.Txn().Succeeded, "a transaction without comparisons succeeds")
 	_, err = c.Revoke(ctx, lease.ID)
 	check(err)
 }

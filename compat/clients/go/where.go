@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The line of the part that asserts.
+// Returns the file and line of the failed assertion.
 func where() string {
 	for skip := 2; ; skip++ {
 		_, file, line, known := runtime.Caller(skip)

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Tells Maven what to fetch, every plugin and library at one version. The program itself is compiled by javac. -->
+<!-- Pins the plugins and libraries that Maven fetches. The program itself is compiled by javac. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>compat</groupId>
@@ -12,7 +12,7 @@
       <artifactId>jetcd-core</artifactId>
       <version>0.8.6</version>
     </dependency>
-    <!-- Without a logger of its own the library's logging is silent, and says so once. -->
+    <!-- Suppresses SLF4J's warning about a missing logger. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>

@@ -4,13 +4,12 @@
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const { EtcdLockFailedError, NotCampaigningError } = require('etcd3');
-const { clientOf, refused } = require('./world');
+const { clientOf, refused } = require('./fixture');
 
 const CONTENDERS = 3;
 const TURNS = 3;
 
-// A lock of this client is taken or refused at once; who is refused waits for
-// the holder's key to go.
+// This client's locks do not block. After a failed attempt, a contender waits until the holder's key is deleted.
 async function locks({ client: c, endpoints }) {
   let inside = 0;
   const contend = async number => {
@@ -25,7 +24,7 @@ async function locks({ client: c, endpoints }) {
         continue;
       }
       inside += 1;
-      assert.equal(inside, 1, 'two hold the lock');
+      assert.equal(inside, 1, 'the lock has two holders');
       const fenced = await own.if('mutex', 'Lease', '==', await lock.leaseId()).then(own.put('fenced').value('1')).commit();
       assert.equal(fenced.succeeded, true, 'a write that only the holder may do');
       inside -= 1;
@@ -44,7 +43,7 @@ async function locks({ client: c, endpoints }) {
   assert.equal(await c.get('mutex').exists(), false);
 }
 
-// Until nobody holds the lock, as far as this can tell.
+// Waits until the current holder, if any, releases the lock.
 async function released(client) {
   const { kvs, header } = await client.get('mutex').exec();
   if (kvs.length === 0) {
@@ -84,7 +83,7 @@ async function campaigns({ client: c }) {
   assert.equal(await election.leader(), undefined);
 }
 
-// Increments by several at once: none is lost, conflicts are tried again.
+// No concurrent increment is lost, because conflicts are retried.
 async function softwareTransactions({ client: c }) {
   const workers = 4;
   const turns = 5;

@@ -3,7 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { EtcdLeaseInvalidError, GRPCGenericError, GRPCInvalidArgumentError, GRPCOutOfRangeError, Range } = require('etcd3');
-const { refused } = require('./world');
+const { refused } = require('./fixture');
 
 const FUTURE = 'etcdserver: mvcc: required revision is a future revision';
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted';
@@ -20,7 +20,7 @@ async function keys({ client: c }) {
   assert.equal(await c.get('kv/a').revision(first.header.revision), '1');
   assert.equal(await c.get('kv/a').serializable(false).number(), 2);
 
-  // Bytes that are no text, no bytes at all, and JSON.
+  // Binary data, empty values and JSON.
   const bytes = Buffer.from([0xfe, 0x00, 0xff]);
   await c.put(Buffer.from('kv/\x00b')).value(bytes);
   assert.deepEqual(await c.get('kv/\x00b').buffer(), bytes);
@@ -29,7 +29,7 @@ async function keys({ client: c }) {
   await c.put('kv/json').value('{"a":[1,2]}');
   assert.deepEqual(await c.get('kv/json').json(), { a: [1, 2] });
 
-  // A touch makes a version and keeps the value.
+  // A touch increments the version and keeps the value.
   await c.put('kv/a').touch();
   const touched = (await c.get('kv/a').exec()).kvs[0];
   assert.deepEqual([touched.value.toString(), touched.version], ['2', '3']);
@@ -60,9 +60,9 @@ async function ranges({ client: c }) {
     [all().minCreateRevision(revisions[1]), 'b c'],
     [all().maxCreateRevision(revisions[1]), 'a b'],
   ];
-  for (const [number, [query, wanted]] of cases.entries()) {
+  for (const [number, [query, expected]] of cases.entries()) {
     const got = await query.exec();
-    assert.equal(got.kvs.map(kv => kv.key.toString().slice(6)).join(' '), wanted, `range ${number}`);
+    assert.equal(got.kvs.map(kv => kv.key.toString().slice(6)).join(' '), expected, `range ${number}`);
     assert.equal(got.count, '3', `the count of range ${number}`);
   }
   assert.deepEqual(await all(), { 'range/a': '3', 'range/b': '1', 'range/c': '2' });
@@ -97,7 +97,7 @@ async function transactions({ client: c }) {
     assert.equal(answer.succeeded, holds, `${key} ${column} ${compare} ${value}`);
     assert.equal(answer.responses.length, holds ? 1 : 0);
   }
-  // Two comparisons: both must hold; else the other branch, whole.
+  // If either comparison fails, the whole failure branch runs.
   const both = await c
     .if('txn/a', 'Value', '==', 'm')
     .and('txn/a', 'Version', '==', 2)
@@ -110,7 +110,7 @@ async function transactions({ client: c }) {
   assert.equal(both.responses[1].response_range.kvs[0].mod_revision, revision);
   assert.equal(both.responses[2].response_delete_range.deleted, '1');
 
-  // Nested, by the client's own messages. Comparisons come before all writes.
+  // A nested transaction, sent as a raw request. Comparisons are evaluated before any write.
   const put = (key, value) => ({ request_put: { key: Buffer.from(key), value: Buffer.from(value) } });
   const compare = (key, version) => ({ key: Buffer.from(key), target: 'Version', result: 'Equal', version });
   const inner = { compare: [compare('txn/d', 0)], success: [put('txn/c', 'then')], failure: [put('txn/c', 'else')] };
@@ -148,7 +148,7 @@ async function compaction({ client: c }) {
   assert.equal(await c.get('compaction/a').revision(second), '2');
 }
 
-// The client puts a prefix before every key, and takes it away again.
+// The client adds a prefix to keys in requests and strips it from responses.
 async function namespaces({ client: c }) {
   const own = c.namespace('space/');
   await own.put('a').value('1');

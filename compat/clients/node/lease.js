@@ -1,11 +1,11 @@
-// Leases: granted, renewed, looked at, run out, revoked, lost.
+// Leases: grant, renewal, inspection, expiry, revocation and loss.
 'use strict';
 
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const { EtcdLeaseInvalidError, GRPCFailedPreconditionError } = require('etcd3');
 const { events } = require('./watch');
-const { Told, refused } = require('./world');
+const { AsyncQueue, refused } = require('./fixture');
 
 async function leases({ client: c }) {
   const granted = await c.leaseClient.leaseGrant({ TTL: 2, ID: '4711' });
@@ -19,7 +19,7 @@ async function leases({ client: c }) {
   const responses = [];
   gone.on('data', response => responses.push(response));
   const kept = c.lease(5);
-  const renewals = new Told();
+  const renewals = new AsyncQueue();
   kept.on('keepaliveSucceeded', renewal => renewals.push(renewal));
   const brief = c.lease(1, { autoKeepAlive: false });
   await brief.put('lease/b').value('1');
@@ -28,11 +28,11 @@ async function leases({ client: c }) {
   const id = await kept.grant();
   assert.equal((await c.get('lease/kept').exec()).kvs[0].lease, id);
 
-  // The client renews by itself: at once, and every third of the time.
+  // The client renews automatically: immediately, then every third of the TTL.
   for (const renewal of await renewals.take(2)) {
     assert.deepEqual([renewal.ID, renewal.TTL], [id, '5']);
   }
-  // Without renewals the other runs out: both keys in one revision, in order.
+  // The unrenewed lease expires. Both keys are deleted in one revision, in key order.
   assert.deepEqual(await seen.take(2), ['Delete lease/a', 'Delete lease/b']);
   const deletions = responses.filter(response => response.events.length > 0);
   assert.deepEqual(deletions.map(response => response.events.length), [2]);
@@ -42,13 +42,13 @@ async function leases({ client: c }) {
 
   const left = await c.leaseClient.leaseTimeToLive({ ID: id, keys: true });
   assert.equal(left.grantedTTL, '5');
-  assert.ok(Number(left.TTL) >= 0 && Number(left.TTL) <= 5, `what is left: ${left.TTL}`);
+  assert.ok(Number(left.TTL) >= 0 && Number(left.TTL) <= 5, `remaining TTL: ${left.TTL}`);
   assert.deepEqual(left.keys.map(String), ['lease/kept']);
   assert.equal((await kept.keepaliveOnce()).TTL, '5');
   const { leases: listed } = await c.leaseClient.leaseLeases();
   assert.ok(listed.some(lease => lease.ID === id), 'the list holds the lease');
 
-  // A put without the lease takes the key from it; with ignoreLease it stays.
+  // A put without a lease detaches the key, unless ignoreLease is set.
   await kept.put('lease/free').value('1');
   await c.put('lease/free').value('2');
   await c.put('lease/kept').value('2').ignoreLease();
@@ -56,11 +56,11 @@ async function leases({ client: c }) {
   assert.deepEqual(await seen.take(1), ['Delete lease/kept']);
   assert.equal(await c.get('lease/free'), '2');
 
-  // A lease that goes while the client renews it is noticed.
+  // The client detects the revocation of a lease that it is renewing.
   const lost = c.lease(1);
-  const told = once(lost, 'lost');
+  const received = once(lost, 'lost');
   await c.leaseClient.leaseRevoke({ ID: await lost.grant() });
-  const [error] = await told;
+  const [error] = await received;
   assert.ok(error instanceof EtcdLeaseInvalidError, String(error));
   await gone.cancel();
 }

@@ -1,25 +1,25 @@
-// The leader is killed under a writer, a lease and a watch of its own.
+// Kills the leader while a writer and a lease are active and a watch is connected to it.
 'use strict';
 
 const assert = require('node:assert/strict');
-const { Told, clientOf } = require('./world');
+const { AsyncQueue, clientOf } = require('./fixture');
 
 const NUMBERS = 30;
-// How long one try may take, in milliseconds.
-const TRY = 1500;
+// The timeout of one attempt, in milliseconds.
+const ATTEMPT_TIMEOUT = 1500;
 
-async function leaderDies(world) {
-  const first = await world.leader();
-  const { leader, raftTerm } = (await world.statuses())[first];
-  const deadline = call => (call.isStream ? {} : { deadline: Date.now() + TRY });
-  const c = clientOf(world.endpoints, { defaultCallOptions: deadline });
+async function leaderDies(fixture) {
+  const first = await fixture.leader();
+  const { leader, raftTerm } = (await fixture.statuses())[first];
+  const deadline = call => (call.isStream ? {} : { deadline: Date.now() + ATTEMPT_TIMEOUT });
+  const c = clientOf(fixture.endpoints, { defaultCallOptions: deadline });
   await c.put('loss/number').value(-1);
   const lease = c.lease(20);
   await lease.put('loss/leased').value('1');
   const leaseId = await lease.grant();
 
-  const { streamer, watcher } = await watchAt(world, leader);
-  const numbers = new Told();
+  const { streamer, watcher } = await watchAt(fixture, leader);
+  const numbers = new AsyncQueue();
   watcher.on('put', kv => numbers.push(kv));
   const members = [];
   watcher.on('connected', created => members.push(created.header.member_id));
@@ -27,40 +27,40 @@ async function leaderDies(world) {
   const write = async () => {
     for (let number = 0; number < NUMBERS; number++) {
       if (number === NUMBERS / 3) {
-        process.kill(world.pids[first], 'SIGKILL');
+        process.kill(fixture.pids[first], 'SIGKILL');
       }
-      assert.equal(await again(() => count(c, number)), number, 'the number that an earlier try wrote');
+      assert.equal(await retry(() => count(c, number)), number, 'the number that an earlier attempt wrote');
     }
   };
   const writing = write();
-  // Every number once and in order: the client watches on where it was.
-  let wanted = 0;
+  // Every number must arrive once, in order, because the client resumes the watch.
+  let expected = 0;
   let revision = 0n;
-  while (wanted < NUMBERS) {
+  while (expected < NUMBERS) {
     const kv = await numbers.next();
     assert.ok(BigInt(kv.mod_revision) > revision, `revision ${kv.mod_revision} after ${revision}`);
     revision = BigInt(kv.mod_revision);
-    assert.equal(Number(kv.value), wanted, 'the number that the watch tells');
-    wanted += 1;
+    assert.equal(Number(kv.value), expected, 'the watched number');
+    expected += 1;
   }
   await writing;
   assert.ok(members.length > 0 && members.at(-1) !== leader, 'the watch went to another member');
-  const status = await again(() => c.maintenance.status());
-  assert.ok(status.leader !== leader && Number(status.raftTerm) > Number(raftTerm), 'another leads');
-  // The lease lives on with the new leader, and so does its key.
-  const left = await again(() => c.leaseClient.leaseTimeToLive({ ID: leaseId, keys: true }));
+  const status = await retry(() => c.maintenance.status());
+  assert.ok(status.leader !== leader && Number(status.raftTerm) > Number(raftTerm), 'the leader has changed');
+  // The lease and its key survive the leader change.
+  const left = await retry(() => c.leaseClient.leaseTimeToLive({ ID: leaseId, keys: true }));
   assert.equal(left.keys.map(String).join(), 'loss/leased');
-  await again(() => lease.keepaliveOnce());
-  await again(() => lease.revoke());
-  assert.equal(await again(() => c.get('loss/leased').exists()), false);
+  await retry(() => lease.keepaliveOnce());
+  await retry(() => lease.revoke());
+  assert.equal(await retry(() => c.get('loss/leased').exists()), false);
   streamer.close();
   c.close();
 }
 
-// A watch whose stream is at this member: a client takes any, so one after the other.
-async function watchAt(world, member) {
+// Creates clients until one connects its watch to this member. A client may pick any endpoint.
+async function watchAt(fixture, member) {
   for (;;) {
-    const streamer = clientOf(world.endpoints);
+    const streamer = clientOf(fixture.endpoints);
     const watcher = streamer.watch().key('loss/number').watcher();
     const created = await new Promise(resolve => watcher.once('connected', resolve));
     if (created.header.member_id === member) {
@@ -71,8 +71,8 @@ async function watchAt(world, member) {
   }
 }
 
-// Writes a number behind the one before it. A try whose answer was lost may
-// have done it, or do it late: then the number is there, and nothing happens.
+// Writes the number if the key holds its predecessor. An attempt whose response was lost may have been applied, or
+// be applied later. The comparison makes the duplicate a no-op.
 async function count(client, number) {
   const answer = await client
     .if('loss/number', 'Value', '==', number - 1)
@@ -82,8 +82,8 @@ async function count(client, number) {
   return answer.succeeded ? number : Number(answer.responses[0].response_range.kvs[0].value);
 }
 
-// Until it succeeds.
-async function again(attempt) {
+// Retries until the attempt succeeds.
+async function retry(attempt) {
   for (;;) {
     try {
       return await attempt();

@@ -1,11 +1,10 @@
-// Node's etcd3, against three members.
+// Tests Node's etcd3 against three members.
 //
-// Every part asserts what it sees and leaves the cluster usable for the next
-// one; the last part kills a member. Knows of no server: what holds, holds for
-// etcd and for whatever stands in its place.
+// Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold
+// for etcd and for any compatible server.
 'use strict';
 
-const { World } = require('./world');
+const { Fixture } = require('./fixture');
 const { campaigns, locks, softwareTransactions } = require('./concurrency');
 const { compaction, keys, namespaces, ranges, refusals, transactions } = require('./kv');
 const { leases } = require('./lease');
@@ -14,9 +13,9 @@ const { members } = require('./maintenance');
 const { history, live, refusedWatch } = require('./watch');
 
 // How long one part may take, in milliseconds; the longest needs about five seconds.
-const PATIENCE = 40_000;
-// The exit code when no part failed but of its time.
-const TOOK_TOO_LONG = 75;
+const PART_TIMEOUT = 40_000;
+// The exit code when all failures are timeouts.
+const EXIT_TIMEOUT = 75;
 
 const PARTS = [
   ['kv', keys],
@@ -33,23 +32,23 @@ const PARTS = [
   ['campaign', campaigns],
   ['stm', softwareTransactions],
   ['maintenance', members],
-  ['loss', leaderDies], // kills a member: nothing may follow
+  ['loss', leaderDies], // kills a member, so it must run last
 ];
 
 async function main() {
-  const world = World.fromEnvironment();
-  let [failed, tookTooLong] = [0, 0];
+  const fixture = Fixture.fromEnvironment();
+  let [failed, timedOut] = [0, 0];
   for (const [name, part] of PARTS) {
     const started = Date.now();
     let timer;
-    const late = new Promise((_, reject) => {
+    const timeout = new Promise((_, reject) => {
       timer = setTimeout(() => {
-        tookTooLong += 1;
-        reject(new Error(`not done after ${PATIENCE} ms`));
-      }, PATIENCE);
+        timedOut += 1;
+        reject(new Error(`timed out after ${PART_TIMEOUT} ms`));
+      }, PART_TIMEOUT);
     });
     try {
-      await Promise.race([part(world), late]);
+      await Promise.race([part(fixture), timeout]);
       console.log(`ok ${name} (${Date.now() - started} ms)`);
     } catch (error) {
       failed += 1;
@@ -58,12 +57,12 @@ async function main() {
       clearTimeout(timer);
     }
   }
-  world.client.close();
+  fixture.client.close();
   if (failed > 0) {
-    console.log(`${failed} of ${PARTS.length} parts failed, ${tookTooLong} of them took too long`);
+    console.log(`${failed} of ${PARTS.length} parts failed, ${timedOut} of them timed out`);
   }
-  // What a failed part left running must not keep the process.
-  process.exit(failed === 0 ? 0 : failed === tookTooLong ? TOOK_TOO_LONG : 1);
+  // Tasks left by a failed part must not keep the process alive.
+  process.exit(failed === 0 ? 0 : failed === timedOut ? EXIT_TIMEOUT : 1);
 }
 
 main();

@@ -3,29 +3,29 @@
 
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
-const { Told } = require('./world');
+const { AsyncQueue } = require('./fixture');
 
 // The watch's events, each as "Put key=value<previous".
 function events(watcher) {
-  const told = new Told();
+  const received = new AsyncQueue();
   watcher.on('put', (kv, previous) => {
-    told.push(`Put ${kv.key}=${kv.value}${previous ? `<${previous.value}` : ''}`);
+    received.push(`Put ${kv.key}=${kv.value}${previous ? `<${previous.value}` : ''}`);
   });
   watcher.on('delete', (kv, previous) => {
-    told.push(`Delete ${kv.key}${previous ? `<${previous.value}` : ''}`);
+    received.push(`Delete ${kv.key}${previous ? `<${previous.value}` : ''}`);
   });
-  return told;
+  return received;
 }
 
-async function live(world) {
-  const c = world.client;
+async function live(fixture) {
+  const c = fixture.client;
   const all = await c.watch().prefix('watch/').withPreviousKV().create();
   const deletions = await c.watch().prefix('watch/').only('delete').create();
   const single = await c.watch().key('watch/a').only('put').create();
   const seen = events(all);
   const gone = events(deletions);
   const put = events(single);
-  const responses = new Told();
+  const responses = new AsyncQueue();
   all.on('data', response => responses.push(response));
   await c.put('watch/a').value('1');
   await c.put('watch/b').value('2');
@@ -35,7 +35,7 @@ async function live(world) {
   assert.deepEqual(await gone.take(1), ['Delete watch/a']);
   assert.deepEqual(await put.take(2), ['Put watch/a=1', 'Put watch/a=3']);
 
-  // What one transaction changed comes in one response.
+  // The events of one transaction arrive in one response.
   const txn = await c.if('watch/x', 'Version', '==', 0).then(c.put('watch/x').value('1'), c.put('watch/y').value('1')).commit();
   let response;
   do {
@@ -44,14 +44,14 @@ async function live(world) {
   assert.deepEqual(response.events.map(event => event.kv.mod_revision), [txn.header.revision, txn.header.revision]);
   assert.deepEqual(await seen.take(2), ['Put watch/x=1', 'Put watch/y=1']);
 
-  // The client asks for notices of progress: nothing happened up to this revision.
+  // The client enables periodic progress notifications.
   do {
     response = await responses.next();
   } while (response.events.length > 0);
-  assert.ok(BigInt(response.header.revision) >= BigInt(txn.header.revision), 'progress falls behind what was told');
+  assert.ok(BigInt(response.header.revision) >= BigInt(txn.header.revision), 'progress is behind a delivered event');
   assert.equal(Number(all.lastRevision()), Number(response.header.revision) + 1);
 
-  // A watch that is cancelled hears no more; others of the stream do.
+  // A cancelled watch receives no more events. Other watches on the stream still do.
   await deletions.cancel();
   await c.delete().key('watch/b');
   assert.deepEqual(await seen.take(1), ['Delete watch/b<2']);
@@ -60,8 +60,8 @@ async function live(world) {
   await single.cancel();
 }
 
-async function history(world) {
-  const c = world.client;
+async function history(fixture) {
+  const c = fixture.client;
   const revisions = [];
   for (const value of ['1', '2', '3']) {
     revisions.push((await c.put('history/a').value(value).exec()).header.revision);
@@ -69,7 +69,7 @@ async function history(world) {
   const past = c.watch().key('history/a').startRevision(revisions[1]).withPreviousKV().watcher();
   const seen = events(past);
   assert.deepEqual(await seen.take(2), ['Put history/a=2<1', 'Put history/a=3<2']);
-  // Two more of the same stream and time: each hears all of its past.
+  // Two more concurrent watches on the same stream each receive their full history.
   const others = revisions.slice(1).map(revision => c.watch().key('history/a').startRevision(revision).watcher());
   const [longer, shorter] = others.map(events);
   assert.deepEqual(await longer.take(2), ['Put history/a=2', 'Put history/a=3']);
@@ -79,20 +79,20 @@ async function history(world) {
   }
 }
 
-async function refusedWatch(world) {
-  const c = world.client;
+async function refusedWatch(fixture) {
+  const c = fixture.client;
   const first = (await c.put('refused/a').value('1').exec()).header.revision;
   const second = (await c.put('refused/a').value('2').exec()).header.revision;
   await c.kv.compact({ revision: second });
-  await world.settle();
+  await fixture.settle();
   const alive = await c.watch().key('refused/a').create();
   const seen = events(alive);
   const lost = c.watch().key('refused/a').startRevision(first).watcher();
-  const heard = events(lost);
+  const lostEvents = events(lost);
   const [error] = await once(lost, 'error');
   assert.ok(error.message.startsWith('Watcher canceled:'), error.message);
-  assert.deepEqual(heard.queue, []);
-  // The other watch of the stream goes on.
+  assert.deepEqual(lostEvents.queue, []);
+  // The other watch on the stream continues.
   await c.put('refused/a').value('3');
   assert.deepEqual(await seen.take(1), ['Put refused/a=3']);
   await alive.cancel();

@@ -1,5 +1,5 @@
-"""The gateway's OpenAPI document, checked by schemathesis: requests made from it
-get answers that it describes, and no errors of the server.
+"""Checks the gateway's OpenAPI document with schemathesis. Generated requests must get responses that match the
+document, and no server errors.
 
 The real etcd serves no such document.
 """
@@ -23,30 +23,30 @@ CHECKS = [status_code_conformance, content_type_conformance, response_schema_con
 SEED = 3701
 # Requests for each path.
 EXAMPLES = 10
-# How long one answer may take.
-REQUEST = 10
+# How long one response may take.
+REQUEST_TIMEOUT = 10
 # How long all paths may take; about ten seconds are usual.
-PATIENCE = 40
-# The exit code if nothing failed but the time was too short for all paths.
-TOOK_TOO_LONG = 75
+TOTAL_TIMEOUT = 40
+# The exit code when the run times out without a failure.
+EXIT_TIMEOUT = 75
 
 # HTTP status and gRPC code of accepted errors: not implemented, no leader, timeout.
-EXCUSED = {(501, 12), (503, 14), (504, 4)}
+ALLOWED_ERRORS = {(501, 12), (503, 14), (504, 4)}
 # etcd answers wrong requests to these services with the code Unknown.
 WITHOUT_CODE = ("/v3/election/", "/v3/lock/")
 
-LEFT_OUT = {
+SKIPPED = {
     "/v3/cluster/member/add": "members would connect to random addresses",
     "/v3/cluster/member/update": "as above",
-    "/v3/watch": "an endless answer",
+    "/v3/watch": "an endless response",
     "/v3/election/observe": "as above",
-    "/v3/election/campaign": "waits for the one elected before",
+    "/v3/election/campaign": "waits for the current leader",
     "/v3/lock/lock": "waits for the lock's holder",
-    "/v3/maintenance/snapshot": "many objects in one answer",
+    "/v3/maintenance/snapshot": "many objects in one response",
 }
-# Has an answer for each request in its body, and may have none.
+# Returns one response per request in the body, so possibly none.
 STREAM = "/v3/lease/keepalive"
-# These change what other paths answer.
+# These run last because they affect the responses of other paths.
 LAST = ["/v3/maintenance/alarm", "/v3/auth/enable"]
 
 
@@ -62,22 +62,22 @@ def check(operation, url, session):
         suppress_health_check=list(HealthCheck),
     )
     @given(case=operation.as_strategy())
-    def answers(case):
-        response = case.call(url, session=session, timeout=REQUEST)
+    def check_response(case):
+        response = case.call(url, session=session, timeout=REQUEST_TIMEOUT)
         if operation.path == STREAM and not response.content:
             return
         case.validate_response(response, checks=CHECKS)
         if response.status_code >= 500:
             error = (response.status_code, response.json().get("code"))
-            excused = error in EXCUSED or (error == (500, 2) and operation.path.startswith(WITHOUT_CODE))
-            assert excused, f"{response.status_code} {response.text} for {response.request.body}"
+            allowed = error in ALLOWED_ERRORS or (error == (500, 2) and operation.path.startswith(WITHOUT_CODE))
+            assert allowed, f"{response.status_code} {response.text} for {response.request.body}"
 
-    answers()
+    check_response()
 
 
 def narrowed(document):
     """The document with only the listed fields allowed. Otherwise most generated
-    requests would consist of unknown fields, and answers could have them too."""
+    requests would consist of unknown fields, and responses could have them too."""
     schemas = document["components"]["schemas"]
     for name, schema in schemas.items():
         if "properties" in schema:
@@ -97,20 +97,20 @@ def main():
     schemathesis.openapi.format("uint64", some.integers(0, 99).map(str) | some.integers(0, 2**64 - 1).map(str))
     url = "http://" + os.environ["COMPAT_ENDPOINTS"].split(",")[0]
     session = requests.Session()
-    # The machine may name a proxy.
+    # Ignore proxy settings from the environment.
     session.trust_env = False
-    response = session.get(url + DOCUMENT, timeout=REQUEST)
+    response = session.get(url + DOCUMENT, timeout=REQUEST_TIMEOUT)
     response.raise_for_status()
     schema = schemathesis.openapi.from_dict(narrowed(response.json()))
     operations = [found.ok() for found in schema.get_all_operations()]
-    chosen = [one for one in operations if one.path not in LEFT_OUT]
-    assert len(chosen) == len(operations) - len(LEFT_OUT) > 0, "the document has the paths that are left out"
+    chosen = [one for one in operations if one.path not in SKIPPED]
+    assert len(chosen) == len(operations) - len(SKIPPED) > 0, "the document has the paths that are left out"
     chosen.sort(key=lambda one: one.path in LAST)
     started, failed = time.monotonic(), 0
     for done, operation in enumerate(chosen):
-        if time.monotonic() - started > PATIENCE:
-            print(f"{len(chosen) - done} paths were not asked: {PATIENCE} s are over", flush=True)
-            return 1 if failed else TOOK_TOO_LONG
+        if time.monotonic() - started > TOTAL_TIMEOUT:
+            print(f"{len(chosen) - done} paths were not tested: timed out after {TOTAL_TIMEOUT} s", flush=True)
+            return 1 if failed else EXIT_TIMEOUT
         try:
             check(operation, url, session)
             print(f"ok {operation.path}", flush=True)

@@ -1,17 +1,17 @@
-"""Leases: granted, renewed, looked at, run out, revoked."""
+"""Leases: grant, renewal, inspection, expiry and revocation."""
 
 import aetcd
 import watch
 from aetcd import rpc
-from world import refused, same
+from fixture import assert_equal, refused
 
 NOT_FOUND = "etcdserver: requested lease not found"
 
 
-async def leases(world):
-    c = world.client
+async def leases(fixture):
+    c = fixture.client
     kept = await c.lease(20, lease_id=4711)
-    same((kept.id, kept.ttl), (4711, 20), "the granted lease")
+    assert_equal((kept.id, kept.ttl), (4711, 20), "the granted lease")
     try:
         await c.lease(20, lease_id=4711)
         raise AssertionError("one lease is granted twice")
@@ -22,33 +22,37 @@ async def leases(world):
     seen = aiter(gone)
     for key, lease in [(b"lease/b", brief), (b"lease/a", brief), (b"lease/kept", kept)]:
         await c.put(key, b"1", lease=lease)
-    same((await c.get(b"lease/kept")).lease, 4711, "the lease of a key")
+    assert_equal((await c.get(b"lease/kept")).lease, 4711, "the lease of a key")
     renewal = await kept.refresh()
-    same((renewal.ID, renewal.TTL), (4711, 20), "a renewal")
+    assert_equal((renewal.ID, renewal.TTL), (4711, 20), "a renewal")
 
-    # Without renewals the other runs out: both keys in one revision, in order.
+    # The unrenewed lease expires. Both keys are deleted in one revision, in key order.
     first = await anext(seen)
     await kept.refresh()
     second = await anext(seen)
-    same([watch.told(one) for one in (first, second)], ["DELETE lease/a=", "DELETE lease/b="], "what a lease takes with it")
-    same(first.kv.mod_revision, second.kv.mod_revision, "the revision of the end of a lease")
-    same(await brief.remaining_ttl(), -1, "the time of a lease that is gone")
+    assert_equal(
+        [watch.format_event(one) for one in (first, second)],
+        ["DELETE lease/a=", "DELETE lease/b="],
+        "the deletion on lease expiry",
+    )
+    assert_equal(first.kv.mod_revision, second.kv.mod_revision, "the revision of the lease expiry")
+    assert_equal(await brief.remaining_ttl(), -1, "the TTL of an expired lease")
 
-    same(await kept.granted_ttl(), 20, "the granted time")
-    assert 0 < await kept.remaining_ttl() <= 20, "what is left of twenty seconds"
-    same(list(await kept.keys()), [b"lease/kept"], "the keys of the lease")
+    assert_equal(await kept.granted_ttl(), 20, "the granted TTL")
+    assert 0 < await kept.remaining_ttl() <= 20, "the remaining TTL is in range"
+    assert_equal(list(await kept.keys()), [b"lease/kept"], "the keys of the lease")
     listed = await c.leasestub.LeaseLeases(rpc.LeaseLeasesRequest())
     assert 4711 in [lease.ID for lease in listed.leases], "the list holds the lease"
 
-    # A put without the lease takes the key from it; with ignore_lease it stays.
+    # A put without a lease detaches the key, unless ignore_lease is set.
     await c.kvstub.Put(rpc.PutRequest(key=b"lease/kept", value=b"2", ignore_lease=True))
-    same((await c.get(b"lease/kept")).lease, 4711, "the lease after a put that ignores it")
+    assert_equal((await c.get(b"lease/kept")).lease, 4711, "the lease after a put that ignores it")
     await c.put(b"lease/free", b"1", lease=kept)
     await c.put(b"lease/free", b"2")
     await kept.revoke()
-    same(await watch.events(seen, 1), ["DELETE lease/kept="], "what the revocation takes")
-    same((await c.get(b"lease/free")).value, b"2", "a key that was freed of the lease")
+    assert_equal(await watch.events(seen, 1), ["DELETE lease/kept="], "the deletion on revocation")
+    assert_equal((await c.get(b"lease/free")).value, b"2", "a detached key")
     await refused(kept.revoke(), "NOT_FOUND", NOT_FOUND)
-    # Whoever renews what is gone is told so by a time of nothing.
-    same((await kept.refresh()).TTL, 0, "the renewal of what is gone")
+    # Renewing a revoked lease returns TTL 0.
+    assert_equal((await kept.refresh()).TTL, 0, "the renewal of a revoked lease")
     await gone.cancel()

@@ -1,8 +1,7 @@
-"""Python's aetcd, against three members.
+"""Tests Python's aetcd against three members.
 
-Every part asserts what it sees and leaves the cluster usable for the next
-one; the last part kills a member. Knows of no server: what holds, holds for
-etcd and for whatever stands in its place.
+Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold for
+etcd and for any compatible server.
 """
 
 import asyncio
@@ -16,12 +15,12 @@ import lease
 import loss
 import maintenance
 import watch
-from world import World
+from fixture import Fixture
 
-# How long one part may take; the longest needs about five seconds.
-PATIENCE = 40
-# The exit code when no part failed but of its time.
-TOOK_TOO_LONG = 75
+# The slowest part takes about five seconds.
+PART_TIMEOUT = 40
+# The exit code when all failures are timeouts.
+EXIT_TIMEOUT = 75
 
 PARTS = [
     ("kv", kv.keys),
@@ -35,27 +34,27 @@ PARTS = [
     ("lease", lease.leases),
     ("mutex", concurrency.locks),
     ("maintenance", maintenance.members),
-    ("loss", loss.leader_dies),  # kills a member: nothing may follow
+    ("loss", loss.leader_dies),  # kills a member, so it must run last
 ]
 
 
 async def main():
-    world = World.from_environment()
-    failed = late = 0
+    fixture = Fixture.from_environment()
+    failed = timed_out = 0
     for name, part in PARTS:
         started = time.monotonic()
         try:
-            await asyncio.wait_for(part(world), PATIENCE)
+            await asyncio.wait_for(part(fixture), PART_TIMEOUT)
             print(f"ok {name} ({(time.monotonic() - started) * 1000:.0f} ms)", flush=True)
         except Exception as error:
             failed += 1
-            late += time.monotonic() - started >= PATIENCE
+            timed_out += time.monotonic() - started >= PART_TIMEOUT
             print(f"FAILED {name}: {type(error).__name__}: {error}", flush=True)
             traceback.print_exc()
-    await world.client.close()
+    await fixture.client.close()
     if failed > 0:
-        print(f"{failed} of {len(PARTS)} parts failed, {late} of them took too long", flush=True)
-        sys.exit(TOOK_TOO_LONG if late == failed else 1)
+        print(f"{failed} of {len(PARTS)} parts failed, {timed_out} of them timed out", flush=True)
+        sys.exit(EXIT_TIMEOUT if timed_out == failed else 1)
 
 
 asyncio.run(main())

@@ -24,12 +24,12 @@ final class Concurrency {
     private Concurrency() {
     }
 
-    static void locks(World world) throws Exception {
+    static void locks(Fixture fixture) throws Exception {
         AtomicInteger inside = new AtomicInteger();
         List<CompletableFuture<Void>> contenders = new ArrayList<>();
-        for (String endpoint : world.endpoints) {
+        for (String endpoint : fixture.endpoints) {
             contenders.add(CompletableFuture.runAsync(() -> {
-                try (Client own = World.clientOf(List.of(endpoint))) {
+                try (Client own = Fixture.clientOf(List.of(endpoint))) {
                     contend(own, inside);
                 } catch (Exception error) {
                     throw new IllegalStateException(error);
@@ -37,47 +37,47 @@ final class Concurrency {
             }));
         }
         for (CompletableFuture<Void> contender : contenders) {
-            World.of(contender);
+            Fixture.of(contender);
         }
-        KV c = world.client.getKVClient();
-        long version = World.of(c.get(World.bytes("fenced"))).getKvs().get(0).getVersion();
-        World.same(version, (long) world.endpoints.size() * TURNS, "the number of fenced writes");
+        KV c = fixture.client.getKVClient();
+        long version = Fixture.of(c.get(Fixture.bytes("fenced"))).getKvs().get(0).getVersion();
+        Fixture.assertEqual(version, (long) fixture.endpoints.size() * TURNS, "the number of fenced writes");
 
-        // A holder whose lease ends holds nothing any more.
-        long lease = World.of(world.client.getLeaseClient().grant(30)).getID();
-        ByteSequence held = World.of(world.client.getLockClient().lock(World.bytes("lock"), lease)).getKey();
-        World.same(World.of(c.get(held)).getKvs().get(0).getLease(), lease, "the lease of the lock's key");
-        World.of(world.client.getLeaseClient().revoke(lease));
-        World.same(World.of(c.get(held)).getCount(), 0L, "the lock's key without its lease");
+        // Revoking the holder's lease releases the lock.
+        long lease = Fixture.of(fixture.client.getLeaseClient().grant(30)).getID();
+        ByteSequence held = Fixture.of(fixture.client.getLockClient().lock(Fixture.bytes("lock"), lease)).getKey();
+        Fixture.assertEqual(Fixture.of(c.get(held)).getKvs().get(0).getLease(), lease, "the lease of the lock's key");
+        Fixture.of(fixture.client.getLeaseClient().revoke(lease));
+        Fixture.assertEqual(Fixture.of(c.get(held)).getCount(), 0L, "the lock's key without its lease");
     }
 
     private static void contend(Client own, AtomicInteger inside) throws Exception {
-        long lease = World.of(own.getLeaseClient().grant(30)).getID();
+        long lease = Fixture.of(own.getLeaseClient().grant(30)).getID();
         for (int turn = 0; turn < TURNS; turn++) {
-            ByteSequence key = World.of(own.getLockClient().lock(World.bytes("lock"), lease)).getKey();
-            World.same(inside.incrementAndGet(), 1, "the number of those who hold the lock");
+            ByteSequence key = Fixture.of(own.getLockClient().lock(Fixture.bytes("lock"), lease)).getKey();
+            Fixture.assertEqual(inside.incrementAndGet(), 1, "the number of lock holders");
             // A fenced write: only while the lock's key is there.
             Cmp owned = new Cmp(key, Cmp.Op.GREATER, CmpTarget.createRevision(0));
-            Op write = Op.put(World.bytes("fenced"), World.bytes("1"), PutOption.DEFAULT);
-            World.must(World.of(own.getKVClient().txn().If(owned).Then(write).commit()).isSucceeded(), "a fenced write");
+            Op write = Op.put(Fixture.bytes("fenced"), Fixture.bytes("1"), PutOption.DEFAULT);
+            Fixture.must(Fixture.of(own.getKVClient().txn().If(owned).Then(write).commit()).isSucceeded(), "a fenced write");
             inside.decrementAndGet();
-            World.of(own.getLockClient().unlock(key));
+            Fixture.of(own.getLockClient().unlock(key));
         }
-        World.of(own.getLeaseClient().revoke(lease));
+        Fixture.of(own.getLeaseClient().revoke(lease));
     }
 
-    static void elections(World world) throws Exception {
-        Election election = world.client.getElectionClient();
-        ByteSequence name = World.bytes("election");
-        long lease = World.of(world.client.getLeaseClient().grant(30)).getID();
-        long second = World.of(world.client.getLeaseClient().grant(30)).getID();
-        LeaderKey first = World.of(election.campaign(name, lease, World.bytes("one"))).getLeader();
-        World.same(first.getLease(), lease, "the lease of who leads");
+    static void elections(Fixture fixture) throws Exception {
+        Election election = fixture.client.getElectionClient();
+        ByteSequence name = Fixture.bytes("election");
+        long lease = Fixture.of(fixture.client.getLeaseClient().grant(30)).getID();
+        long second = Fixture.of(fixture.client.getLeaseClient().grant(30)).getID();
+        LeaderKey first = Fixture.of(election.campaign(name, lease, Fixture.bytes("one"))).getLeader();
+        Fixture.assertEqual(first.getLease(), lease, "the lease of the leader");
         BlockingQueue<String> seen = new LinkedBlockingQueue<>();
         election.observe(name, new Election.Listener() {
             @Override
             public void onNext(LeaderResponse response) {
-                seen.add(World.text(response.getKv().getValue()));
+                seen.add(Fixture.text(response.getKv().getValue()));
             }
 
             @Override
@@ -90,21 +90,21 @@ final class Concurrency {
                 seen.add("completed");
             }
         });
-        World.same(seen.take(), "one", "who leads");
-        World.of(election.proclaim(first, World.bytes("again")));
-        World.same(seen.take(), "again", "what it proclaims");
-        World.same(World.text(World.of(election.leader(name)).getKv().getValue()), "again", "who leads when asked");
-        CompletableFuture<CampaignResponse> waiting = election.campaign(name, second, World.bytes("two"));
-        // The second has its key and waits for the first's to go.
-        KV c = world.client.getKVClient();
+        Fixture.assertEqual(seen.take(), "one", "the leader");
+        Fixture.of(election.proclaim(first, Fixture.bytes("again")));
+        Fixture.assertEqual(seen.take(), "again", "the proclaimed value");
+        Fixture.assertEqual(Fixture.text(Fixture.of(election.leader(name)).getKv().getValue()), "again", "the queried leader");
+        CompletableFuture<CampaignResponse> waiting = election.campaign(name, second, Fixture.bytes("two"));
+        // Wait until the second candidate has created its key.
+        KV c = fixture.client.getKVClient();
         GetOption candidates = GetOption.builder().isPrefix(true).withCountOnly(true).build();
-        while (World.of(c.get(World.bytes("election/"), candidates)).getCount() < 2) {
-            World.must(!waiting.isDone(), "two lead");
+        while (Fixture.of(c.get(Fixture.bytes("election/"), candidates)).getCount() < 2) {
+            Fixture.must(!waiting.isDone(), "two candidates are elected at once");
         }
-        World.of(election.resign(first));
-        LeaderKey next = World.of(waiting).getLeader();
-        World.same(seen.take(), "two", "who leads after that");
-        World.of(election.resign(next));
-        World.same(World.of(c.get(World.bytes("election/"), candidates)).getCount(), 0L, "what is left of the election");
+        Fixture.of(election.resign(first));
+        LeaderKey next = Fixture.of(waiting).getLeader();
+        Fixture.assertEqual(seen.take(), "two", "the next leader");
+        Fixture.of(election.resign(next));
+        Fixture.assertEqual(Fixture.of(c.get(Fixture.bytes("election/"), candidates)).getCount(), 0L, "the number of election keys");
     }
 }

@@ -15,78 +15,78 @@ import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 
-/** Leases: granted, renewed, looked at, run out, revoked. */
+/** Leases: grant, renewal, inspection, expiry and revocation. */
 final class Leases {
     private static final String GONE = "etcdserver: requested lease not found";
 
     private Leases() {
     }
 
-    static void leases(World world) throws Exception {
-        KV c = world.client.getKVClient();
-        Lease leases = world.client.getLeaseClient();
-        long kept = World.of(leases.grant(5)).getID();
-        long brief = World.of(leases.grant(1)).getID();
-        try (Seen gone = new Seen(world.client.getWatchClient(), "lease/", WatchOption.builder().isPrefix(true).withNoPut(true))) {
+    static void leases(Fixture fixture) throws Exception {
+        KV c = fixture.client.getKVClient();
+        Lease leases = fixture.client.getLeaseClient();
+        long kept = Fixture.of(leases.grant(5)).getID();
+        long brief = Fixture.of(leases.grant(1)).getID();
+        try (WatchQueue gone = new WatchQueue(fixture.client.getWatchClient(), "lease/", WatchOption.builder().isPrefix(true).withNoPut(true))) {
             put(c, "lease/b", brief);
             put(c, "lease/a", brief);
             put(c, "lease/kept", kept);
-            World.same(World.of(c.get(World.bytes("lease/kept"))).getKvs().get(0).getLease(), kept, "the lease of a key");
+            Fixture.assertEqual(Fixture.of(c.get(Fixture.bytes("lease/kept"))).getKvs().get(0).getLease(), kept, "the lease of a key");
             BlockingQueue<Object> renewals = new LinkedBlockingQueue<>();
             try (CloseableClient keeper = leases.keepAlive(kept, listener(renewals))) {
-                // The client renews by itself: at once, and every third of the time.
+                // The client renews automatically: immediately, then every third of the TTL.
                 for (int number = 0; number < 2; number++) {
                     Object renewal = renewals.take();
-                    World.must(renewal instanceof LeaseKeepAliveResponse answer && answer.getTTL() == 5 && answer.getID() == kept,
+                    Fixture.must(renewal instanceof LeaseKeepAliveResponse answer && answer.getTTL() == 5 && answer.getID() == kept,
                         "a renewal: " + renewal);
                 }
-                // Without renewals the other runs out: both keys in one revision, in order.
+                // The unrenewed lease expires. Both keys are deleted in one revision, in key order.
                 WatchResponse both = gone.next();
-                List<String> keys = both.getEvents().stream().map(event -> World.text(event.getKeyValue().getKey())).toList();
-                World.same(keys, List.of("lease/a", "lease/b"), "what a lease takes with it");
+                List<String> keys = both.getEvents().stream().map(event -> Fixture.text(event.getKeyValue().getKey())).toList();
+                Fixture.assertEqual(keys, List.of("lease/a", "lease/b"), "the deletion on lease expiry");
 
-                LeaseTimeToLiveResponse left = World.of(leases.timeToLive(kept, LeaseOption.builder().withAttachedKeys().build()));
-                World.must(left.getGrantedTTL() == 5 && left.getTTL() >= 0 && left.getTTL() <= 5, "what is left: " + left);
-                World.same(left.getKeys(), List.of(World.bytes("lease/kept")), "the keys of the lease");
+                LeaseTimeToLiveResponse left = Fixture.of(leases.timeToLive(kept, LeaseOption.builder().withAttachedKeys().build()));
+                Fixture.must(left.getGrantedTTL() == 5 && left.getTTL() >= 0 && left.getTTL() <= 5, "remaining TTL: " + left);
+                Fixture.assertEqual(left.getKeys(), List.of(Fixture.bytes("lease/kept")), "the keys of the lease");
 
-                // A put without the lease takes the key from it.
+                // A put without a lease detaches the key.
                 put(c, "lease/free", kept);
-                World.of(c.put(World.bytes("lease/free"), World.bytes("2")));
-                World.of(leases.revoke(kept));
-                World.same(gone.take(1), "DELETE lease/kept=", "what the revocation takes");
-                World.same(World.of(c.get(World.bytes("lease/free"))).getCount(), 1L, "a key that was freed of the lease");
-                // Whoever renews what is gone is told.
+                Fixture.of(c.put(Fixture.bytes("lease/free"), Fixture.bytes("2")));
+                Fixture.of(leases.revoke(kept));
+                Fixture.assertEqual(gone.take(1), "DELETE lease/kept=", "the deletion on revocation");
+                Fixture.assertEqual(Fixture.of(c.get(Fixture.bytes("lease/free"))).getCount(), 1L, "a detached key");
+                // Renewing a revoked lease reports an error.
                 Object last = renewals.take();
                 while (last instanceof LeaseKeepAliveResponse) {
                     last = renewals.take();
                 }
-                World.must(last instanceof EtcdException error && error.getErrorCode() == NOT_FOUND, "the end of renewals: " + last);
+                Fixture.must(last instanceof EtcdException error && error.getErrorCode() == NOT_FOUND, "the end of renewals: " + last);
             }
-            World.same(World.of(leases.timeToLive(brief, LeaseOption.DEFAULT)).getTTL(), -1L, "the time of a lease that is gone");
-            World.refused(leases.keepAliveOnce(brief), NOT_FOUND, GONE);
-            World.refused(leases.revoke(kept), NOT_FOUND, GONE);
+            Fixture.assertEqual(Fixture.of(leases.timeToLive(brief, LeaseOption.DEFAULT)).getTTL(), -1L, "the TTL of an expired lease");
+            Fixture.refused(leases.keepAliveOnce(brief), NOT_FOUND, GONE);
+            Fixture.refused(leases.revoke(kept), NOT_FOUND, GONE);
         }
     }
 
     static void put(KV client, String key, long lease) throws Exception {
-        World.of(client.put(World.bytes(key), World.bytes("1"), PutOption.builder().withLeaseId(lease).build()));
+        Fixture.of(client.put(Fixture.bytes(key), Fixture.bytes("1"), PutOption.builder().withLeaseId(lease).build()));
     }
 
-    private static StreamObserver<LeaseKeepAliveResponse> listener(BlockingQueue<Object> told) {
+    private static StreamObserver<LeaseKeepAliveResponse> listener(BlockingQueue<Object> received) {
         return new StreamObserver<>() {
             @Override
             public void onNext(LeaseKeepAliveResponse response) {
-                told.add(response);
+                received.add(response);
             }
 
             @Override
             public void onError(Throwable error) {
-                told.add(error);
+                received.add(error);
             }
 
             @Override
             public void onCompleted() {
-                told.add("completed");
+                received.add("completed");
             }
         };
     }

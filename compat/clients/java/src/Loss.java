@@ -21,60 +21,60 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 
-/** The leader is killed under a writer, a lease and a watch of its own. */
+/** Kills the leader while a writer and a lease are active and a watch is connected to it. */
 final class Loss {
     private static final int NUMBERS = 30;
-    private static final ByteSequence NUMBER = World.bytes("loss/number");
-    /** How long one try may take, in milliseconds. */
-    private static final int TRY = 1500;
+    private static final ByteSequence NUMBER = Fixture.bytes("loss/number");
+    /** The timeout of one attempt, in milliseconds. */
+    private static final int ATTEMPT_TIMEOUT = 1500;
 
     private Loss() {
     }
 
-    static void leaderDies(World world) throws Exception {
-        int place = world.leader();
-        StatusResponse first = world.status(place);
+    static void leaderDies(Fixture fixture) throws Exception {
+        int index = fixture.leader();
+        StatusResponse first = fixture.status(index);
         long leader = first.getHeader().getMemberId();
-        Client c = world.client;
-        World.of(c.getKVClient().put(NUMBER, World.bytes("-1")));
-        long lease = World.of(c.getLeaseClient().grant(20)).getID();
+        Client c = fixture.client;
+        Fixture.of(c.getKVClient().put(NUMBER, Fixture.bytes("-1")));
+        long lease = Fixture.of(c.getLeaseClient().grant(20)).getID();
         Leases.put(c.getKVClient(), "loss/leased", lease);
-        Seen seen = watchAt(c, leader);
-        CompletableFuture<Void> writing = CompletableFuture.runAsync(() -> write(world, place));
+        WatchQueue seen = watchAt(c, leader);
+        CompletableFuture<Void> writing = CompletableFuture.runAsync(() -> write(fixture, index));
 
         // Every number once and in order.
-        int wanted = 0;
+        int expected = 0;
         long revision = 0;
         long member = leader;
-        while (wanted < NUMBERS) {
-            // The client tells of the loss, and watches on with another member.
-            if (!(seen.told.take() instanceof WatchResponse response)) {
+        while (expected < NUMBERS) {
+            // The client reports the disconnect and resumes the watch on another member.
+            if (!(seen.received.take() instanceof WatchResponse response)) {
                 continue;
             }
             member = response.getHeader().getMemberId();
             for (WatchEvent event : response.getEvents()) {
                 KeyValue kv = event.getKeyValue();
-                World.must(kv.getModRevision() > revision, "revision " + kv.getModRevision() + " after " + revision);
+                Fixture.must(kv.getModRevision() > revision, "revision " + kv.getModRevision() + " after " + revision);
                 revision = kv.getModRevision();
-                World.same(Integer.parseInt(World.text(kv.getValue())), wanted, "the number that the watch tells");
-                wanted += 1;
+                Fixture.assertEqual(Integer.parseInt(Fixture.text(kv.getValue())), expected, "the watched number");
+                expected += 1;
             }
         }
-        World.of(writing);
-        World.must(member != leader, "the watch went to another member");
-        int next = (place + 1) % world.endpoints.size();
-        StatusResponse status = again(() -> c.getMaintenanceClient().statusMember(world.endpoints.get(next)));
-        World.must(status.getLeader() != leader && status.getRaftTerm() > first.getRaftTerm(), "another leads: " + status);
-        // The lease lives on with the new leader, and so does its key.
-        World.same(again(() -> c.getLeaseClient().keepAliveOnce(lease)).getTTL(), 20L, "a renewal by the new leader");
+        Fixture.of(writing);
+        Fixture.must(member != leader, "the watch went to another member");
+        int next = (index + 1) % fixture.endpoints.size();
+        StatusResponse status = retry(() -> c.getMaintenanceClient().statusMember(fixture.endpoints.get(next)));
+        Fixture.must(status.getLeader() != leader && status.getRaftTerm() > first.getRaftTerm(), "the leader has changed: " + status);
+        // The lease and its key survive the leader change.
+        Fixture.assertEqual(retry(() -> c.getLeaseClient().keepAliveOnce(lease)).getTTL(), 20L, "a renewal by the new leader");
         LeaseOption keys = LeaseOption.builder().withAttachedKeys().build();
-        World.same(again(() -> c.getLeaseClient().timeToLive(lease, keys)).getKeys(), List.of(World.bytes("loss/leased")), "its keys");
+        Fixture.assertEqual(retry(() -> c.getLeaseClient().timeToLive(lease, keys)).getKeys(), List.of(Fixture.bytes("loss/leased")), "its keys");
     }
 
-    /** A watch whose stream is at this member: the client takes one after the other. */
-    private static Seen watchAt(Client client, long member) throws Exception {
+    /** Opens watches until one connects to this member. The client uses the endpoints in turn. */
+    private static WatchQueue watchAt(Client client, long member) throws Exception {
         while (true) {
-            Seen seen = new Seen(client.getWatchClient(), "loss/number", WatchOption.builder());
+            WatchQueue seen = new WatchQueue(client.getWatchClient(), "loss/number", WatchOption.builder());
             if (seen.member == member) {
                 return seen;
             }
@@ -82,38 +82,37 @@ final class Loss {
         }
     }
 
-    private static void write(World world, int leader) {
+    private static void write(Fixture fixture, int leader) {
         for (int number = 0; number < NUMBERS; number++) {
             if (number == NUMBERS / 3) {
-                World.must(ProcessHandle.of(world.pids.get(leader)).orElseThrow().destroyForcibly(), "the leader is killed");
+                Fixture.must(ProcessHandle.of(fixture.pids.get(leader)).orElseThrow().destroyForcibly(), "the leader is killed");
             }
             int next = number;
-            TxnResponse response = again(() -> count(world.client.getKVClient(), next));
+            TxnResponse response = retry(() -> count(fixture.client.getKVClient(), next));
             if (!response.isSucceeded()) {
                 KeyValue there = response.getGetResponses().get(0).getKvs().get(0);
-                World.same(Integer.parseInt(World.text(there.getValue())), number, "the number that an earlier try wrote");
+                Fixture.assertEqual(Integer.parseInt(Fixture.text(there.getValue())), number, "the number that an earlier attempt wrote");
             }
         }
     }
 
     /**
-     * Writes a number behind the one before it. A try whose answer was lost may
-     * have done it, or do it late: then the number is there, and nothing
-     * happens. So the client itself may try again as well.
+     * Writes the number if the key holds its predecessor. An attempt whose response was lost may have been applied,
+     * or be applied later. The comparison makes the duplicate a no-op, so automatic retries are safe too.
      */
     private static CompletableFuture<TxnResponse> count(KV client, int number) {
-        Cmp before = new Cmp(NUMBER, Cmp.Op.EQUAL, CmpTarget.value(World.bytes(String.valueOf(number - 1))));
-        Op put = Op.put(NUMBER, World.bytes(String.valueOf(number)), PutOption.DEFAULT);
+        Cmp before = new Cmp(NUMBER, Cmp.Op.EQUAL, CmpTarget.value(Fixture.bytes(String.valueOf(number - 1))));
+        Op put = Op.put(NUMBER, Fixture.bytes(String.valueOf(number)), PutOption.DEFAULT);
         TxnOption retried = TxnOption.builder().withAutoRetry().build();
         return client.txn(retried).If(before).Then(put).Else(Op.get(NUMBER, GetOption.DEFAULT)).commit();
     }
 
-    /** Until it succeeds. */
-    private static <T> T again(Supplier<CompletableFuture<T>> attempt) {
+    /** Retries until the attempt succeeds. */
+    private static <T> T retry(Supplier<CompletableFuture<T>> attempt) {
         while (true) {
             CompletableFuture<T> call = attempt.get();
             try {
-                return call.get(TRY, TimeUnit.MILLISECONDS);
+                return call.get(ATTEMPT_TIMEOUT, TimeUnit.MILLISECONDS);
             } catch (ExecutionException | TimeoutException error) {
                 call.cancel(true);
             } catch (InterruptedException error) {

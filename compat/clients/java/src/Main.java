@@ -6,21 +6,20 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Java's jetcd, against three members.
+ * Tests Java's jetcd against three members.
  *
- * Every part asserts what it sees and leaves the cluster usable for the next
- * one; the last part kills a member. Knows of no server: what holds, holds for
- * etcd and for whatever stands in its place.
+ * Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold
+ * for etcd and for any compatible server.
  */
 public final class Main {
     /** How long one part may take, in seconds; the longest needs about five. */
-    private static final int PATIENCE = 40;
+    private static final int PART_TIMEOUT = 40;
 
-    /** The exit code when no part failed but of its time. */
-    private static final int TOOK_TOO_LONG = 75;
+    /** The exit code when all failures are timeouts. */
+    private static final int EXIT_TIMEOUT = 75;
 
     private interface Code {
-        void run(World world) throws Exception;
+        void run(Fixture fixture) throws Exception;
     }
 
     private record Part(String name, Code code) {
@@ -40,37 +39,37 @@ public final class Main {
         new Part("lock", Concurrency::locks),
         new Part("election", Concurrency::elections),
         new Part("maintenance", Maintenance::members),
-        new Part("loss", Loss::leaderDies)); // kills a member: nothing may follow
+        new Part("loss", Loss::leaderDies)); // kills a member, so it must run last
 
     public static void main(String[] arguments) {
-        World world = World.fromEnvironment();
+        Fixture fixture = Fixture.fromEnvironment();
         ExecutorService runner = Executors.newCachedThreadPool();
         int failed = 0;
-        int late = 0;
+        int timedOut = 0;
         for (Part part : PARTS) {
             long started = System.nanoTime();
             try {
                 runner.submit(() -> {
-                    part.code.run(world);
+                    part.code.run(fixture);
                     return null;
-                }).get(PATIENCE, TimeUnit.SECONDS);
+                }).get(PART_TIMEOUT, TimeUnit.SECONDS);
                 System.out.printf("ok %s (%d ms)%n", part.name, (System.nanoTime() - started) / 1_000_000);
             } catch (ExecutionException error) {
                 failed += 1;
-                // One answer has its time, too.
-                late += error.getCause() instanceof TimeoutException ? 1 : 0;
+                // A request timeout also counts as a timeout.
+                timedOut += error.getCause() instanceof TimeoutException ? 1 : 0;
                 System.out.printf("FAILED %s: %s%n", part.name, error.getCause());
                 error.getCause().printStackTrace(System.out);
             } catch (InterruptedException | TimeoutException error) {
                 failed += 1;
-                late += 1;
-                System.out.printf("FAILED %s: not done after %d s%n", part.name, PATIENCE);
+                timedOut += 1;
+                System.out.printf("FAILED %s: timed out after %d s%n", part.name, PART_TIMEOUT);
             }
         }
         if (failed > 0) {
-            System.out.printf("%d of %d parts failed, %d of them took too long%n", failed, PARTS.size(), late);
+            System.out.printf("%d of %d parts failed, %d of them timed out%n", failed, PARTS.size(), timedOut);
         }
-        // What a failed part left running must not keep the process.
-        System.exit(failed == 0 ? 0 : failed == late ? TOOK_TOO_LONG : 1);
+        // Tasks left by a failed part must not keep the process alive.
+        System.exit(failed == 0 ? 0 : failed == timedOut ? EXIT_TIMEOUT : 1);
     }
 }

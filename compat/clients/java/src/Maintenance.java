@@ -9,47 +9,47 @@ import java.util.List;
 import java.util.Set;
 import java.util.stream.Collectors;
 
-/** What members say of themselves and of each other. */
+/** Member list, status, hashes, alarms and leadership transfer. */
 final class Maintenance {
     private Maintenance() {
     }
 
-    static void members(World world) throws Exception {
-        KV c = world.client.getKVClient();
-        long revision = World.of(c.put(World.bytes("maintenance/a"), World.bytes("1"))).getHeader().getRevision();
-        List<Member> members = World.of(world.client.getClusterClient().listMember()).getMembers();
+    static void members(Fixture fixture) throws Exception {
+        KV c = fixture.client.getKVClient();
+        long revision = Fixture.of(c.put(Fixture.bytes("maintenance/a"), Fixture.bytes("1"))).getHeader().getRevision();
+        List<Member> members = Fixture.of(fixture.client.getClusterClient().listMember()).getMembers();
         Set<String> urls = members.stream().flatMap(one -> one.getClientURIs().stream()).map(Object::toString).collect(Collectors.toSet());
-        World.same(urls, new HashSet<>(world.endpoints), "the client URLs");
+        Fixture.assertEqual(urls, new HashSet<>(fixture.endpoints), "the client URLs");
         Set<String> names = members.stream().map(Member::getName).collect(Collectors.toSet());
-        World.same(names, Set.of("m0", "m1", "m2"), "the names");
-        World.must(members.stream().noneMatch(Member::isLearner), "nobody learns");
-        world.settle();
+        Fixture.assertEqual(names, Set.of("m0", "m1", "m2"), "the names");
+        Fixture.must(members.stream().noneMatch(Member::isLearner), "no member is a learner");
+        fixture.settle();
         Set<Long> ids = new HashSet<>();
         Set<Long> leaders = new HashSet<>();
         Set<Integer> hashes = new HashSet<>();
-        for (int place = 0; place < world.endpoints.size(); place++) {
-            StatusResponse status = world.status(place);
-            World.must(!status.getVersion().isEmpty() && status.getDbSize() > 0 && status.getDbSizeInUse() > 0, "a status: " + status);
-            World.must(status.getRaftTerm() > 0 && status.getRaftIndex() > 0 && status.getRaftAppliedIndex() > 0, "a status: " + status);
-            World.must(status.getErrorList().isEmpty() && !status.isLearner(), "a status: " + status);
+        for (int index = 0; index < fixture.endpoints.size(); index++) {
+            StatusResponse status = fixture.status(index);
+            Fixture.must(!status.getVersion().isEmpty() && status.getDbSize() > 0 && status.getDbSizeInUse() > 0, "a status: " + status);
+            Fixture.must(status.getRaftTerm() > 0 && status.getRaftIndex() > 0 && status.getRaftAppliedIndex() > 0, "a status: " + status);
+            Fixture.must(status.getErrorList().isEmpty() && !status.isLearner(), "a status: " + status);
             ids.add(status.getHeader().getMemberId());
             leaders.add(status.getLeader());
-            hashes.add(World.of(world.client.getMaintenanceClient().hashKV(world.endpoints.get(place), revision)).getHash());
+            hashes.add(Fixture.of(fixture.client.getMaintenanceClient().hashKV(fixture.endpoints.get(index), revision)).getHash());
         }
-        World.same(ids, members.stream().map(Member::getId).collect(Collectors.toSet()), "the ids");
-        World.same(List.of(leaders.size(), hashes.size()), List.of(1, 1), "the number of leaders and of hashes");
-        World.must(World.of(world.client.getMaintenanceClient().listAlarms()).getAlarms().isEmpty(), "there is no alarm");
+        Fixture.assertEqual(ids, members.stream().map(Member::getId).collect(Collectors.toSet()), "the ids");
+        Fixture.assertEqual(List.of(leaders.size(), hashes.size()), List.of(1, 1), "the number of leaders and of hashes");
+        Fixture.must(Fixture.of(fixture.client.getMaintenanceClient().listAlarms()).getAlarms().isEmpty(), "there is no alarm");
 
-        // Leadership moves to who is told, by nobody but the leader.
-        int old = world.leader();
-        int next = (old + 1) % world.endpoints.size();
-        long target = world.status(next).getHeader().getMemberId();
-        try (Client follower = World.clientOf(List.of(world.endpoints.get(next)));
-            Client leading = World.clientOf(List.of(world.endpoints.get(old)))) {
-            World.refused(follower.getMaintenanceClient().moveLeader(target), FAILED_PRECONDITION, "etcdserver: not leader");
-            World.of(leading.getMaintenanceClient().moveLeader(target));
+        // Only the leader accepts MoveLeader, and the target becomes leader.
+        int old = fixture.leader();
+        int next = (old + 1) % fixture.endpoints.size();
+        long target = fixture.status(next).getHeader().getMemberId();
+        try (Client follower = Fixture.clientOf(List.of(fixture.endpoints.get(next)));
+            Client leading = Fixture.clientOf(List.of(fixture.endpoints.get(old)))) {
+            Fixture.refused(follower.getMaintenanceClient().moveLeader(target), FAILED_PRECONDITION, "etcdserver: not leader");
+            Fixture.of(leading.getMaintenanceClient().moveLeader(target));
         }
-        World.same(world.leader(), next, "the leader after the move");
-        World.of(c.put(World.bytes("maintenance/a"), World.bytes("2")));
+        Fixture.assertEqual(fixture.leader(), next, "the leader after the move");
+        Fixture.of(c.put(Fixture.bytes("maintenance/a"), Fixture.bytes("2")));
     }
 }

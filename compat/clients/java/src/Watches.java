@@ -16,76 +16,76 @@ final class Watches {
         return WatchOption.builder().isPrefix(true);
     }
 
-    static void live(World world) throws Exception {
-        KV c = world.client.getKVClient();
-        Watch watch = world.client.getWatchClient();
-        try (Seen all = new Seen(watch, "watch/", prefix().withPrevKV(true));
-            Seen deletions = new Seen(watch, "watch/", prefix().withNoPut(true));
-            Seen puts = new Seen(watch, "watch/a", WatchOption.builder().withNoDelete(true));
-            Seen range = new Seen(watch, "watch/b", WatchOption.builder().withRange(World.bytes("watch/c")))) {
+    static void live(Fixture fixture) throws Exception {
+        KV c = fixture.client.getKVClient();
+        Watch watch = fixture.client.getWatchClient();
+        try (WatchQueue all = new WatchQueue(watch, "watch/", prefix().withPrevKV(true));
+            WatchQueue deletions = new WatchQueue(watch, "watch/", prefix().withNoPut(true));
+            WatchQueue puts = new WatchQueue(watch, "watch/a", WatchOption.builder().withNoDelete(true));
+            WatchQueue range = new WatchQueue(watch, "watch/b", WatchOption.builder().withRange(Fixture.bytes("watch/c")))) {
             for (String[] put : new String[][] {{"watch/a", "1"}, {"watch/b", "2"}, {"watch/a", "3"}}) {
-                World.of(c.put(World.bytes(put[0]), World.bytes(put[1])));
+                Fixture.of(c.put(Fixture.bytes(put[0]), Fixture.bytes(put[1])));
             }
-            World.of(c.delete(World.bytes("watch/a")));
-            World.same(all.take(4), "PUT watch/a=1, PUT watch/b=2, PUT watch/a=3<1, DELETE watch/a=<3", "the events");
-            World.same(deletions.take(1), "DELETE watch/a=", "the deletions");
-            World.same(puts.take(2), "PUT watch/a=1, PUT watch/a=3", "the puts");
-            World.same(range.take(1), "PUT watch/b=2", "the events of a range");
+            Fixture.of(c.delete(Fixture.bytes("watch/a")));
+            Fixture.assertEqual(all.take(4), "PUT watch/a=1, PUT watch/b=2, PUT watch/a=3<1, DELETE watch/a=<3", "the events");
+            Fixture.assertEqual(deletions.take(1), "DELETE watch/a=", "the deletions");
+            Fixture.assertEqual(puts.take(2), "PUT watch/a=1, PUT watch/a=3", "the puts");
+            Fixture.assertEqual(range.take(1), "PUT watch/b=2", "the events of a range");
 
-            // What one transaction changed comes in one response.
-            Op x = Op.put(World.bytes("watch/x"), World.bytes("1"), PutOption.DEFAULT);
-            Op y = Op.put(World.bytes("watch/y"), World.bytes("1"), PutOption.DEFAULT);
-            long revision = World.of(c.txn().Then(x, y).commit()).getHeader().getRevision();
+            // The events of one transaction arrive in one response.
+            Op x = Op.put(Fixture.bytes("watch/x"), Fixture.bytes("1"), PutOption.DEFAULT);
+            Op y = Op.put(Fixture.bytes("watch/y"), Fixture.bytes("1"), PutOption.DEFAULT);
+            long revision = Fixture.of(c.txn().Then(x, y).commit()).getHeader().getRevision();
             WatchResponse both = all.next();
-            World.same(both.getEvents().size(), 2, "the number of events of a transaction");
-            World.must(both.getEvents().stream().allMatch(event -> event.getKeyValue().getModRevision() == revision),
+            Fixture.assertEqual(both.getEvents().size(), 2, "the number of events of a transaction");
+            Fixture.must(both.getEvents().stream().allMatch(event -> event.getKeyValue().getModRevision() == revision),
                 "the events of a transaction have its revision");
 
-            // A watch that is cancelled hears no more.
+            // A cancelled watch receives no more events.
             deletions.close();
-            World.of(c.delete(World.bytes("watch/b")));
-            World.same(all.take(1), "DELETE watch/b=<2", "the event after a cancellation");
-            World.must(deletions.told.isEmpty(), "a cancelled watch hears nothing");
+            Fixture.of(c.delete(Fixture.bytes("watch/b")));
+            Fixture.assertEqual(all.take(1), "DELETE watch/b=<2", "the event after a cancellation");
+            Fixture.must(deletions.received.isEmpty(), "a cancelled watch receives nothing");
         }
     }
 
-    static void history(World world) throws Exception {
-        KV c = world.client.getKVClient();
+    static void history(Fixture fixture) throws Exception {
+        KV c = fixture.client.getKVClient();
         long first = 0;
         for (String value : new String[] {"1", "2", "3"}) {
-            PutResponse put = World.of(c.put(World.bytes("history/a"), World.bytes(value)));
+            PutResponse put = Fixture.of(c.put(Fixture.bytes("history/a"), Fixture.bytes(value)));
             first = first == 0 ? put.getHeader().getRevision() : first;
         }
         WatchOption.Builder past = WatchOption.builder().withRevision(first + 1).withPrevKV(true);
-        try (Seen seen = new Seen(world.client.getWatchClient(), "history/a", past);
-            Seen told = new Seen(world.client.getWatchClient(), "history/", prefix().withProgressNotify(true))) {
-            World.same(seen.take(2), "PUT history/a=2<1, PUT history/a=3<2", "the events of the past");
-            // Unasked for, every half second: nothing happened up to this revision.
-            WatchResponse notice = told.next();
-            World.must(notice.isProgressNotify() && notice.getHeader().getRevision() >= first + 2, "a notice of progress: " + notice);
-            // And when asked; a request may go under while the watch catches up.
-            long put = World.of(c.put(World.bytes("history/b"), World.bytes("1"))).getHeader().getRevision();
-            World.same(told.take(1), "PUT history/b=1", "the event before the notice");
-            told.requestProgress();
-            WatchResponse answer = told.next();
-            World.must(answer.getEvents().isEmpty() && answer.getHeader().getRevision() >= put, "an answer: " + answer);
+        try (WatchQueue seen = new WatchQueue(fixture.client.getWatchClient(), "history/a", past);
+            WatchQueue progress = new WatchQueue(fixture.client.getWatchClient(), "history/", prefix().withProgressNotify(true))) {
+            Fixture.assertEqual(seen.take(2), "PUT history/a=2<1, PUT history/a=3<2", "the events of the past");
+            // An idle watch gets a progress notification every 500 ms.
+            WatchResponse notice = progress.next();
+            Fixture.must(notice.isProgressNotify() && notice.getHeader().getRevision() >= first + 2, "a progress notification: " + notice);
+            // Progress can also be requested. The request may be dropped while the watch catches up.
+            long put = Fixture.of(c.put(Fixture.bytes("history/b"), Fixture.bytes("1"))).getHeader().getRevision();
+            Fixture.assertEqual(progress.take(1), "PUT history/b=1", "the event before the notification");
+            progress.requestProgress();
+            WatchResponse answer = progress.next();
+            Fixture.must(answer.getEvents().isEmpty() && answer.getHeader().getRevision() >= put, "a response: " + answer);
         }
     }
 
-    static void refused(World world) throws Exception {
-        KV c = world.client.getKVClient();
-        long first = World.of(c.put(World.bytes("refused/a"), World.bytes("1"))).getHeader().getRevision();
-        long second = World.of(c.put(World.bytes("refused/a"), World.bytes("2"))).getHeader().getRevision();
-        World.of(c.compact(second));
-        world.settle();
-        Watch watch = world.client.getWatchClient();
-        try (Seen alive = new Seen(watch, "refused/a", WatchOption.builder());
-            Seen lost = new Seen(watch, "refused/a", WatchOption.builder().withRevision(first))) {
-            Object error = lost.told.take();
-            World.must(error instanceof CompactedException, "a compacted past ends the watch: " + error);
-            World.same(((CompactedException) error).getCompactedRevision(), second, "the compacted revision");
-            World.of(c.put(World.bytes("refused/a"), World.bytes("3")));
-            World.same(alive.take(1), "PUT refused/a=3", "the event of another watch");
+    static void refused(Fixture fixture) throws Exception {
+        KV c = fixture.client.getKVClient();
+        long first = Fixture.of(c.put(Fixture.bytes("refused/a"), Fixture.bytes("1"))).getHeader().getRevision();
+        long second = Fixture.of(c.put(Fixture.bytes("refused/a"), Fixture.bytes("2"))).getHeader().getRevision();
+        Fixture.of(c.compact(second));
+        fixture.settle();
+        Watch watch = fixture.client.getWatchClient();
+        try (WatchQueue alive = new WatchQueue(watch, "refused/a", WatchOption.builder());
+            WatchQueue lost = new WatchQueue(watch, "refused/a", WatchOption.builder().withRevision(first))) {
+            Object error = lost.received.take();
+            Fixture.must(error instanceof CompactedException, "a compacted start revision cancels the watch: " + error);
+            Fixture.assertEqual(((CompactedException) error).getCompactedRevision(), second, "the compacted revision");
+            Fixture.of(c.put(Fixture.bytes("refused/a"), Fixture.bytes("3")));
+            Fixture.assertEqual(alive.take(1), "PUT refused/a=3", "the event of another watch");
         }
     }
 }

@@ -1,22 +1,22 @@
 //! The server's own Lock and Election services.
 
-use crate::World;
+use crate::Fixture;
 use etcd_client::{Compare, CompareOp, LockOptions, ProclaimOptions, ResignOptions, Txn, TxnOp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-pub async fn locks(world: World) {
+pub async fn locks(fixture: Fixture) {
     const CONTENDERS: usize = 4;
     const TURNS: usize = 5;
     let inside = Arc::new(AtomicUsize::new(0));
     let mut contenders = Vec::new();
     for _ in 0..CONTENDERS {
-        let (mut c, inside) = (world.client.clone(), inside.clone());
+        let (mut c, inside) = (fixture.client.clone(), inside.clone());
         contenders.push(tokio::spawn(async move {
             let lease = c.lease_grant(30, None).await.unwrap().id();
             for _ in 0..TURNS {
                 let held = c.lock("lock", Some(LockOptions::new().with_lease(lease))).await.unwrap();
-                assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "two hold the lock");
+                assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "the lock has two holders");
                 // A fenced write: only while the lock's key is there.
                 let owned = Compare::create_revision(held.key(), CompareOp::Greater, 0);
                 let write = Txn::new().when([owned]).and_then([TxnOp::put("fenced", "1", None)]);
@@ -30,12 +30,12 @@ pub async fn locks(world: World) {
     for contender in contenders {
         contender.await.unwrap();
     }
-    let fenced = world.client.kv_client().get("fenced", None).await.unwrap();
+    let fenced = fixture.client.kv_client().get("fenced", None).await.unwrap();
     assert_eq!(fenced.kvs()[0].version(), (CONTENDERS * TURNS) as i64);
 }
 
-pub async fn elections(world: World) {
-    let mut c = world.client;
+pub async fn elections(fixture: Fixture) {
+    let mut c = fixture.client;
     let lease = c.lease_grant(30, None).await.unwrap().id();
     let own = c.campaign("election", "one", lease).await.unwrap();
     let key = own.leader().unwrap().clone();

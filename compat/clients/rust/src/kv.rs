@@ -1,13 +1,13 @@
-//! Keys, ranges, transactions, refusals, and what a member says of itself.
+//! Keys, ranges, transactions, rejected requests and member status.
 
-use crate::{World, connect, refused, settle};
+use crate::{Fixture, connect, refused, settle};
 use etcd_client::{
     CompactionOptions, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions, SortOrder, SortTarget, Txn, TxnOp,
     TxnOpResponse,
 };
 
-pub async fn keys(world: World) {
-    let mut c = world.client;
+pub async fn keys(fixture: Fixture) {
+    let mut c = fixture.client;
     c.put("kv/a", "1", None).await.unwrap();
     let second = c.put("kv/a", "2", Some(PutOptions::new().with_prev_key())).await.unwrap();
     assert_eq!(second.prev_key().unwrap().value(), b"1");
@@ -36,9 +36,9 @@ pub async fn keys(world: World) {
         (prefix().with_min_mod_revision(revision + 2), "kv/b kv/c"),
         (prefix().with_max_create_revision(revision), "kv/a"),
     ];
-    for (options, wanted) in cases {
+    for (options, expected) in cases {
         let got = c.get("kv/", Some(options)).await.unwrap();
-        assert_eq!(names(&got), wanted);
+        assert_eq!(names(&got), expected);
         assert_eq!(got.count(), 3);
     }
     let counted = c.get("kv/", Some(prefix().with_count_only())).await.unwrap();
@@ -51,8 +51,8 @@ pub async fn keys(world: World) {
     refused(lost, "etcdserver: mvcc: required revision has been compacted");
 }
 
-pub async fn transactions(world: World) {
-    let mut c = world.client;
+pub async fn transactions(fixture: Fixture) {
+    let mut c = fixture.client;
     c.put("txn/a", "m", None).await.unwrap();
     let cases = [
         (Compare::value("txn/a", CompareOp::Equal, "m"), true),
@@ -88,8 +88,8 @@ pub async fn transactions(world: World) {
     assert_eq!((nested.kvs()[0].value(), nested.kvs()[0].mod_revision()), (&b"then"[..], revision));
 }
 
-pub async fn refusals(world: World) {
-    let mut c = world.client;
+pub async fn refusals(fixture: Fixture) {
+    let mut c = fixture.client;
     refused(c.put("", "1", None).await, "etcdserver: key is not provided");
     refused(c.put("no", "1", Some(PutOptions::new().with_lease(77))).await, "etcdserver: requested lease not found");
     refused(c.lease_revoke(77).await, "etcdserver: requested lease not found");
@@ -101,14 +101,14 @@ pub async fn refusals(world: World) {
     assert_eq!(c.get("no", None).await.unwrap().count(), 0);
 }
 
-pub async fn maintenance(world: World) {
-    let mut c = world.client.clone();
+pub async fn maintenance(fixture: Fixture) {
+    let mut c = fixture.client.clone();
     let revision = c.put("maintenance/a", "1", None).await.unwrap().header().unwrap().revision();
     let members = c.member_list().await.unwrap();
-    assert_eq!(members.members().len(), world.endpoints.len());
-    settle(&world).await;
+    assert_eq!(members.members().len(), fixture.endpoints.len());
+    settle(&fixture).await;
     let (mut hashes, mut leaders, mut ids) = (Vec::new(), Vec::new(), Vec::new());
-    for endpoint in &world.endpoints {
+    for endpoint in &fixture.endpoints {
         let mut single = connect(std::slice::from_ref(endpoint)).await;
         let status = single.status().await.unwrap();
         assert!(!status.version().is_empty() && status.db_size() > 0 && status.raft_term() > 0 && !status.is_learner());

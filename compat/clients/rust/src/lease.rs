@@ -1,10 +1,10 @@
-//! Leases: granted, renewed, looked at, run out, revoked.
+//! Leases: grant, renewal, inspection, expiry and revocation.
 
-use crate::{World, watch};
+use crate::{Fixture, watch};
 use etcd_client::{LeaseGrantOptions, LeaseTimeToLiveOptions, PutOptions, WatchFilterType, WatchOptions};
 
-pub async fn leases(world: World) {
-    let mut c = world.client;
+pub async fn leases(fixture: Fixture) {
+    let mut c = fixture.client;
     let kept = c.lease_grant(2, Some(LeaseGrantOptions::new().with_id(4711))).await.unwrap();
     assert_eq!((kept.id(), kept.ttl()), (4711, 2));
     let brief = c.lease_grant(1, None).await.unwrap().id();
@@ -20,7 +20,7 @@ pub async fn leases(world: World) {
         assert_eq!((renewal.id(), renewal.ttl()), (4711, 2));
     };
     renew().await;
-    // Without renewals the other runs out: both keys in one revision, in order.
+    // The unrenewed lease expires. Both keys are deleted in one revision, in key order.
     assert_eq!(watch::events(&mut gone, 2).await, "DELETE lease/a=, DELETE lease/b=");
     renew().await;
     assert_eq!(c.lease_time_to_live(brief, None).await.unwrap().ttl(), -1);
@@ -29,7 +29,7 @@ pub async fn leases(world: World) {
     assert!(c.leases().await.unwrap().leases().iter().any(|lease| lease.id() == 4711));
     c.lease_revoke(4711).await.unwrap();
     assert_eq!(watch::events(&mut gone, 1).await, "DELETE lease/kept=");
-    // Whoever renews what is gone is told so by a time of nothing.
+    // Renewing a revoked lease returns TTL 0.
     keeper.keep_alive().await.unwrap();
     assert_eq!(renewals.message().await.unwrap().unwrap().ttl(), 0);
 }

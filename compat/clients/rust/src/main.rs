@@ -1,7 +1,7 @@
-//! The Rust client `etcd-client`, against three members.
+//! Tests the Rust client `etcd-client` against three members.
 //!
-//! Every part asserts what it sees; the last one kills members. Knows of no
-//! server: what holds, holds for etcd and for whatever stands in its place.
+//! Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold
+//! for etcd and for any compatible server.
 
 mod concurrency;
 mod kv;
@@ -14,13 +14,13 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 /// How long one part may take.
-const PATIENCE: Duration = Duration::from_secs(40);
-/// The exit code when no part failed but of its time.
-const TOOK_TOO_LONG: i32 = 75;
+const PART_TIMEOUT: Duration = Duration::from_secs(40);
+/// The exit code when all failures are timeouts.
+const EXIT_TIMEOUT: i32 = 75;
 
-/// What every part is given.
+/// The state shared by all parts.
 #[derive(Clone)]
-pub struct World {
+pub struct Fixture {
     pub endpoints: Vec<String>,
     pub pids: Vec<String>,
     pub client: Client,
@@ -34,21 +34,21 @@ async fn main() {
     };
     let endpoints = list("COMPAT_ENDPOINTS");
     let client = connect(&endpoints).await;
-    let world = World { endpoints, pids: list("COMPAT_PIDS"), client };
-    let mut run = Run { failed: 0, late: 0 };
-    run.part("kv", kv::keys(world.clone())).await;
-    run.part("txn", kv::transactions(world.clone())).await;
-    run.part("refusals", kv::refusals(world.clone())).await;
-    run.part("watch", watch::live(world.clone())).await;
-    run.part("watch-history", watch::history(world.clone())).await;
-    run.part("lease", lease::leases(world.clone())).await;
-    run.part("lock", concurrency::locks(world.clone())).await;
-    run.part("election", concurrency::elections(world.clone())).await;
-    run.part("maintenance", kv::maintenance(world.clone())).await;
-    run.part("loss", loss::leader_dies(world)).await; // kills members: nothing may follow
+    let fixture = Fixture { endpoints, pids: list("COMPAT_PIDS"), client };
+    let mut run = Run { failed: 0, timed_out: 0 };
+    run.part("kv", kv::keys(fixture.clone())).await;
+    run.part("txn", kv::transactions(fixture.clone())).await;
+    run.part("refusals", kv::refusals(fixture.clone())).await;
+    run.part("watch", watch::live(fixture.clone())).await;
+    run.part("watch-history", watch::history(fixture.clone())).await;
+    run.part("lease", lease::leases(fixture.clone())).await;
+    run.part("lock", concurrency::locks(fixture.clone())).await;
+    run.part("election", concurrency::elections(fixture.clone())).await;
+    run.part("maintenance", kv::maintenance(fixture.clone())).await;
+    run.part("loss", loss::leader_dies(fixture)).await; // kills members, so it must run last
     if run.failed > 0 {
-        println!("{} parts failed, {} of them took too long", run.failed, run.late);
-        std::process::exit(if run.late == run.failed { TOOK_TOO_LONG } else { 1 });
+        println!("{} parts failed, {} of them timed out", run.failed, run.timed_out);
+        std::process::exit(if run.timed_out == run.failed { EXIT_TIMEOUT } else { 1 });
     }
 }
 
@@ -69,44 +69,43 @@ fn certificates(authority: &str) -> TlsOptions {
     TlsOptions::new().ca_certificate(Certificate::from_pem(read(authority))).identity(own)
 }
 
-/// Waits until every member has applied all that was answered so far: what is
-/// watched may otherwise be behind.
-pub async fn settle(world: &World) {
-    for endpoint in &world.endpoints {
+/// Waits until every member has applied all acknowledged writes. Watches could otherwise lag.
+pub async fn settle(fixture: &Fixture) {
+    for endpoint in &fixture.endpoints {
         connect(std::slice::from_ref(endpoint)).await.get("settled", None).await.unwrap();
     }
 }
 
 struct Run {
     failed: usize,
-    late: usize,
+    timed_out: usize,
 }
 
 impl Run {
     /// A panic is a failed part; the others still run.
     async fn part(&mut self, name: &str, part: impl Future<Output = ()> + Send + 'static) {
         let started = Instant::now();
-        let outcome = tokio::spawn(tokio::time::timeout(PATIENCE, part)).await;
+        let outcome = tokio::spawn(tokio::time::timeout(PART_TIMEOUT, part)).await;
         match outcome {
             Ok(Ok(())) => println!("ok {name} ({} ms)", started.elapsed().as_millis()),
-            Ok(Err(_)) => println!("FAILED {name}: not done after {PATIENCE:?}"),
+            Ok(Err(_)) => println!("FAILED {name}: timed out after {PART_TIMEOUT:?}"),
             Err(_) => println!("FAILED {name}: the panic above"),
         }
         if !matches!(outcome, Ok(Ok(()))) {
             self.failed += 1;
         }
         if matches!(outcome, Ok(Err(_))) {
-            self.late += 1;
+            self.timed_out += 1;
         }
     }
 }
 
-/// Asserts that the server refused with these words.
+/// Asserts that the server rejected the request with this message.
 #[track_caller]
-pub fn refused<T>(result: Result<T, Error>, words: &str) {
+pub fn refused<T>(result: Result<T, Error>, message: &str) {
     match result {
-        Err(Error::GRpcStatus(status)) => assert_eq!(status.message(), words),
-        Err(other) => panic!("the error is {other} and should be {words}"),
-        Ok(_) => panic!("there is no error and should be {words}"),
+        Err(Error::GRpcStatus(status)) => assert_eq!(status.message(), message),
+        Err(other) => panic!("the error is {other} and should be {message}"),
+        Ok(_) => panic!("expected the error {message}"),
     }
 }

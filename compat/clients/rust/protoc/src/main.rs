@@ -1,5 +1,5 @@
-//! As much of `protoc` as the build script of etcd-client asks for, so that no
-//! system package is needed: reads .proto files, writes their descriptors.
+//! The subset of `protoc` that etcd-client's build script uses, so that no system package is needed. It compiles
+//! .proto files to descriptors.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "-I" => includes.push(arguments.next().ok_or("-I wants a folder")?),
-            "-o" => output = Some(PathBuf::from(arguments.next().ok_or("-o wants a file")?)),
+            "-I" => includes.push(arguments.next().ok_or("-I requires a directory")?),
+            "-o" => output = Some(PathBuf::from(arguments.next().ok_or("-o requires a file")?)),
             "--include_imports" | "--include_source_info" => {}
-            flag if flag.starts_with('-') => return Err(format!("not known here: {flag}").into()),
+            flag if flag.starts_with('-') => return Err(format!("unknown flag: {flag}").into()),
             file => files.push(file.to_owned()),
         }
     }

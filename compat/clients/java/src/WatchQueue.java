@@ -8,36 +8,36 @@ import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 
-/** A watch that exists, and what it hears, to be awaited. */
-final class Seen implements Watch.Listener, AutoCloseable {
+/** An established watch with a blocking queue of its responses. */
+final class WatchQueue implements Watch.Listener, AutoCloseable {
     /** Responses and errors in their order. */
-    final BlockingQueue<Object> told = new LinkedBlockingQueue<>();
+    final BlockingQueue<Object> received = new LinkedBlockingQueue<>();
     private final Watch.Watcher watcher;
-    /** Events of the last response that nobody has taken yet. */
+    /** Unconsumed events of the last response. */
     private final List<WatchEvent> events = new ArrayList<>();
     /** The member at which the watch began. */
     final long member;
 
-    Seen(Watch client, String key, WatchOption.Builder option) throws Exception {
-        watcher = client.watch(World.bytes(key), option.withCreateNotify(true).build(), this);
+    WatchQueue(Watch client, String key, WatchOption.Builder option) throws Exception {
+        watcher = client.watch(Fixture.bytes(key), option.withCreateNotify(true).build(), this);
         WatchResponse created = next();
-        World.must(created.isCreatedNotify(), "the first response tells that the watch exists");
+        Fixture.must(created.isCreatedNotify(), "the first response confirms creation");
         member = created.getHeader().getMemberId();
     }
 
     @Override
     public void onNext(WatchResponse response) {
-        told.add(response);
+        received.add(response);
     }
 
     @Override
     public void onError(Throwable error) {
-        told.add(error);
+        received.add(error);
     }
 
     @Override
     public void onCompleted() {
-        // The end is what the caller asked for, or comes with an error.
+        // Completion follows either close() or an error that is already queued.
     }
 
     @Override
@@ -49,15 +49,15 @@ final class Seen implements Watch.Listener, AutoCloseable {
         watcher.requestProgress();
     }
 
-    /** The next response; an error ends the part. */
+    /** Returns the next response. An error fails the part. */
     WatchResponse next() throws InterruptedException {
-        if (told.take() instanceof WatchResponse response) {
+        if (received.take() instanceof WatchResponse response) {
             return response;
         }
         throw new AssertionError("the watch ends");
     }
 
-    /** The next event, of as many responses as it takes. */
+    /** Returns the next event, skipping responses without events. */
     WatchEvent event() throws InterruptedException {
         while (events.isEmpty()) {
             events.addAll(next().getEvents());
@@ -65,16 +65,16 @@ final class Seen implements Watch.Listener, AutoCloseable {
         return events.remove(0);
     }
 
-    /** The next events, each as "PUT key=value<previous", with commas between. */
+    /** The next events, each as "PUT key=value<previous", comma-separated. */
     String take(int count) throws InterruptedException {
-        List<String> words = new ArrayList<>();
+        List<String> formatted = new ArrayList<>();
         for (int number = 0; number < count; number++) {
             WatchEvent event = event();
             KeyValue kv = event.getKeyValue();
-            String previous = World.text(event.getPrevKV().getValue());
-            words.add(event.getEventType() + " " + World.text(kv.getKey()) + "=" + World.text(kv.getValue())
+            String previous = Fixture.text(event.getPrevKV().getValue());
+            formatted.add(event.getEventType() + " " + Fixture.text(kv.getKey()) + "=" + Fixture.text(kv.getValue())
                 + (previous.isEmpty() ? "" : "<" + previous));
         }
-        return String.join(", ", words);
+        return String.join(", ", formatted);
     }
 }

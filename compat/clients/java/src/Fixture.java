@@ -17,29 +17,29 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLException;
 
-/** What every part is given, and the assertions that it makes. */
-final class World {
-    /** How long one answer may take, in seconds. */
-    private static final int PATIENCE = 20;
+/** The fixture and assertions shared by all parts. */
+final class Fixture {
+    /** How long one response may take, in seconds. */
+    private static final int REQUEST_TIMEOUT = 20;
 
-    /** Null in plain text. All clients share it: one for each takes seconds in all. */
+    /** Null without TLS. Shared, because one context per client would add seconds to the run. */
     private static final SslContext TLS = certificates();
 
     final List<String> endpoints;
     final List<Long> pids;
     final Client client;
 
-    private World(List<String> endpoints, List<Long> pids) {
+    private Fixture(List<String> endpoints, List<Long> pids) {
         this.endpoints = endpoints;
         this.pids = pids;
         this.client = clientOf(endpoints);
     }
 
-    static World fromEnvironment() {
+    static Fixture fromEnvironment() {
         List<Long> pids = listed("COMPAT_PIDS").stream().map(Long::valueOf).toList();
-        List<String> endpoints = listed("COMPAT_ENDPOINTS").stream().map(World::url).toList();
+        List<String> endpoints = listed("COMPAT_ENDPOINTS").stream().map(Fixture::url).toList();
         must(endpoints.size() == 3 && pids.size() == 3, "see compat/clients/README.md");
-        return new World(endpoints, pids);
+        return new Fixture(endpoints, pids);
     }
 
     private static List<String> listed(String name) {
@@ -70,15 +70,15 @@ final class World {
         return builderOf(endpoints).build();
     }
 
-    /** The same before it is built, for further options. */
+    /** Like clientOf, but returns the builder for further options. */
     static ClientBuilder builderOf(List<String> endpoints) {
         String[] all = endpoints.toArray(String[]::new);
         return Client.builder().endpoints(all).connectTimeout(Duration.ofSeconds(5)).sslContext(TLS);
     }
 
     /**
-     * Waits until every member has applied all that was answered so far: what
-     * is watched, or read locally, may otherwise be behind.
+     * Waits until every member has applied all acknowledged writes. Watches and serializable reads could otherwise
+     * be stale.
      */
     void settle() throws Exception {
         for (String endpoint : endpoints) {
@@ -88,18 +88,18 @@ final class World {
         }
     }
 
-    /** What the member with this place says of itself. */
-    StatusResponse status(int place) throws Exception {
-        return of(client.getMaintenanceClient().statusMember(endpoints.get(place)));
+    /** Returns the status of the member at this index. */
+    StatusResponse status(int index) throws Exception {
+        return of(client.getMaintenanceClient().statusMember(endpoints.get(index)));
     }
 
-    /** The place of the member that leads, by its own word. */
+    /** Returns the index of the member that reports itself as leader. */
     int leader() throws Exception {
         while (true) {
-            for (int place = 0; place < endpoints.size(); place++) {
-                StatusResponse status = status(place);
+            for (int index = 0; index < endpoints.size(); index++) {
+                StatusResponse status = status(index);
                 if (status.getLeader() == status.getHeader().getMemberId()) {
-                    return place;
+                    return index;
                 }
             }
         }
@@ -113,37 +113,37 @@ final class World {
         return bytes.toString(StandardCharsets.UTF_8);
     }
 
-    /** The answer; what the call failed with is thrown. */
+    /** Waits for the response, or throws the call's error. */
     static <T> T of(CompletableFuture<T> call) throws Exception {
         try {
-            return call.get(PATIENCE, TimeUnit.SECONDS);
+            return call.get(REQUEST_TIMEOUT, TimeUnit.SECONDS);
         } catch (ExecutionException error) {
             throw EtcdExceptionFactory.toEtcdException(error.getCause());
         }
     }
 
-    /** Ends the part unless this holds. */
-    static void must(boolean holds, String words) {
+    /** Fails the part unless the condition is true. */
+    static void must(boolean holds, String message) {
         if (!holds) {
-            throw new AssertionError(words);
+            throw new AssertionError(message);
         }
     }
 
-    /** Ends the part unless both are the same. */
-    static void same(Object got, Object wanted, String what) {
-        must(Objects.equals(got, wanted), what + " is " + got + " and should be " + wanted);
+    /** Fails the part unless the values are equal. */
+    static void assertEqual(Object got, Object expected, String what) {
+        must(Objects.equals(got, expected), what + " is " + got + " and should be " + expected);
     }
 
-    /** Ends the part unless the call fails with this code and these words. */
-    static void refused(CompletableFuture<?> call, ErrorCode code, String words) throws Exception {
+    /** Fails the part unless the call fails with this code and message. */
+    static void refused(CompletableFuture<?> call, ErrorCode code, String message) throws Exception {
         Object answer;
         try {
             answer = of(call);
         } catch (EtcdException error) {
-            same(error.getErrorCode(), code, "the code of \"" + error.getMessage() + "\"");
-            must(error.getMessage().endsWith(words), "the error is \"" + error.getMessage() + "\" and should be \"" + words + "\"");
+            assertEqual(error.getErrorCode(), code, "the code of \"" + error.getMessage() + "\"");
+            must(error.getMessage().endsWith(message), "the error is \"" + error.getMessage() + "\" and should be \"" + message + "\"");
             return;
         }
-        throw new AssertionError("there is no error and should be \"" + words + "\", but " + answer);
+        throw new AssertionError("expected the error \"" + message + "\", got " + answer);
     }
 }

@@ -1,4 +1,4 @@
-"""What every part is given, and the assertions that it makes."""
+"""The fixture and assertions shared by all parts."""
 
 import os
 from dataclasses import dataclass
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 import aetcd
 from aetcd import rpc
 
-# Reconnect soon, and notice a silent member.
+# Reconnect quickly and detect an unresponsive member.
 OPTIONS = {
     "grpc.initial_reconnect_backoff_ms": 100,
     "grpc.min_reconnect_backoff_ms": 100,
@@ -17,7 +17,7 @@ OPTIONS = {
 
 
 @dataclass
-class World:
+class Fixture:
     endpoints: list
     pids: list
     client: aetcd.Client
@@ -30,47 +30,45 @@ class World:
         endpoints = listed("COMPAT_ENDPOINTS")
         pids = [int(pid) for pid in listed("COMPAT_PIDS")]
         assert len(endpoints) == len(pids) == 3, "see compat/clients/README.md"
-        return World(endpoints, pids, client_of(endpoints))
+        return Fixture(endpoints, pids, client_of(endpoints))
 
     async def settle(self):
-        """Waits until every member has applied all that was answered so far:
-        what is watched, or read locally, may otherwise be behind."""
+        """Waits until every member has applied all acknowledged writes. Watches and serializable reads could
+        otherwise be stale."""
         for endpoint in self.endpoints:
             async with client_of([endpoint]) as single:
                 await single.get(b"settled")
 
     async def leader(self):
-        """The place of the member that leads, by its own word."""
+        """Returns the index of the member that reports itself as leader."""
         while True:
-            for place, endpoint in enumerate(self.endpoints):
+            for index, endpoint in enumerate(self.endpoints):
                 async with client_of([endpoint]) as single:
                     status = await single.maintenancestub.Status(rpc.StatusRequest())
                     if status.leader == status.header.member_id:
-                        return place
+                        return index
 
 
 def client_of(endpoints):
-    """A client that speaks to the first of these that answers. aetcd takes one
-    host and one port, and gRPC understands several addresses in their place; as
-    the host of a request it names all of them."""
+    """Returns a client that uses the first reachable endpoint. aetcd takes one host and port, but gRPC accepts an
+    address list there. It sends the whole list as the host of each request."""
     host, port = ("ipv4:" + ",".join(endpoints)).rsplit(":", 1)
     return aetcd.Client(host, int(port), options=OPTIONS)
 
 
-def same(got, wanted, what):
-    """Ends the part unless both are the same."""
-    assert got == wanted, f"{what} is {got!r} and should be {wanted!r}"
+def assert_equal(got, expected, what):
+    """Fails the part unless the values are equal."""
+    assert got == expected, f"{what} is {got!r} and should be {expected!r}"
 
 
-async def refused(call, code, words, kind=aetcd.ClientError):
-    """Ends the part unless the call fails with this gRPC code and these words,
-    and with the exception that the client has for them."""
+async def refused(call, code, message, kind=aetcd.ClientError):
+    """Fails the part unless the call fails with this gRPC code, message and exception type."""
     try:
         answer = await call
     except (aetcd.ClientError, rpc.AioRpcError) as error:
         cause = error.__cause__ if isinstance(error, aetcd.ClientError) else error
-        same((cause.code().name, cause.details()), (code, words), "the refusal")
+        assert_equal((cause.code().name, cause.details()), (code, message), "the refusal")
         if isinstance(error, aetcd.ClientError):
-            same(type(error), kind, "the exception")
+            assert_equal(type(error), kind, "the exception")
         return
-    raise AssertionError(f"there is no error and should be {words!r}, but {answer!r}")
+    raise AssertionError(f"expected the error {message!r}, got {answer!r}")

@@ -1,4 +1,4 @@
-// What every part is given, and the assertions that it makes.
+// The fixture and assertions shared by all parts.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -9,19 +9,19 @@ function listed(name) {
   return (process.env[name] ?? '').split(',').filter(one => one !== '');
 }
 
-class World {
+class Fixture {
   static fromEnvironment() {
-    const world = new World();
-    world.endpoints = listed('COMPAT_ENDPOINTS');
-    world.pids = listed('COMPAT_PIDS').map(Number);
-    assert.equal(world.endpoints.length, 3, 'see compat/clients/README.md');
-    assert.equal(world.pids.length, 3, 'see compat/clients/README.md');
-    world.client = clientOf(world.endpoints);
-    return world;
+    const fixture = new Fixture();
+    fixture.endpoints = listed('COMPAT_ENDPOINTS');
+    fixture.pids = listed('COMPAT_PIDS').map(Number);
+    assert.equal(fixture.endpoints.length, 3, 'see compat/clients/README.md');
+    assert.equal(fixture.pids.length, 3, 'see compat/clients/README.md');
+    fixture.client = clientOf(fixture.endpoints);
+    return fixture;
   }
 
-  // Waits until every member has applied all that was answered so far: what is
-  // watched, or read locally, may otherwise be behind. The client asks any member.
+  // Waits until every member has applied all acknowledged writes. The client may use any member, so watches and
+  // serializable reads could otherwise be stale.
   async settle() {
     for (const endpoint of this.endpoints) {
       const single = clientOf([endpoint]);
@@ -30,7 +30,7 @@ class World {
     }
   }
 
-  // Every member's own word about itself, in the order of the endpoints.
+  // Returns each member's status, in endpoint order.
   async statuses() {
     const all = [];
     for (const endpoint of this.endpoints) {
@@ -41,12 +41,12 @@ class World {
     return all;
   }
 
-  // The place of the member that leads, by its own word.
+  // Returns the index of the member that reports itself as leader.
   async leader() {
     for (;;) {
-      const place = (await this.statuses()).findIndex(status => status.leader === status.header.member_id);
-      if (place >= 0) {
-        return place;
+      const index = (await this.statuses()).findIndex(status => status.leader === status.header.member_id);
+      if (index >= 0) {
+        return index;
       }
     }
   }
@@ -62,7 +62,7 @@ function urlOf(endpoint) {
   return endpoint.includes('://') ? endpoint : `http://${endpoint}`;
 }
 
-// Undefined in plain text.
+// Returns undefined without TLS.
 function certificates() {
   const { COMPAT_CACERT, COMPAT_CERT, COMPAT_KEY } = process.env;
   if (COMPAT_CACERT === undefined) {
@@ -74,21 +74,21 @@ function certificates() {
   return { rootCertificate, certChain, privateKey };
 }
 
-// Ends the part unless the call fails with these words and this class of error.
-async function refused(call, kind, words) {
+// Fails the part unless the call fails with this message and error class.
+async function refused(call, kind, message) {
   let answer;
   try {
     answer = await call;
   } catch (error) {
-    assert.ok(error.message.includes(words), `the error is "${error.message}" and should be "${words}"`);
+    assert.ok(error.message.includes(message), `the error is "${error.message}" and should be "${message}"`);
     assert.equal(error.constructor.name, kind.name, `the class of "${error.message}"`);
     return;
   }
-  assert.fail(`there is no error and should be "${words}", but ${JSON.stringify(answer)}`);
+  assert.fail(`expected the error "${message}", got ${JSON.stringify(answer)}`);
 }
 
-// Things that come one after the other, to be awaited.
-class Told {
+// A FIFO queue whose items can be awaited.
+class AsyncQueue {
   constructor() {
     this.queue = [];
     this.waiting = null;
@@ -115,4 +115,4 @@ class Told {
   }
 }
 
-module.exports = { Told, World, clientOf, refused, urlOf };
+module.exports = { AsyncQueue, Fixture, clientOf, refused, urlOf };
