@@ -5,7 +5,7 @@ use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
 use member::keeper::{NotLeading, Remaining};
 use std::time::{Duration, Instant};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 /// The result of `LeaseTimeToLive`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,7 +165,36 @@ impl Handle {
             return Err(reason.into());
         }
         // Retry immediately if the leader changes.
-        let _ = tokio::time::timeout(RETRY_INTERVAL, self.status_changes().changed()).await;
+        let _ = tokio::time::timeout(RETRY_INTERVAL, next_change(self.status_changes(), |status| status.leader)).await;
         Ok(())
+    }
+}
+
+/// Waits until `field` differs from its current value. Earlier changes do not count, even if the receiver has not seen
+/// them.
+async fn next_change<T>(mut changes: watch::Receiver<T>, field: impl Fn(&T) -> u64) {
+    let current = field(&changes.borrow());
+    if changes.wait_for(|value| field(value) != current).await.is_err() {
+        // The sender is gone, so the value never changes again.
+        std::future::pending().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+
+    #[test]
+    fn only_a_new_leader_ends_the_pause_before_a_retry() {
+        let (leader, changes) = watch::channel(1);
+        leader.send_replace(0);
+        let mut change = pin!(next_change(changes, |leader| *leader));
+        assert_eq!(change.as_mut().now_or_never(), None, "the leader was lost before the pause");
+        leader.send_replace(0);
+        assert_eq!(change.as_mut().now_or_never(), None, "there is still no leader");
+        leader.send_replace(2);
+        assert_eq!(change.now_or_never(), Some(()));
     }
 }
