@@ -137,24 +137,20 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
         .map(Url::to_string)
         .collect();
     let responses = join_all(others.iter().map(|url| ask::cluster(dialer, url, PEER_TIMEOUT))).await;
-    let (mut plan, mut reasons) = (None, Vec::new());
+    let (mut remotes, mut reasons) = (Vec::new(), Vec::new());
     for (url, response) in others.iter().zip(responses) {
         match response {
-            Ok(remote) => {
-                // A lagging peer may not know yet that this member has run, so every response is checked.
-                let joining = match plan {
-                    None => join_plan(config, &cluster, &remote)?,
-                    Some(joining) => joining,
-                };
-                if remote.id == joining.identity.cluster_id {
-                    refuse_lost(config, joining.identity, &remote, url)?;
-                }
-                plan = Some(joining);
-            }
+            Ok(remote) => remotes.push((url, remote)),
             Err(reason) => reasons.push(format!("{url}: {reason}")),
         }
     }
-    if let Some(plan) = plan {
+    // A lagging peer may not know yet that this member was added, so one matching list is enough.
+    let plans = remotes.iter().map(|(_, remote)| join_plan(config, &cluster, remote));
+    if let Some(plan) = plans.min_by_key(Result::is_err).transpose()? {
+        // A lagging peer may not know that this member has run either, so every list is checked for that.
+        for (url, remote) in remotes.iter().filter(|(_, remote)| remote.id == plan.identity.cluster_id) {
+            refuse_lost(config, plan.identity, remote, url)?;
+        }
         return Ok(plan);
     }
     Err(format!(

@@ -46,3 +46,22 @@ async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
     harness::until("it joins", async || member.output().contains("starting an etcd server").then_some(())).await;
     mock.abort();
 }
+
+#[tokio::test]
+async fn a_peer_with_an_outdated_member_list_does_not_prevent_joining() {
+    let _turn = harness::together().await;
+    let mut cluster = Cluster::plan("outdated-list", 3, &["--initial-cluster-state", "existing"]);
+    let members: Vec<String> = (cluster.members.iter().enumerate())
+        .map(|(at, member)| format!(r#"{{"id":{},"peerURLs":["{}"]}}"#, at + 1, member.peer_url()))
+        .collect();
+    // Only the second peer has applied the addition of the third member.
+    let mut mocks = tokio::task::JoinSet::new();
+    for (peer, known) in cluster.members.iter().zip([2, 3]) {
+        let listener = TcpListener::bind(("127.0.0.1", peer.peer_port)).await.expect("the reserved port is free");
+        mocks.spawn(serve_members(listener, format!("[{}]", members[..known].join(","))));
+    }
+
+    let member = &mut cluster.members[2];
+    member.start();
+    harness::until("it joins", async || member.output().contains(r#""local-member-id":"3""#).then_some(())).await;
+}
