@@ -111,6 +111,8 @@ pub struct Measurement {
     /// The time from a snapshot request until its file is on disk, and the time to restore it.
     pub snapshot_us: f64,
     pub restore_us: f64,
+    /// The duration of a snapshot while clients write continuously.
+    pub loaded_snapshot_us: f64,
     /// The p99 of puts while snapshots are taken, divided by the p99 without.
     pub p99_beside_snapshots: f64,
     /// During a leader failure: the longest latency of any request, and the number of failed requests.
@@ -175,7 +177,7 @@ pub struct Figure {
 
 /// Every figure, in the order of the table.
 #[rustfmt::skip]
-pub const FIGURES: [Figure; 35] = {
+pub const FIGURES: [Figure; 36] = {
     use {Goal::*, Unit::*};
     const fn figure(
         name: &'static str, load: &'static str, unit: Unit, goal: Option<Goal>, read: fn(&Measurement) -> f64,
@@ -206,7 +208,8 @@ pub const FIGURES: [Figure; 35] = {
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
         figure("leader killed: failed puts", FAILOVER, Requests, None, |m| m.failed),
         figure("snapshot of 1 GiB", BACKUP, Milliseconds, None, |m| m.snapshot_us / 1e3),
-        figure("put p99 with / without snapshots", BACKUP, Times, None, |m| m.p99_beside_snapshots),
+        figure("the same under write load", BACKUP, Milliseconds, None, |m| m.loaded_snapshot_us / 1e3),
+        figure("put p99 with / without snapshots", BACKUP, Times, Some(AtMost(1.3)), |m| m.p99_beside_snapshots),
         figure("restoring it", BACKUP, Milliseconds, None, |m| m.restore_us / 1e3),
         figure("resident, restoring it", BACKUP, Megabytes, None, |m| megabytes(&m.resident_after)),
         figure("resident, idle, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_before)),
