@@ -18,7 +18,8 @@ use crate::revlog::log::Record as Found;
 use crate::revlog::walk::Walk;
 
 /// The size of one read.
-const READ_BYTES: usize = 1 << 20;
+/// A larger read would occupy a processor for as long as a write takes.
+const READ_BYTES: usize = 128 << 10;
 
 /// The result for a key is cached if finding it took more steps than this.
 const UNCACHED_STEPS_MAX: usize = 4;

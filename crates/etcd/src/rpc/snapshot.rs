@@ -1,11 +1,13 @@
 //! `etcdserverpb.Maintenance.Snapshot`: the member's state as etcd's database file, then its SHA-256.
 //!
 //! ```text
-//!   View ── a thread of its own: image, SHA-256 ──▶ bounded queue ──▶ client
+//!   View ── blocking thread: image, SHA-256 ──▶ bounded queue ──▶ client
 //! ```
 //!
-//! The image is made while it is sent, from one moment that stays as it is. Writes go on meanwhile, and memory holds a few
-//! pieces however large the state is.
+//! The image is generated from one immutable View while it is sent. Writes continue meanwhile and take precedence.
+//! Memory holds a few pieces, however large the state is.
+
+mod throttle;
 
 use super::answer::{blocking, encoded, exit_on_fault, status_of};
 use super::streams::Messages;
@@ -13,48 +15,53 @@ use crate::grpc::{Code, Limits, Status};
 use crate::handle::{Handle, Unavailable};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
+use member::ids::Index;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use std::io;
 use std::time::Instant;
 use store::ImagePlan;
 use store::snapshot::{WriteError, storage_version};
+use throttle::Throttle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
-/// Bytes of the image in one response.
-const PIECE_BYTES: usize = 128 * 1024;
-/// Pieces that wait for the client.
-const PIECES_MAX: usize = 8;
-/// Snapshots on their way at once. Each needs a thread until its client has all of it.
+/// Bytes of the image in one response, as in etcd. Sending it delays other clients of the edge thread.
+const PIECE_BYTES: usize = 32 * 1024;
+/// The capacity of the queue to the client.
+const PIECES_MAX: usize = 32;
+/// The limit on concurrent snapshots. Each occupies a thread until it is sent.
 const SNAPSHOTS_MAX: usize = 8;
 
-static ROOM: Semaphore = Semaphore::const_new(SNAPSHOTS_MAX);
+static PERMITS: Semaphore = Semaphore::const_new(SNAPSHOTS_MAX);
 
 pub(super) async fn snapshot(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
     let Some(SnapshotRequest {}) = messages.inbound.next().await? else {
         return Err(Status::new(Code::Unknown, "EOF"));
     };
-    let room = ROOM.try_acquire().map_err(|_| status_of(&Unavailable::TooManyRequests.into()))?;
+    let permit = PERMITS.try_acquire().map_err(|_| status_of(&Unavailable::TooManyRequests.into()))?;
     let started = Instant::now();
     let view = handle.view();
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
     let _reading = crate::metrics::InFlight::reading();
-    // Held by the threads: a call that is given up ends before they do.
-    let plan = blocking(move || (view.image(), room)).await;
-    let (plan, room) = (plan.0.unwrap_or_else(|fault| exit_on_fault(&fault)), plan.1);
+    let handle = handle.clone();
+    let mut throttle = Throttle::new(move || handle.view().applied());
+    // The blocking threads hold the permit, because they outlive a cancelled call.
+    let (plan, throttle, permit) =
+        blocking(move || (view.image_paced(&mut || throttle.pace()), throttle, permit)).await;
+    let plan = plan.unwrap_or_else(|fault| exit_on_fault(&fault));
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");
 
-    let (pieces, mut made) = mpsc::channel(PIECES_MAX);
+    let (pieces, mut queue) = mpsc::channel(PIECES_MAX);
     let writer = tokio::task::spawn_blocking(move || {
-        let _room = room;
-        write(&plan, &pieces)
+        let _permit = permit;
+        write(&plan, &pieces, throttle)
     });
     let mut remaining_bytes = total;
-    while let Some(blob) = made.recv().await {
+    while let Some(blob) = queue.recv().await {
         // The hash follows the last byte of the image.
         remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
-        // A client that has stopped reading must not keep a moment of the store for ever.
+        // A client that has stopped reading must not pin the View indefinitely.
         let ready = timeout(Limits::default().stall_timeout, messages.outbound.ready()).await;
         ready.map_err(|_| Status::canceled())??;
         messages.outbound.send(encoded(&SnapshotResponse {
@@ -70,9 +77,13 @@ pub(super) async fn snapshot(handle: &Handle, messages: &mut Messages<'_>) -> Re
     Ok(())
 }
 
-/// Gives the image in pieces, then its hash. Ends early when the client is gone.
-fn write(plan: &ImagePlan<disk::OsDisk>, pieces: &mpsc::Sender<Bytes>) -> io::Result<()> {
-    let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client has ended the call");
+/// Queues the image in pieces, then its hash. Returns early if the client disconnects.
+fn write(
+    plan: &ImagePlan<disk::OsDisk>,
+    pieces: &mpsc::Sender<Bytes>,
+    mut throttle: Throttle<impl Fn() -> Index>,
+) -> io::Result<()> {
+    let disconnected = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client has ended the call");
     let mut hash = Context::new(&SHA256);
     let mut piece = Vec::with_capacity(PIECE_BYTES);
     let written = plan.write(&mut |mut bytes| {
@@ -83,7 +94,8 @@ fn write(plan: &ImagePlan<disk::OsDisk>, pieces: &mpsc::Sender<Bytes>) -> io::Re
             if piece.len() == PIECE_BYTES {
                 hash.update(&piece);
                 let full = std::mem::replace(&mut piece, Vec::with_capacity(PIECE_BYTES));
-                pieces.blocking_send(full.into()).map_err(gone)?;
+                throttle.exclude(|| pieces.blocking_send(full.into())).map_err(disconnected)?;
+                throttle.pace();
             }
         }
         Ok(())
@@ -95,7 +107,7 @@ fn write(plan: &ImagePlan<disk::OsDisk>, pieces: &mpsc::Sender<Bytes>) -> io::Re
     }
     if !piece.is_empty() {
         hash.update(&piece);
-        pieces.blocking_send(piece.into()).map_err(gone)?;
+        pieces.blocking_send(piece.into()).map_err(disconnected)?;
     }
-    pieces.blocking_send(hash.finish().as_ref().to_vec().into()).map_err(gone)
+    pieces.blocking_send(hash.finish().as_ref().to_vec().into()).map_err(disconnected)
 }
