@@ -341,7 +341,7 @@ impl Handle {
     }
 
     /// Submits a proposal with this id to Core and waits for its outcome. If it was [lost in a leader
-    /// change](Rejection::Overtaken), the input from `retry` is submitted, if there is one. The proposal takes effect
+    /// change](Rejection::Superseded), the input from `retry` is submitted, if there is one. The proposal takes effect
     /// at most once.
     async fn submit_and_wait(
         &self,

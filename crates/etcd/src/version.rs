@@ -144,14 +144,8 @@ mod tests {
     fn peers_are_compatible_within_both_minimum_versions() {
         assert!(peers_compatible(version("3.5.1"), version("3.0.0")));
         assert!(peers_compatible(version("3.9.0"), version("3.7.9")));
-        assert!(
-            !peers_compatible(version("the peer requires a newer version"), version("3.8.0")),
-            "it needs a cluster newer than we are"
-        );
-        assert!(
-            !peers_compatible(version("the peer is below our minimum version"), version("2.3.0")),
-            "it is older than we can live with"
-        );
+        assert!(!peers_compatible(version("3.9.0"), version("3.8.0")), "the peer requires a newer version");
+        assert!(!peers_compatible(version("2.3.0"), version("2.3.0")), "the peer is below our minimum version");
     }
 
     #[test]

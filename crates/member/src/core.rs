@@ -128,7 +128,7 @@ pub struct Outputs {
     pub failed_reads: Vec<(ReadId, Rejection)>,
     /// Rejected proposals.
     pub rejected: Vec<(RequestId, Rejection)>,
-    /// Proposals that are [superseded](Rejection::Overtaken) unless they already have a response.
+    /// Proposals that are [superseded](Rejection::Superseded) unless they already have a response.
     pub superseded: Vec<RequestId>,
     /// Log may release the entries up to this index.
     pub release: Option<Index>,

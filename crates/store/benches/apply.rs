@@ -65,7 +65,7 @@ fn run(disk: &OsDisk, keys: u64) {
     store.sync().expect("a sync");
     drop((view, store));
     let began = Instant::now();
-    let mut store = Store::open(disk.clone(), "the store reopens", settings).expect("the store again");
+    let mut store = Store::open(disk.clone(), "revisions", settings).expect("the store reopens");
     report("open, for each record", began.elapsed(), count);
 
     let revision = store.view().revision();

@@ -29,7 +29,7 @@ pub trait Executor {
     fn read(&mut self, id: ReadId, ended: Result<(), Rejection>);
     /// Reports that a proposal was not appended to the log.
     fn rejected(&mut self, id: RequestId, why: Rejection);
-    /// Reports that a proposal is [superseded](Rejection::Overtaken), unless it already has a response.
+    /// Reports that a proposal is [superseded](Rejection::Superseded), unless it already has a response.
     fn superseded(&mut self, id: RequestId);
     /// Reports an invalid message.
     fn invalid_message(&mut self, message: InvalidMessage);
