@@ -369,3 +369,19 @@ fn an_existing_learner_is_not_adopted_during_an_alarm() {
     }
     cluster.assert_members(&["m1", "m2", "m3", "m3-2+"]);
 }
+
+#[test]
+fn the_learner_that_replaces_a_dead_member_is_not_adopted() {
+    let mut cluster = Cluster::new(3);
+    cluster.kill(3);
+    let url = cluster.url(4);
+    let mut first = cluster.start(&format!("member replace m3 {url}"));
+    let settings = settings(&mut first);
+    drop(first);
+    cluster.join_with(4, &settings);
+
+    let refused = cluster.run(&format!("member replace m2 {url}"));
+    let advice = format!("use `etcdctl member promote {}` and then", cluster.id(&url));
+    assert!(refused.exit == Some(128) && refused.stderr.contains(&advice), "{refused:?}");
+    cluster.assert_members(&["m1", "m2", "m3+"]);
+}

@@ -44,7 +44,7 @@ The old member is given by its id or name, the peer URLs of the new one with com
 the settings to start the new member with, and waits until it has all data. An old member that answers is removed last.
 One that does not answer, or whose URLs the new one needs, is removed first.
 
-The command can be interrupted at any point. Run it again within 30 days to resume.
+The command can be interrupted at any point. Run it again within 30 days: it resumes, or prints the remaining steps.
 ",
     ..Verb::new("replace <memberID or name> <peerURLs> [options]", "Replaces a member by a new one")
         .flags(&[NAME, TIMEOUT])
@@ -160,8 +160,8 @@ impl Replacement {
     /// Whether the current membership belongs to this replacement. If both members exist, the new one must have been
     /// added for the old one.
     ///
-    /// A learner that no other replacement has claimed is adopted, if the marker can be written. A voter must already
-    /// have the marker. Otherwise a wrong or reused URL would remove a healthy member.
+    /// The proof is a marker, or that this run has added the learner. A learner without a marker may belong to another
+    /// replacement, which has removed its old member first or runs during an alarm. Using it would remove two members.
     async fn owns_state(&mut self, members: &[Member]) -> std::result::Result<bool, StepError> {
         let id = self.old.as_ref().map(|old| old.id);
         let old = members.iter().find(|member| Some(member.id) == id);
@@ -180,13 +180,10 @@ impl Replacement {
             if !new.is_learner {
                 return Ok(false);
             }
-            let is_written = marker::write_pair(&self.client, old.id, new.id).await?;
-            // During an alarm the marker of another replacement may be missing or unreadable. If both replacements used
-            // this learner, two members would be removed for it.
-            if !is_written && self.added != Some(new.id) {
+            if self.added != Some(new.id) {
                 return Err(Failure::arguments(unknown_learner(new, old)).into());
             }
-            self.can_resume &= is_written;
+            self.can_resume &= marker::write_pair(&self.client, old.id, new.id).await?;
         }
         self.new = Some(new.id);
         Ok(true)
