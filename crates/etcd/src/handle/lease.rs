@@ -46,7 +46,7 @@ impl Handle {
                     return Ok(ttl);
                 }
             }
-            self.wait_before_retry(deadline).await?;
+            self.wait_before_retry(leader, deadline).await?;
         }
     }
 
@@ -68,7 +68,7 @@ impl Handle {
             if self.is_fresh(started) {
                 return renewed.map(|ttl| ttl.unwrap_or(0)).map_err(|NotLeading| Unavailable::NotLeader.into());
             }
-            self.wait_before_retry(deadline).await?;
+            self.wait_before_retry(self.0.settings.member_id, deadline).await?;
         }
     }
 
@@ -97,7 +97,7 @@ impl Handle {
             {
                 return Ok(TimeToLive { ttl: left.ttl, granted_ttl: left.granted_ttl, keys: left.keys });
             }
-            self.wait_before_retry(deadline).await?;
+            self.wait_before_retry(leader, deadline).await?;
         }
     }
 
@@ -159,22 +159,22 @@ impl Handle {
         }
     }
 
-    pub(super) async fn wait_before_retry(&self, deadline: Instant) -> Result<(), Error> {
+    /// Pauses after a failed attempt at the leader `tried`, which is 0 if there was none.
+    pub(super) async fn wait_before_retry(&self, tried: u64, deadline: Instant) -> Result<(), Error> {
         if Instant::now() + RETRY_INTERVAL > deadline {
             let reason = if self.has_leader() { Unavailable::Timeout } else { Unavailable::NoLeader };
             return Err(reason.into());
         }
         // Retry immediately if the leader changes.
-        let _ = tokio::time::timeout(RETRY_INTERVAL, next_change(self.status_changes(), |status| status.leader)).await;
+        let _ =
+            tokio::time::timeout(RETRY_INTERVAL, until(self.status_changes(), |status| status.leader != tried)).await;
         Ok(())
     }
 }
 
-/// Waits until `field` differs from its current value. Earlier changes do not count, even if the receiver has not seen
-/// them.
-async fn next_change<T>(mut changes: watch::Receiver<T>, field: impl Fn(&T) -> u64) {
-    let current = field(&changes.borrow());
-    if changes.wait_for(|value| field(value) != current).await.is_err() {
+/// Waits until the value meets `condition`. Other changes do not end the wait, and neither does a closed channel.
+async fn until<T>(mut changes: watch::Receiver<T>, condition: impl Fn(&T) -> bool) {
+    if changes.wait_for(condition).await.is_err() {
         // The sender is gone, so the value never changes again.
         std::future::pending().await
     }
@@ -190,7 +190,7 @@ mod tests {
     fn only_a_new_leader_ends_the_pause_before_a_retry() {
         let (leader, changes) = watch::channel(1);
         leader.send_replace(0);
-        let mut change = pin!(next_change(changes, |leader| *leader));
+        let mut change = pin!(until(changes, |leader| *leader != 0));
         assert_eq!(change.as_mut().now_or_never(), None, "the leader was lost before the pause");
         leader.send_replace(0);
         assert_eq!(change.as_mut().now_or_never(), None, "there is still no leader");

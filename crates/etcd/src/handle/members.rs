@@ -153,7 +153,7 @@ impl Handle {
                 answer => return answer,
             }
             may_be_promoted |= leader != 0;
-            self.wait_before_retry(deadline).await?;
+            self.wait_before_retry(leader, deadline).await?;
         }
     }
 
