@@ -147,6 +147,7 @@ mod tests {
             "pub(crate) use crate::a::A;",
             "/// See [`crate::a::A`].\nfn f() {}",
             "#[cfg(test)] mod tests { use crate::a::A; }",
+            "#[cfg(test)] fn f() -> Result<(), ()> { crate::a::make() }",
             "use other::a::A;",
         ] {
             assert_eq!(cycles_with(b), [""; 0], "{b}");

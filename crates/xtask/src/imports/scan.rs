@@ -44,7 +44,12 @@ impl Source {
         while let Some(token) = tokens.get(at) {
             let follows = |distance, text| at.checked_sub(distance).is_some_and(|before| is(before, text));
             match token {
-                TokenTree::Group(_) if is(at, "[cfg(test)]") => at = find(at, &[";", ",", "{}"]),
+                TokenTree::Group(_) if is(at, "[cfg(test)]") => {
+                    let comma = find(at, &[","]);
+                    // A comma ends a field or a variant, but not an item with generic arguments.
+                    let is_item = find(at, &ITEM_KEYWORDS).min(find(at, &["impl"])) < comma;
+                    at = find(at, if is_item { &[";", "{}"] } else { &[";", "{}", ","] });
+                }
                 TokenTree::Group(group) => self.scan(group.stream(), false),
                 TokenTree::Ident(_) if is(at, "use") && !is(at + 1, "<") => {
                     let end = find(at, &[";"]);
