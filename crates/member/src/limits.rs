@@ -116,3 +116,6 @@ pub const SWEEP_BYTES: u64 = 512 << 10;
 pub const fn request_timeout(election_timeout: Duration) -> Duration {
     Duration::from_secs(5).saturating_add(election_timeout.saturating_mul(2))
 }
+
+/// The allowance for gRPC overhead on top of `--max-request-bytes`.
+pub const GRPC_OVERHEAD_BYTES: usize = 512 << 10;

@@ -25,8 +25,7 @@ pub type Sync<F> = (Arc<F>, Index, u64);
 
 /// An action for the caller to execute.
 pub enum Effect<D: Disk> {
-    /// Pass the View and its events to Hub, and only then publish the View to readers. A watch from "now" that follows
-    /// a read then never starts before the revision of that read.
+    /// Call [`publish`] with the View and its events.
     Publish(View<D>, AppliedEvents),
     /// Like `Publish`, for the View of an installed snapshot, which has no events.
     Replace(View<D>),
@@ -45,6 +44,36 @@ pub enum Effect<D: Disk> {
     Durable(Index),
     /// Sync this file in the background, then call [`StoreDriver::synced`].
     Sync(Sync<D::File>),
+}
+
+/// The two steps of publishing a View. They are one effect, because a threaded runtime holds a lock across both.
+pub trait Publisher<D: Disk> {
+    /// Why Hub could not be notified.
+    type Error;
+
+    /// Passes the View to Hub. `events` is `None` for an installed snapshot.
+    ///
+    /// # Errors
+    /// If Hub cannot process the View.
+    fn notify_hub(&mut self, view: &View<D>, events: Option<AppliedEvents>) -> Result<(), Self::Error>;
+
+    /// Makes the View visible to readers.
+    fn show_to_readers(&mut self, view: View<D>);
+}
+
+/// Passes a View to Hub, and only then to readers. A watch from "now" that follows a read then never starts before the
+/// revision of that read.
+///
+/// # Errors
+/// As [`Publisher::notify_hub`].
+pub fn publish<D: Disk, P: Publisher<D>>(
+    publisher: &mut P,
+    view: View<D>,
+    events: Option<AppliedEvents>,
+) -> Result<(), P::Error> {
+    publisher.notify_hub(&view, events)?;
+    publisher.show_to_readers(view);
+    Ok(())
 }
 
 /// When the revision log is synced.
@@ -102,7 +131,7 @@ impl<D: Disk> StoreDriver<D> {
         &self.store
     }
 
-    /// The store, for maintenance such as flushing and sweeping.
+    /// The store, for maintenance such as flushing.
     pub fn store_mut(&mut self) -> &mut Store<D> {
         &mut self.store
     }
@@ -170,6 +199,21 @@ impl<D: Disk> StoreDriver<D> {
         self.effects.push_back(Effect::Applied(Applied { index, changes: Vec::new() }));
         self.effects.push_back(Effect::Notify);
         self.report_durable();
+    }
+
+    /// Runs one step of reclaiming compacted space. If the sizes have changed, returns a View that replaces `published`,
+    /// so that deleted files are released even if no write follows. No key has changed, so Hub is not notified.
+    ///
+    /// # Errors
+    /// As [`Store::sweep`]: the store must not be used any more.
+    pub fn sweep(&mut self, published: &View<D>) -> Result<Option<View<D>>, Fault> {
+        self.store.sweep(limits::SWEEP_BYTES)?;
+        let stats = self.store.stats();
+        let resized =
+            (published.size_bytes(), published.size_in_use_bytes()) != (stats.size_bytes, stats.size_in_use_bytes);
+        // Newer entries must reach readers through `publish`.
+        let is_current = published.applied() == self.store.applied().0;
+        Ok((resized && is_current).then(|| self.store.view()))
     }
 
     /// Records that a requested sync is complete.

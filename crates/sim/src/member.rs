@@ -170,6 +170,8 @@ pub struct Member {
     swapped: Option<Effect<SimDisk>>,
     /// For a mutant: the View and events withheld from Hub.
     withheld_view: Option<(View<SimDisk>, AppliedEvents)>,
+    /// The applied index of the last View that the store driver passed to Hub.
+    hub_notified: u64,
     /// For a mutant: the changes withheld from the lease driver.
     withheld_leases: Vec<LeaseChange>,
     /// For a mutant: forwarded requests that are not applied yet, each with its term.
@@ -281,6 +283,7 @@ impl Member {
             limit_hits: LimitHits { frames: store.stats().frames, ..LimitHits::default() },
             batches: 0,
             published: store.view(),
+            hub_notified: store.view().applied(),
             before: store.view(),
             tuning,
             unwritten: Vec::new(),

@@ -17,7 +17,9 @@ use arc_swap::ArcSwap;
 use disk::OsDisk;
 use member::hub::{Response, StreamId};
 use member::limits;
+use member::store_driver::{Publisher, publish};
 use proto::etcdserverpb::WatchCreateRequest;
+use std::convert::Infallible;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard};
 use store::{Event, Events};
@@ -99,31 +101,56 @@ impl HubQueue {
 
     /// Queues `view` and the `changes` that led to it for Hub, then stores `view` in `published`.
     pub fn publish(&self, published: &ArcSwap<View>, view: View, changes: Vec<Events>) {
-        let bytes = bytes_of(&changes);
-        let mut counts = self.backlog.lock();
-        if counts.streams > 0 {
-            let full = counts.updates >= limits::WATCH_QUEUED_VIEWS_MAX
-                || counts.updates > 0 && counts.bytes + bytes > limits::WATCH_QUEUED_BYTES_MAX;
-            if counts.overflow.is_some() || full {
-                if counts.overflow.replace(view.clone()).is_none() {
-                    self.send(HubInput::Overflow);
-                }
-            } else {
-                counts.updates += 1;
-                counts.bytes += bytes;
-                self.send(HubInput::Publish(view.clone(), changes));
-            }
-        }
-        published.store(Arc::new(view));
+        let Ok(()) = publish(&mut self.lock(published), view, Some(changes));
     }
 
     /// Publishes `view` after a snapshot has replaced Store's state.
     pub fn replace(&self, published: &ArcSwap<View>, view: View) {
-        let mut counts = self.backlog.lock();
-        // The snapshot supersedes a View that was kept on overflow.
-        counts.overflow = None;
-        self.send(HubInput::Replaced(view.clone()));
-        published.store(Arc::new(view));
+        let Ok(()) = publish(&mut self.lock(published), view, None);
+    }
+
+    fn lock<'a>(&'a self, published: &'a ArcSwap<View>) -> LockedQueue<'a> {
+        LockedQueue { queue: self, counts: self.backlog.lock(), published }
+    }
+}
+
+/// Holds the queue's lock, so that no stream opens between the two steps of publishing.
+struct LockedQueue<'a> {
+    queue: &'a HubQueue,
+    counts: MutexGuard<'a, Counts>,
+    published: &'a ArcSwap<View>,
+}
+
+impl Publisher<OsDisk> for LockedQueue<'_> {
+    type Error = Infallible;
+
+    fn notify_hub(&mut self, view: &View, changes: Option<Vec<Events>>) -> Result<(), Infallible> {
+        let LockedQueue { queue, counts, .. } = self;
+        let Some(changes) = changes else {
+            // The snapshot supersedes a View that was kept on overflow.
+            counts.overflow = None;
+            queue.send(HubInput::Replaced(view.clone()));
+            return Ok(());
+        };
+        if counts.streams > 0 {
+            let bytes = bytes_of(&changes);
+            let full = counts.updates >= limits::WATCH_QUEUED_VIEWS_MAX
+                || counts.updates > 0 && counts.bytes + bytes > limits::WATCH_QUEUED_BYTES_MAX;
+            if counts.overflow.is_some() || full {
+                if counts.overflow.replace(view.clone()).is_none() {
+                    queue.send(HubInput::Overflow);
+                }
+            } else {
+                counts.updates += 1;
+                counts.bytes += bytes;
+                queue.send(HubInput::Publish(view.clone(), changes));
+            }
+        }
+        Ok(())
+    }
+
+    fn show_to_readers(&mut self, view: View) {
+        self.published.store(Arc::new(view));
     }
 }
 

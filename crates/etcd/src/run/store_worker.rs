@@ -169,16 +169,12 @@ impl Worker {
             return self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
         }
         let started = Instant::now();
-        if let Err(fault) = self.driver.store_mut().sweep(limits::SWEEP_BYTES) {
-            return self.context.fatal.stop(&fault.into());
+        match self.driver.sweep(&self.context.view.load_full()) {
+            Ok(Some(view)) => self.context.view.store(Arc::new(view)),
+            Ok(None) => {}
+            Err(fault) => return self.context.fatal.stop(&fault),
         }
         crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
-        let (view, stats) = (self.context.view.load(), self.driver.store().stats());
-        if (view.size_bytes(), view.size_in_use_bytes()) != (stats.size_bytes, stats.size_in_use_bytes) {
-            // Publish the new sizes and release the old View's deleted files, even if no write follows. No key has
-            // changed, so Hub is not notified.
-            self.context.view.store(Arc::new(self.driver.store().view()));
-        }
     }
 
     /// Makes all applied entries durable, and drops Store.

@@ -120,7 +120,10 @@ impl Wiring {
     /// Starts the hub thread.
     pub fn start_hub(&self) -> HubQueue {
         let progress_interval_ms = self.options.watch_progress_interval.as_millis() as u64;
-        let settings = hub::Settings::new(progress_interval_ms, self.options.settings.max_request_bytes + (512 << 10));
+        let settings = hub::Settings::new(
+            progress_interval_ms,
+            self.options.settings.max_request_bytes + member::limits::GRPC_OVERHEAD_BYTES,
+        );
         let (view, fatal) = (self.view.clone(), self.fatal.clone());
         let (queue, receiver) = hub_queue::new();
         spawn("hub", move || hub_loop::drive(settings, view, receiver, fatal));

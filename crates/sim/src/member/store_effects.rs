@@ -6,7 +6,7 @@ use crate::mutant::Mutant;
 use crate::time::Micros;
 use disk::{DiskFile as _, SimDisk};
 use member::core::{Apply, Input};
-use member::store_driver::Effect;
+use member::store_driver::{Effect, Publisher, publish};
 use member::{Fault, boot, limits};
 use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 
@@ -108,26 +108,9 @@ impl Member {
     /// Executes an effect. The world sends the responses.
     pub fn execute(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
         match effect {
-            Effect::Publish(view, events) => {
-                if self.has_mutant(Mutant::HubHearsLate) {
-                    if let Some((view, events)) = self.withheld_view.replace((view.clone(), events)) {
-                        self.notify_hub(view, &events)?;
-                    }
-                } else {
-                    self.notify_hub(view.clone(), &events)?;
-                }
-                self.publish(view);
-            }
-            Effect::Replace(view) => {
-                if self.has_mutant(Mutant::SnapshotUnheard) {
-                    self.hub.publish(view.clone(), &[])?;
-                } else {
-                    self.hub.replaced(view.clone());
-                }
-                if !self.has_mutant(Mutant::RestoreUnpublished) {
-                    self.publish(view);
-                }
-            }
+            Effect::Publish(view, events) => publish(self, view, Some(events))?,
+            Effect::Replace(view) if self.has_mutant(Mutant::RestoreUnpublished) => self.notify_hub(&view, None)?,
+            Effect::Replace(view) => publish(self, view, None)?,
             Effect::Leases(changes) if self.has_mutant(Mutant::LeasesHeardLate) => {
                 let before = std::mem::replace(&mut self.withheld_leases, changes);
                 before.into_iter().for_each(|change| self.leases.changed(change, now));
@@ -138,7 +121,9 @@ impl Member {
             Effect::Durable(index) => self.core.step(Input::Synced(index)),
             Effect::Sync(sync) => {
                 self.syncs.push_back(sync);
-                self.store.store_mut().sweep(limits::SWEEP_BYTES)?;
+                if let Some(view) = self.store.sweep(&self.published)? {
+                    self.show_to_readers(view);
+                }
             }
             // Nothing here waits for changes of the members or alarms.
             Effect::Notify | Effect::Answer(_) => {}
@@ -147,7 +132,7 @@ impl Member {
     }
 
     /// Passes a View to Hub. A quarter of the Views go without events, which simulates an overflow of Hub's queue.
-    fn notify_hub(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
+    fn send_events(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
         if view.applied() / 16 % 4 == 3 {
             self.hub.refresh(view);
         } else {
@@ -174,12 +159,6 @@ impl Member {
         Ok(())
     }
 
-    /// Publishes a View to clients.
-    fn publish(&mut self, view: View<SimDisk>) {
-        let before = std::mem::replace(&mut self.before, view.clone());
-        self.published = if self.has_mutant(Mutant::PublishesLate) { before } else { view };
-    }
-
     fn mutate_events(&self, events: &mut AppliedEvents) {
         if self.has_mutant(Mutant::DropsEvents) {
             events.retain(|change| change.revision % 20 != 0);
@@ -191,5 +170,30 @@ impl Member {
         if self.has_mutant(Mutant::SwapsEvents) {
             events.reverse();
         }
+    }
+}
+
+impl Publisher<SimDisk> for Member {
+    type Error = Fault;
+
+    fn notify_hub(&mut self, view: &View<SimDisk>, events: Option<AppliedEvents>) -> Result<(), Fault> {
+        self.hub_notified = view.applied();
+        match events {
+            Some(events) if self.has_mutant(Mutant::HubHearsLate) => {
+                if let Some((view, events)) = self.withheld_view.replace((view.clone(), events)) {
+                    self.send_events(view, &events)?;
+                }
+            }
+            Some(events) => self.send_events(view.clone(), &events)?,
+            None if self.has_mutant(Mutant::SnapshotUnheard) => self.hub.publish(view.clone(), &[])?,
+            None => self.hub.replaced(view.clone()),
+        }
+        Ok(())
+    }
+
+    fn show_to_readers(&mut self, view: View<SimDisk>) {
+        assert_eq!(view.applied(), self.hub_notified, "Hub is notified before readers see a View");
+        let before = std::mem::replace(&mut self.before, view.clone());
+        self.published = if self.has_mutant(Mutant::PublishesLate) { before } else { view };
     }
 }
