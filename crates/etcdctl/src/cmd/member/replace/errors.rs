@@ -35,10 +35,10 @@ pub fn learner_limit(learner: &Member) -> String {
     )
 }
 
-/// A learner already has the new URLs, and an alarm hides which member it was added for.
+/// A learner already has the new URLs, and no marker says which member it was added for.
 pub fn unknown_learner(new: &Member, old: &Member) -> String {
     format!(
-        "cannot check during an alarm which member learner {} was added to replace. If it replaces {}, use `etcdctl \
+        "cannot determine which member learner {} was added to replace. If it replaces {}, use `etcdctl \
          member promote {new:x}` and then `etcdctl member remove {old:x}`. Otherwise use `etcdctl member remove \
          {new:x}` first",
         describe(new),
