@@ -162,9 +162,9 @@ func losses(ctx context.Context, f *fixture) {
 	got, err := alone.Get(ctx, "loss/number", clientv3.WithSerializable())
 	check(err)
 	assertEqual(string(got.Kvs[0].Value), fmt.Sprint(numbers-1), "the value on the last member")
-	brief, stop := context.WithTimeout(ctx, 500*time.Millisecond)
+	shortCtx, stop := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer stop()
-	_, err = alone.Get(brief, "loss/number")
+	_, err = alone.Get(shortCtx, "loss/number")
 	must(err != nil, "a linearizable read without a majority is answered")
 	_, err = alone.Put(clientv3.WithRequireLeader(ctx), "loss/number", "rejected")
 	refused(err, rpctypes.ErrNoLeader)
@@ -206,8 +206,8 @@ func contend(ctx context.Context, f *fixture, worker, turns int, killed chan str
 // Retries until an attempt succeeds, with a timeout of 1.5 s per attempt.
 func retry(ctx context.Context, attempt func(ctx context.Context) error) {
 	for {
-		brief, stop := context.WithTimeout(ctx, 1500*time.Millisecond)
-		err := attempt(brief)
+		shortCtx, stop := context.WithTimeout(ctx, 1500*time.Millisecond)
+		err := attempt(shortCtx)
 		stop()
 		if err == nil {
 			return

@@ -15,11 +15,11 @@ func leases(ctx context.Context, f *fixture) {
 	kept, err := c.Grant(ctx, 2)
 	check(err)
 	assertEqual(kept.TTL, 2, "the granted TTL")
-	brief, err := c.Grant(ctx, 1)
+	shortLease, err := c.Grant(ctx, 1)
 	check(err)
 	responses := watch(ctx, c, "lease/", clientv3.WithPrefix(), clientv3.WithFilterPut())
 	for _, key := range []string{"lease/b", "lease/a"} {
-		_, err = c.Put(ctx, key, "1", clientv3.WithLease(brief.ID))
+		_, err = c.Put(ctx, key, "1", clientv3.WithLease(shortLease.ID))
 		check(err)
 	}
 	_, err = c.Put(ctx, "lease/kept", "1", clientv3.WithLease(kept.ID))
@@ -42,7 +42,7 @@ func leases(ctx context.Context, f *fixture) {
 	gone := next(ctx, responses)
 	must(len(gone.Events) == 2 && string(gone.Events[0].Kv.Key) == "lease/a" && string(gone.Events[1].Kv.Key) == "lease/b",
 		"lease expiry deletes its keys: %v", gone.Events)
-	ended, err := c.TimeToLive(ctx, brief.ID)
+	ended, err := c.TimeToLive(ctx, shortLease.ID)
 	check(err)
 	assertEqual(ended.TTL, -1, "the TTL of an expired lease")
 

@@ -21,9 +21,9 @@ async function leases({ client: c }) {
   const kept = c.lease(5);
   const renewals = new AsyncQueue();
   kept.on('keepaliveSucceeded', renewal => renewals.push(renewal));
-  const brief = c.lease(1, { autoKeepAlive: false });
-  await brief.put('lease/b').value('1');
-  await brief.put('lease/a').value('1');
+  const shortLease = c.lease(1, { autoKeepAlive: false });
+  await shortLease.put('lease/b').value('1');
+  await shortLease.put('lease/a').value('1');
   await kept.put('lease/kept').value('1');
   const id = await kept.grant();
   assert.equal((await c.get('lease/kept').exec()).kvs[0].lease, id);
@@ -36,9 +36,9 @@ async function leases({ client: c }) {
   assert.deepEqual(await seen.take(2), ['Delete lease/a', 'Delete lease/b']);
   const deletions = responses.filter(response => response.events.length > 0);
   assert.deepEqual(deletions.map(response => response.events.length), [2]);
-  const ended = await c.leaseClient.leaseTimeToLive({ ID: await brief.grant(), keys: true });
+  const ended = await c.leaseClient.leaseTimeToLive({ ID: await shortLease.grant(), keys: true });
   assert.deepEqual([ended.TTL, ended.keys.length], ['-1', 0]);
-  await refused(brief.keepaliveOnce(), EtcdLeaseInvalidError, 'is expired or revoked');
+  await refused(shortLease.keepaliveOnce(), EtcdLeaseInvalidError, 'is expired or revoked');
 
   const left = await c.leaseClient.leaseTimeToLive({ ID: id, keys: true });
   assert.equal(left.grantedTTL, '5');

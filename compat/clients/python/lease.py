@@ -17,10 +17,10 @@ async def leases(fixture):
         raise AssertionError("one lease is granted twice")
     except aetcd.DuplicateLeaseError:
         pass
-    brief = await c.lease(1)
+    short_lease = await c.lease(1)
     gone = await c.watch_prefix(b"lease/", kind=aetcd.EventKind.DELETE)
     seen = aiter(gone)
-    for key, lease in [(b"lease/b", brief), (b"lease/a", brief), (b"lease/kept", kept)]:
+    for key, lease in [(b"lease/b", short_lease), (b"lease/a", short_lease), (b"lease/kept", kept)]:
         await c.put(key, b"1", lease=lease)
     assert_equal((await c.get(b"lease/kept")).lease, 4711, "the lease of a key")
     renewal = await kept.refresh()
@@ -36,7 +36,7 @@ async def leases(fixture):
         "the deletion on lease expiry",
     )
     assert_equal(first.kv.mod_revision, second.kv.mod_revision, "the revision of the lease expiry")
-    assert_equal(await brief.remaining_ttl(), -1, "the TTL of an expired lease")
+    assert_equal(await short_lease.remaining_ttl(), -1, "the TTL of an expired lease")
 
     assert_equal(await kept.granted_ttl(), 20, "the granted TTL")
     assert 0 < await kept.remaining_ttl() <= 20, "the remaining TTL is in range"

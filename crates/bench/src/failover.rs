@@ -41,7 +41,7 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
     let leader_pid = cluster.pid(leader);
     let outcome = thread::scope(|scope| {
         scope.spawn(|| {
-            // The load is running by then. The exact moment does not matter.
+            // The load is running by then. The exact time does not matter.
             thread::sleep(KILL_AFTER);
             started::end(leader_pid);
         });

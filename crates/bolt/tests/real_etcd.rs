@@ -1,6 +1,6 @@
 //! The real etcd writes what we read, and reads what we write. (Feature `real-etcd`; `cargo x check` turns it on.)
 
-#![allow(clippy::disallowed_methods)] // This test drives real processes and looks at their files.
+#![allow(clippy::disallowed_methods)] // This test drives real processes and reads their files.
 
 mod child;
 

@@ -84,7 +84,7 @@ mod tests {
         clock.jump(30, EffectCounter::default()).unwrap();
         clock.jump(-3_600, EffectCounter::default()).unwrap();
         clock.jump_back().unwrap();
-        assert_eq!(offset(), "-3600\n", "another fault is under way");
+        assert_eq!(offset(), "-3600\n", "another fault is in progress");
         clock.jump_back().unwrap();
         assert_eq!(offset(), "+0\n");
         fs::remove_file(file).unwrap();

@@ -57,7 +57,7 @@ impl Membership {
         Membership { members, events, sender, turn: Arc::default(), plans: 0 }
     }
 
-    /// Whether a plan is under way or waits for its turn: processes may be down, or members missing, because of it.
+    /// Whether a plan is running or queued. If so, processes may be down or members missing.
     pub fn is_changing(&self) -> bool {
         self.plans > 0
     }

@@ -277,7 +277,7 @@ fn forward(shared: &Shared, from: usize, mut rng: Rng) {
     let mut buffer = vec![0; usize::from(PACKET_BYTES_MAX) + 64];
     loop {
         let Ok(bytes) = shared.devices[from].recv(&mut buffer) else {
-            // The device is down for a moment, while it moves to its namespace.
+            // The device is briefly down while it moves to its namespace.
             thread::sleep(Duration::from_millis(1));
             continue;
         };

@@ -37,8 +37,8 @@ impl Recorder {
     }
 
     /// Converts an instant to this clock.
-    pub fn at(&self, moment: Instant) -> Nanos {
-        moment.saturating_duration_since(self.epoch).as_nanos() as Nanos
+    pub fn at(&self, instant: Instant) -> Nanos {
+        instant.saturating_duration_since(self.epoch).as_nanos() as Nanos
     }
 
     /// Records a request that has just ended.

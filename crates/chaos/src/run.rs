@@ -35,7 +35,7 @@ const GUARD_WRITES: u64 = 100;
 /// Short, because a cluster that has lost writes never quiesces: its watches wait for the lost revisions.
 const GUARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs a round in namespaces that were made for it.
+/// Runs a round in its own namespaces.
 pub fn inside(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
     end_with_parent()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
@@ -247,7 +247,7 @@ impl<'a> Round<'a> {
         if verdict.lost > 0 {
             return Ok(Findings::default());
         }
-        // The kernel may have written everything by itself before the power was lost.
+        // The kernel may have flushed everything before the power was lost.
         let mut findings =
             Findings { violations: verdict.violations, inconclusive: vec!["the checks find no lost write".to_owned()] };
         findings.add(final_checks);

@@ -17,7 +17,7 @@ use std::time::SystemTime;
 /// Limits a round, because its history must fit into memory.
 const ROUND_MAX_MINUTES: u64 = 5;
 
-/// Exit codes of a round, beside [`INCONCLUSIVE`].
+/// Exit codes of a round, in addition to [`INCONCLUSIVE`].
 const SUCCESS: u8 = 0;
 const FAILURE: u8 = 1;
 

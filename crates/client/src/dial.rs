@@ -136,14 +136,14 @@ impl Dialer {
 }
 
 /// Creates the TLS client for the given ALPN protocol.
-pub(crate) fn tls(settings: &Tls, speaks: &'static str) -> Result<Arc<tls::Client>> {
+pub(crate) fn tls(settings: &Tls, alpn: &'static str) -> Result<Arc<tls::Client>> {
     let Tls { authorities, pair, server_name, skip_verification } = settings.clone();
     let trust = tls::Trust { authorities, ..tls::Trust::default() };
     let settings = tls::ClientSettings {
         pair,
         servers: Some(trust).filter(|_| !skip_verification),
         server_name,
-        alpn_protocols: vec![speaks],
+        alpn_protocols: vec![alpn],
         ..tls::ClientSettings::default()
     };
     tls::Client::new(settings).map(Arc::new).map_err(Error::Tls)

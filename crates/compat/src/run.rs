@@ -102,14 +102,14 @@ impl Pair {
         let mut at = 0;
         while at < steps.len() {
             let reads = |step: &&Step| matches!(step, Step::Send(_, request) if request.only_reads());
-            let together = steps[at..].iter().take(CONCURRENT_READS).take_while(reads).count();
-            if together > 1 {
-                let compared = join_all(steps[at..at + together].iter().map(|step| self.compare(step))).await;
+            let read_count = steps[at..].iter().take(CONCURRENT_READS).take_while(reads).count();
+            if read_count > 1 {
+                let compared = join_all(steps[at..at + read_count].iter().map(|step| self.compare(step))).await;
                 for (offset, compared) in compared.into_iter().enumerate() {
                     compared.map_err(|(message, _)| Stop::of(at + offset, message))?;
                 }
-                self.requests += together as u64;
-                at += together;
+                self.requests += read_count as u64;
+                at += read_count;
                 continue;
             }
             self.step(at, &steps[at]).await?;

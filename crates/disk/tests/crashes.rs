@@ -29,11 +29,11 @@ impl Log {
         let mut last = None;
         for (number, name) in names.iter().enumerate() {
             let path = format!("log/{name}");
-            let standing = match number + 1 == names.len() {
+            let segment_position = match number + 1 == names.len() {
                 true => SegmentPosition::Last,
                 false => SegmentPosition::Sealed,
             };
-            let mut reader = SegmentReader::open(disk, &path, standing).map_err(io::Error::other)?;
+            let mut reader = SegmentReader::open(disk, &path, segment_position).map_err(io::Error::other)?;
             reader
                 .expect_header(SegmentHeader { kind: LogKind::WAL, sequence: number as u64, chain_seed: seed })
                 .map_err(io::Error::other)?;
@@ -107,7 +107,7 @@ fn work(log: &mut Log, from: u64) -> (u64, u64, io::Result<()>) {
 fn check(found: &[Vec<u8>], synced: u64, begun: u64, context: &str) {
     let count = found.len() as u64;
     assert!(count >= synced, "{context}: {synced} were synced, {count} are there");
-    assert!(count <= begun, "{context}: {begun} were begun, {count} are there");
+    assert!(count <= begun, "{context}: {begun} were started, {count} were recovered");
     for (number, found) in found.iter().enumerate() {
         assert_eq!(*found, body(number as u64), "{context}: frame {number}");
     }

@@ -71,7 +71,7 @@ pub async fn check(stream: &Stream) -> Result<(), AddressMismatch> {
 async fn look_up(address: IpAddr, allowed: &[String]) -> Result<(), String> {
     // Reading files may block, and the calling thread may also send raft heartbeats.
     let names = tokio::task::spawn_blocking(Names::of_system).await.map_err(|error| error.to_string())?;
-    names.belongs(address, allowed).await
+    names.check_address(address, allowed).await
 }
 
 /// The system's name resolution settings. They are read for each check, because the files may change at run time.
@@ -89,7 +89,7 @@ impl Names {
     }
 
     /// Checks that the address belongs to one of the allowed hosts.
-    async fn belongs(&self, address: IpAddr, allowed: &[String]) -> Result<(), String> {
+    async fn check_address(&self, address: IpAddr, allowed: &[String]) -> Result<(), String> {
         let resolver = StubResolver::from_conf(self.servers.clone());
         let mut last_error = None;
         let found = self.names(&resolver, address).await.unwrap_or_else(|error| {

@@ -84,11 +84,11 @@ impl TlsContext {
         let peer_pair = server_pair(config, &security.peers, config.listen_peer_urls.iter())?;
         // Peer handshakes have their own threads, so that clients cannot delay them.
         let (for_clients, for_members) = (handshakes(clients.or(metrics))?, handshakes(peers)?);
-        let secured = |threads: &Option<Arc<Handshakes>>, side: &Side, pair: &Option<Pair>, missing, speaks| {
+        let secured = |threads: &Option<Arc<Handshakes>>, side: &Side, pair: &Option<Pair>, missing, alpn| {
             let (Some(handshakes), Some(pair)) = (threads.clone(), pair.clone()) else { return Err(missing) };
             Ok(TlsAcceptor {
                 handshakes,
-                server: server(security, side, pair, speaks)?,
+                server: server(security, side, pair, alpn)?,
                 checks_address: side.checks_address,
             })
         };
@@ -167,7 +167,7 @@ fn pair(flags: &[String; 2], certificate: Option<&Path>, key: Option<&Path>) -> 
     }
 }
 
-fn server(security: &Security, side: &Side, pair: Pair, speaks: &[&'static str]) -> Result<Arc<Server>, String> {
+fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Arc<Server>, String> {
     // As in etcd, a CA file alone makes client certificates mandatory, unless the server certificate is generated.
     let is_requested = side.needs_certificate || side.authorities.is_some();
     let needs_certificate = is_requested && !side.generates();
@@ -181,7 +181,7 @@ fn server(security: &Security, side: &Side, pair: Pair, speaks: &[&'static str])
         pair,
         clients: needs_certificate.then(|| trust(side)).transpose()?,
         protocol: protocol(security)?,
-        alpn_protocols: speaks.to_vec(),
+        alpn_protocols: alpn.to_vec(),
     };
     Server::new(settings).map(Arc::new).map_err(|reason| format!("TLS ({}): {reason}", flag_of(side, &reason)))
 }

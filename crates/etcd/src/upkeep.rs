@@ -24,17 +24,17 @@ pub async fn auto_disarm_nospace(handle: Handle, committed: u64) {
     handle.set_over_quota(handle.is_over_quota() || is_raised(&handle.view()));
     loop {
         let view = handle.view();
-        let is_mine = is_raised(&view) && handle.is_over_quota();
+        let is_local_cause = is_raised(&view) && handle.is_over_quota();
         let removed: Vec<u64> = nospace_members(&view).filter(|member| view.roster().is_removed(*member)).collect();
         let in_use_bytes = view.size_in_use_bytes();
         drop(view);
-        if !is_mine && removed.is_empty() {
+        if !is_local_cause && removed.is_empty() {
             if changes.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        if is_mine && has_space(in_use_bytes, handle.settings().quota_bytes) && !handle.is_full() {
+        if is_local_cause && has_space(in_use_bytes, handle.settings().quota_bytes) && !handle.is_full() {
             // Clear the flag first, because a write may reach the quota again right after the alarm is disarmed.
             handle.set_over_quota(false);
             let is_disarmed = disarm(&handle, me).await;

@@ -48,8 +48,8 @@ impl Mutator {
                 // A boundary value of random width and byte order.
                 let number = BOUNDARIES[self.below(BOUNDARIES.len())];
                 let width = [1, 2, 4, 8][self.below(4)];
-                let little = number.to_le_bytes();
-                let mut number = little[..width].to_vec();
+                let little_endian = number.to_le_bytes();
+                let mut number = little_endian[..width].to_vec();
                 if self.below(2) == 0 {
                     number.reverse();
                 }

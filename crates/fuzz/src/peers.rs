@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn untouched_allocations_are_detected() {
         let before = address_space();
-        let much: Vec<u8> = Vec::with_capacity(16 << 30);
-        assert!(much.is_empty() && address_space() - before > ADDRESS_SPACE_MAX, "{before}");
+        let oversized: Vec<u8> = Vec::with_capacity(16 << 30);
+        assert!(oversized.is_empty() && address_space() - before > ADDRESS_SPACE_MAX, "{before}");
     }
 }

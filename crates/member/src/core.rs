@@ -348,8 +348,8 @@ impl Core {
         self.unwanted_snapshots.extend(snapshot.filter(|&index| index != self.raft.restoring()));
         let Err(why) = stepped else { return };
         // These rejections are normal when the membership or the leader changes.
-        let is_usual = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
-        if !is_usual && self.invalid_messages.len() < limits::INVALID_REPORTS_MAX {
+        let is_expected = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
+        if !is_expected && self.invalid_messages.len() < limits::INVALID_REPORTS_MAX {
             self.invalid_messages.push(InvalidMessage { from, kind, why });
         }
     }

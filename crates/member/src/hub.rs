@@ -39,7 +39,7 @@ use watch::{End, WatcherId};
 pub use response::{Delivered, EventKind, Response};
 pub use watch::{StreamId, WatchId};
 
-/// Time since an arbitrary moment, milliseconds.
+/// Monotonic time in milliseconds.
 pub type Millis = u64;
 
 const REASON_EMPTY_RANGE: &str = "mvcc: watcher range is empty";

@@ -26,7 +26,7 @@ use crate::limits;
 use std::collections::{BTreeMap, BTreeSet};
 use store::LeaseId;
 
-/// Time since an arbitrary moment, milliseconds. Only differences count.
+/// Monotonic time in milliseconds. Only differences are meaningful.
 pub type Millis = u64;
 
 /// The lease deadlines of a member.

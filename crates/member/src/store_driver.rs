@@ -160,8 +160,8 @@ impl<D: Disk> StoreDriver<D> {
 
     /// Whether applying these entries does not block and takes no longer than a few puts. Entries that make a sync due
     /// do not qualify, because a sync starts with a write.
-    pub fn is_brief(&self, entries: &[Entry]) -> bool {
-        self.store.is_brief(entries) && !self.syncs_after(entries.len() as u64, bytes_of(entries))
+    pub fn is_cheap(&self, entries: &[Entry]) -> bool {
+        self.store.is_cheap(entries) && !self.syncs_after(entries.len() as u64, bytes_of(entries))
     }
 
     /// Applies entries. Calls `observe` with the result before any effect is queued.
@@ -302,16 +302,16 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_is_due_by_entries_and_by_bytes_and_never_brief() {
+    fn a_sync_is_due_by_entries_and_by_bytes_and_never_cheap() {
         let mut driver = driver();
         for _ in 0..9 {
             let next = [put(&driver, 100)];
-            assert!(driver.is_brief(&next));
+            assert!(driver.is_cheap(&next));
             driver.apply(&next, |_, _| {}).unwrap();
         }
         assert!(!names(&effects(&mut driver)).contains(&"sync"));
         let tenth = [put(&driver, 100)];
-        assert!(!driver.is_brief(&tenth), "it makes a sync due");
+        assert!(!driver.is_cheap(&tenth), "it makes a sync due");
         driver.apply(&tenth, |_, _| {}).unwrap();
         let Some(Effect::Sync(sync)) = effects(&mut driver).pop() else { panic!("a sync") };
         assert_eq!(sync.1, 10);
@@ -323,7 +323,7 @@ mod tests {
         );
 
         let long = [put(&driver, 5_000)];
-        assert!(!driver.is_brief(&long), "the byte limit also makes a sync due");
+        assert!(!driver.is_cheap(&long), "the byte limit also makes a sync due");
         driver.apply(&long, |_, _| {}).unwrap();
         assert_eq!(names(&effects(&mut driver)).last(), Some(&"sync"));
     }

@@ -476,7 +476,7 @@ fn a_late_response_to_an_earlier_round_confirms_nothing() {
         cluster.at(2).step(Input::Tick);
     }
     cluster.at(2).step(Input::Message(late[0].clone()));
-    assert_eq!(cluster.at(2).reads, [0; 0], "its round was given up (etcd #20418)");
+    assert_eq!(cluster.at(2).reads, [0; 0], "its round was abandoned (etcd #20418)");
     cluster.at(2).sent.clear();
     cluster.heal();
     cluster.ticks(RETRY_TICKS + 1);
@@ -667,14 +667,14 @@ fn leader_only_reads_are_rejected_when_leadership_is_lost() {
 /// Raft resets the activity of peers once per election timeout. That reset must not prevent the transfer repeatedly.
 #[test]
 fn a_leader_with_a_stalled_disk_transfers_leadership_at_any_tick() {
-    for moment in 0..10 {
+    for phase in 0..10 {
         let mut cluster = Cluster::with_leader(3);
-        cluster.ticks(10 + moment);
+        cluster.ticks(10 + phase);
         cluster.at(1).hold_log = true;
         cluster.at(1).propose(1);
         cluster.deliver();
         cluster.ticks(13);
-        assert_eq!(cluster.at(1).role(), Role::Follower, "it began {moment} ticks after a timeout");
+        assert_eq!(cluster.at(1).role(), Role::Follower, "it began {phase} ticks after a timeout");
     }
 }
 

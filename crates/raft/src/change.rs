@@ -37,8 +37,7 @@ impl Raft {
     ///
     /// Returns the configuration in effect afterwards.
     pub fn apply_change(&mut self, change: ConfChange) -> ConfState {
-        let index =
-            self.unapplied_changes.pop_front().expect("every change applied was handed out as a committed entry");
+        let index = self.unapplied_changes.pop_front().expect("every change applied was emitted as a committed entry");
         if index <= self.configured_at {
             // A later snapshot has already set the configuration.
             return self.voters.state();
@@ -110,7 +109,7 @@ impl Raft {
         pending_change
     }
 
-    /// A leader ends a joint configuration by itself once everything up to it is applied.
+    /// A leader ends a joint configuration automatically once everything up to it is applied.
     pub(crate) fn leave_joint_if_due(&mut self) {
         let State::Leader(leader) = &self.state else {
             return;

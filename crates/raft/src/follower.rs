@@ -90,7 +90,7 @@ impl Raft {
             return false; // This member is not in its configuration.
         }
         if self.tail.matches(meta.index, meta.term) {
-            // The entries are here already; knowing that they are committed is all that was missing.
+            // The log already has these entries. Only the commit index must advance.
             self.commit_to(meta.index);
             return false;
         }

@@ -20,7 +20,7 @@
 //!
 //! Asserted invariants:
 //!
-//! * applied ≤ handed out ≤ min(commit, durable), and commit ≤ last.
+//! * applied ≤ emitted ≤ min(commit, durable), and commit ≤ last.
 //! * Term and commit never decrease; a committed entry is never replaced.
 //! * Acknowledgements, votes and vote requests are sent only after the state that they reflect is durable. (etcd
 //!   sends vote requests earlier. Waiting prevents a member that crashes in between from campaigning twice in one
@@ -155,7 +155,7 @@ pub struct Raft {
     writes: Writes,
     commit: Index,
     /// The last entry given to the Store.
-    handed: Index,
+    emitted: Index,
     applied: Index,
     /// A snapshot on its way through the Log, with the append that carries it, once taken.
     snapshot: Option<(Snapshot, Option<u64>)>,
@@ -200,7 +200,7 @@ impl Raft {
             tail,
             writes: Writes::new(hard_state),
             commit,
-            handed: applied,
+            emitted: applied,
             applied,
             snapshot: None,
             restoring: 0,
@@ -275,7 +275,7 @@ impl Raft {
     /// The Store has applied everything up to `index`. Changes among it must have come through
     /// [`Raft::apply_change`] before. Lower numbers than before change nothing.
     pub fn applied(&mut self, index: Index) {
-        assert!(index <= self.handed, "the Store has applied {index}, but was given entries up to {}", self.handed);
+        assert!(index <= self.emitted, "the Store has applied {index}, but was given entries up to {}", self.emitted);
         if index <= self.applied {
             return;
         }
@@ -311,7 +311,7 @@ impl Raft {
         let released = self.writes.settle();
         assert!(released.own_vote.is_none(), "a vote is always written before it counts");
         self.messages.extend(released.messages);
-        self.hand_out(out);
+        self.emit_committed(out);
         out.messages.append(&mut self.messages);
         out.reads.append(&mut self.reads);
         let soft = self.soft_state();
@@ -328,7 +328,7 @@ impl Raft {
             || self.wants_flush()
             || self.wants_append()
             || self.restore_is_ready()
-            || (self.snapshot.is_none() && self.commit.min(self.tail.durable()) > self.handed)
+            || (self.snapshot.is_none() && self.commit.min(self.tail.durable()) > self.emitted)
             || (!self.writes.held.is_empty() && self.writes.is_clear())
             || self.soft_state() != self.reported_soft
     }
@@ -391,23 +391,23 @@ impl Raft {
     }
 
     /// Outputs the snapshot and the committed entries for the Store, as far as they are durable locally.
-    fn hand_out(&mut self, out: &mut Output) {
+    fn emit_committed(&mut self, out: &mut Output) {
         if self.restore_is_ready()
             && let Some((snapshot, _)) = self.snapshot.take()
         {
             assert!(out.restore.is_none() && out.committed.is_empty(), "the driver empties an output before the next");
-            assert!(snapshot.meta.index > self.handed, "a snapshot is ahead of the Store");
-            self.handed = snapshot.meta.index;
+            assert!(snapshot.meta.index > self.emitted, "a snapshot is ahead of the Store");
+            self.emitted = snapshot.meta.index;
             out.restore = Some(snapshot);
         }
         let ready = self.commit.min(self.tail.durable());
-        if self.snapshot.is_some() || ready <= self.handed {
+        if self.snapshot.is_some() || ready <= self.emitted {
             return;
         }
-        let entries = self.tail.slice(self.handed + 1..=ready);
+        let entries = self.tail.slice(self.emitted + 1..=ready);
         let changes = entries.iter().filter(|entry| entry.kind.is_change());
         self.unapplied_changes.extend(changes.map(|entry| entry.index));
-        self.handed = ready;
+        self.emitted = ready;
         out.committed.extend(entries);
     }
 

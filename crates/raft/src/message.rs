@@ -12,7 +12,7 @@ pub type Term = u64;
 /// The position of an entry in the log. The first entry has index 1.
 pub type Index = u64;
 
-/// No vote cast, no leader known, no transfer under way.
+/// No vote cast, no leader known, no transfer in progress.
 pub const NO_MEMBER: MemberId = 0;
 
 /// The context of vote requests in a leadership transfer. They override the leader's lease.
@@ -100,7 +100,7 @@ fn varint_len(value: u64) -> usize {
 pub struct HardState {
     /// The highest term seen.
     pub term: Term,
-    /// Whom this member voted for in `term`, or [`NO_MEMBER`].
+    /// The candidate that this member voted for in `term`, or [`NO_MEMBER`].
     pub vote: MemberId,
     /// The highest index known to be committed. It may lag after a crash; it is never ahead of the entries.
     pub commit: Index,
@@ -117,7 +117,7 @@ pub struct ConfState {
     pub voters_outgoing: Vec<MemberId>,
     /// Outgoing voters that become learners when the joint configuration is left.
     pub learners_next: Vec<MemberId>,
-    /// Whether the leader leaves the joint configuration by itself.
+    /// Whether the leader leaves the joint configuration automatically.
     pub auto_leave: bool,
 }
 

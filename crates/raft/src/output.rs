@@ -76,7 +76,7 @@ pub struct Append {
 /// A read may be answered from any state that has applied `index`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReadReady {
-    /// A commit index that was current at some moment after the read was asked for.
+    /// A commit index that was current at some point after the read was requested.
     pub index: Index,
     /// What was given to [`Raft::read`](crate::Raft::read).
     pub context: Bytes,

@@ -150,7 +150,7 @@ impl Progress {
         }
     }
 
-    /// Sending may go on, although nothing was acknowledged: the member has answered a heartbeat.
+    /// Resumes sending without an acknowledgement, because the member has answered a heartbeat.
     pub(crate) fn resume(&mut self) {
         self.paused = false;
     }
@@ -170,7 +170,7 @@ impl Progress {
                     self.paused = true;
                 }
             }
-            Stream::Snapshot { .. } => panic!("no entries are sent while a snapshot is under way"),
+            Stream::Snapshot { .. } => panic!("no entries are sent while a snapshot is in progress"),
         }
         self.sent_commit = commit;
     }

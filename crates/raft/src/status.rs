@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use crate::role::{Role, State};
 use crate::{Index, MemberId, NO_MEMBER, Raft, Stream, Term};
 
-/// One member at one moment.
+/// A point-in-time status of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
     /// This member.
     pub id: MemberId,
     /// Its term.
     pub term: Term,
-    /// Whom it voted for in that term, or [`NO_MEMBER`].
+    /// The candidate that it voted for in that term, or [`NO_MEMBER`].
     pub vote: MemberId,
     /// The leader as far as known, or [`NO_MEMBER`].
     pub leader: MemberId,
@@ -27,7 +27,7 @@ pub struct Status {
     /// Everything up to here is committed, as far as known.
     pub commit: Index,
     /// The last index passed to the Store.
-    pub handed: Index,
+    pub emitted: Index,
     /// The last index that the Store has applied.
     pub applied: Index,
     /// Payload bytes of the entries in memory.
@@ -80,7 +80,7 @@ impl Raft {
             last: self.tail.last_index(),
             durable: self.tail.durable(),
             commit: self.commit,
-            handed: self.handed,
+            emitted: self.emitted,
             applied: self.applied,
             tail_bytes: self.tail.bytes(),
             appends_in_flight: self.writes.count(),

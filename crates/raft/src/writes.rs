@@ -146,7 +146,7 @@ mod tests {
         hold(&mut writes, 2);
         writes.begin(2, 1, true);
         hold(&mut writes, 3);
-        assert!(writes.settle().is_empty(), "the newest write is still under way");
+        assert!(writes.settle().is_empty(), "the newest write is still in progress");
         let first = writes.done(1);
         assert_eq!((first.durable, indices(&first.held)), (1, vec![1]));
         let second = writes.done(2);

@@ -269,6 +269,6 @@ fn applying_past_an_unannounced_change_is_noticed() {
     cluster.member(1).hold_store = true;
     cluster.change(1, &simple(AddLearner, 2));
     cluster.settle();
-    let last = cluster.status(1).handed;
+    let last = cluster.status(1).emitted;
     cluster.on(1, |raft| raft.applied(last));
 }

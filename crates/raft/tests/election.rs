@@ -15,7 +15,7 @@ fn a_leader_is_elected_after_a_timeout() {
     let mut cluster = Cluster::new(3);
     assert_eq!(cluster.leader(), None);
     cluster.run(25);
-    let leader = cluster.leader().expect("somebody leads after two election timeouts");
+    let leader = cluster.leader().expect("a leader is elected after two election timeouts");
     for id in cluster.ids() {
         assert_eq!(cluster.status(id).leader, leader);
         assert_eq!(cluster.members[&id].soft.leader, leader);
@@ -273,7 +273,7 @@ fn only_responses_to_the_current_campaign_count() {
     assert_eq!(raft.status().role, Role::Candidate, "late pre-votes are no votes");
     raft.step(message(VoteResp, 4, 1, 2)).unwrap();
     raft.step(message(VoteResp, 4, 1, 2)).unwrap();
-    assert_eq!(raft.status().role, Role::Candidate, "nobody votes twice");
+    assert_eq!(raft.status().role, Role::Candidate, "no member votes twice");
     raft.step(message(VoteResp, 5, 1, 2)).unwrap();
     assert_eq!(raft.status().role, Role::Leader);
 }

@@ -46,7 +46,7 @@ fn a_member_left_behind_gets_a_snapshot_and_then_the_rest() {
 }
 
 #[test]
-fn nothing_else_is_sent_while_a_snapshot_is_under_way() {
+fn nothing_else_is_sent_while_a_snapshot_is_in_flight() {
     let mut cluster = left_behind(5);
     cluster.cut.remove(&(3, 1));
     cluster.cut.remove(&(1, 3));
@@ -215,7 +215,7 @@ fn changes_from_before_a_snapshot_do_not_touch_its_configuration() {
     cluster.member(3).hold_store = true;
     cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 7));
     cluster.settle();
-    assert!(cluster.status(3).handed > cluster.status(3).applied);
+    assert!(cluster.status(3).emitted > cluster.status(3).applied);
     cluster.isolate(3);
     cluster.change(1, &ConfChange::simple(ChangeKind::Remove, 7));
     cluster.settle();

@@ -185,7 +185,7 @@ fn a_restart_uses_the_highest_commit_and_term_on_disk() {
     let restored = Restored { hard_state, snapshot, entries, applied: 6 };
     let mut raft = Raft::new(config(1), restored.clone());
     let status = raft.status();
-    assert_eq!((status.commit, status.applied, status.handed, status.durable), (6, 6, 6, 7));
+    assert_eq!((status.commit, status.applied, status.emitted, status.durable), (6, 6, 6, 7));
     assert_eq!((status.term, status.vote, status.first, status.last), (2, 3, 5, 7));
     let out = take(&mut raft);
     assert!(out.committed.is_empty());

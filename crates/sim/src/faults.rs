@@ -45,7 +45,7 @@ pub enum Fault {
     Stall(usize, Micros),
     /// The disk is full for this time.
     FullDisk(usize, Micros),
-    /// Reads of the disk fail now and then; the process must end.
+    /// Disk reads fail intermittently; the process must exit.
     BadReads(usize),
     /// Clients cannot reach a member for this time. Responses are lost.
     ClientsCut(usize, Micros),

@@ -266,7 +266,7 @@ fn mutants(seeds: u64, name: Option<&str>) -> ExitCode {
         match caught {
             Some((seed, message)) => {
                 let seconds = started.elapsed().as_secs_f64();
-                println!("{mutant:?} | {} | {seed} | {seconds:.1} | {}", detector.name(), brief(&message));
+                println!("{mutant:?} | {} | {seed} | {seconds:.1} | {}", detector.name(), summarize(&message));
             }
             None => println!("{mutant:?} | {} | not caught by {seeds} seeds", detector.name()),
         }
@@ -312,7 +312,7 @@ fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
 }
 
 /// Returns the first line of a message, truncated.
-fn brief(message: &str) -> String {
+fn summarize(message: &str) -> String {
     message.lines().next().unwrap_or_default().chars().take(140).collect()
 }
 

@@ -115,8 +115,8 @@ impl Net {
             let behind = *through - now;
             arrivals.iter_mut().for_each(|wait| *wait += behind);
         }
-        let (seldom, later) = ECHO;
-        if self.echoes.is_active(now) && happens(rng, seldom) {
+        let (probability, later) = ECHO;
+        if self.echoes.is_active(now) && happens(rng, probability) {
             self.echoes.record_effect(ledger, now);
             arrivals.push(rng.u64(SLOW..later));
         }

@@ -1,4 +1,4 @@
-//! A few runs as plain tests; `cargo x sim` makes many.
+//! Runs a few seeds as plain tests; `cargo x sim` runs many.
 
 use sim::{Settings, run};
 

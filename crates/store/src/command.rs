@@ -77,22 +77,22 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
     Ok((id, command(field, body)?))
 }
 
-/// The limits of a brief batch, in entries and in bytes.
-const BRIEF_ENTRIES: usize = 4;
-const BRIEF_BYTES: usize = 16 << 10;
+/// The limits of a cheap batch, in entries and in bytes.
+const CHEAP_ENTRIES: usize = 4;
+const CHEAP_BYTES: usize = 16 << 10;
 
 /// Whether applying these entries takes no longer than a few puts and reads no previous value. This is true of empty
 /// entries, and of plain puts to keys for which `is_blind_write` returns true. Only the structure is inspected. A
-/// malformed entry is not brief.
-pub(crate) fn are_brief(entries: &[Entry], is_blind_write: impl Fn(&[u8]) -> bool) -> bool {
-    entries.len() <= BRIEF_ENTRIES
-        && entries.iter().map(|entry| entry.data.len()).sum::<usize>() <= BRIEF_BYTES
+/// malformed entry is not cheap.
+pub(crate) fn are_cheap(entries: &[Entry], is_blind_write: impl Fn(&[u8]) -> bool) -> bool {
+    entries.len() <= CHEAP_ENTRIES
+        && entries.iter().map(|entry| entry.data.len()).sum::<usize>() <= CHEAP_BYTES
         && entries
             .iter()
-            .all(|entry| entry.kind == EntryKind::Normal && is_brief(&entry.data, &is_blind_write).unwrap_or(false))
+            .all(|entry| entry.kind == EntryKind::Normal && is_cheap(&entry.data, &is_blind_write).unwrap_or(false))
 }
 
-fn is_brief(mut data: &[u8], is_blind_write: impl Fn(&[u8]) -> bool) -> Option<bool> {
+fn is_cheap(mut data: &[u8], is_blind_write: impl Fn(&[u8]) -> bool) -> Option<bool> {
     while !data.is_empty() {
         let (field, body) = take_field(&mut data)?;
         if field != HEADER && !(field == PUT && plain_put(body).is_some_and(&is_blind_write)) {
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_puts_are_brief() {
+    fn plain_puts_are_cheap() {
         let entry = |data: Bytes| Entry { index: 1, term: 1, kind: EntryKind::Normal, data };
         let put = |put: pb::PutRequest| {
             let key = Bytes::from_static(b"key");
@@ -265,19 +265,19 @@ mod tests {
         let plain = put(pb::PutRequest { value: Bytes::from_static(b"v"), lease: -1, ..Default::default() });
         let empty = entry(Bytes::new());
         let is_key = |key: &[u8]| key == b"key";
-        assert!(are_brief(&[plain.clone(), empty.clone()], is_key));
-        assert!(!are_brief(std::slice::from_ref(&plain), |_| false));
-        assert!(!are_brief(&vec![plain.clone(); BRIEF_ENTRIES + 1], is_key));
+        assert!(are_cheap(&[plain.clone(), empty.clone()], is_key));
+        assert!(!are_cheap(std::slice::from_ref(&plain), |_| false));
+        assert!(!are_cheap(&vec![plain.clone(); CHEAP_ENTRIES + 1], is_key));
         for long in [
             put(pb::PutRequest { prev_kv: true, ..Default::default() }),
             put(pb::PutRequest { ignore_value: true, ..Default::default() }),
             put(pb::PutRequest { ignore_lease: true, ..Default::default() }),
-            put(pb::PutRequest { value: vec![0; BRIEF_BYTES].into(), ..Default::default() }),
+            put(pb::PutRequest { value: vec![0; CHEAP_BYTES].into(), ..Default::default() }),
             entry(with_header(pb::InternalRaftRequest { txn: Some(Default::default()), ..Default::default() })),
             entry(Bytes::from_static(b"\x22\x7f")),
             Entry { kind: EntryKind::ConfChange, ..empty },
         ] {
-            assert!(!are_brief(&[plain.clone(), long], is_key));
+            assert!(!are_cheap(&[plain.clone(), long], is_key));
         }
     }
 

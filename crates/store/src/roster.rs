@@ -120,7 +120,7 @@ impl Command {
 
 /// The cluster's members and other cluster-wide state.
 ///
-/// Small and seldom changed: share it behind an `Arc`.
+/// Small and rarely changed: share it behind an `Arc`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Roster {
     members: BTreeMap<MemberId, Member>,
@@ -258,8 +258,7 @@ impl Roster {
         }
     }
 
-    /// Applies a change. After a refusal nothing has changed, and raft must be told
-    /// to apply no change.
+    /// Applies a change. A refusal leaves the roster unchanged, and the caller must pass an empty change to raft.
     pub fn apply(&mut self, command: &Command, learners_max: usize) -> Result<Change, Refusal> {
         self.check(command, learners_max)?;
         let Command { kind, id, member, .. } = command;

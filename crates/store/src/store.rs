@@ -23,8 +23,8 @@ use crate::state::State;
 use crate::stats::Stats;
 use crate::view::View;
 
-/// The maximum overhead of a brief entry in the revision log.
-const BRIEF_FRAME_BYTES: u64 = 256;
+/// The maximum overhead of a cheap entry in the revision log.
+const CHEAP_FRAME_BYTES: u64 = 256;
 
 /// The replicated state and its revision log.
 pub struct Store<D: Disk> {
@@ -75,14 +75,14 @@ impl<D: Disk> Store<D> {
     }
 
     /// Whether applying these entries does no disk I/O and takes no longer than a few puts.
-    pub fn is_brief(&self, entries: &[Entry]) -> bool {
+    pub fn is_cheap(&self, entries: &[Entry]) -> bool {
         // Overwriting a leased key must read its record to find the lease to detach it from.
         let is_blind_write = |key: &[u8]| self.state.keys.get(key).is_none_or(|head| !is_leased(head.location));
-        crate::command::are_brief(entries, is_blind_write)
+        crate::command::are_cheap(entries, is_blind_write)
             && !self.writer.wants_rotation()
             && !self
                 .writer
-                .exceeds_staging_limit(entries.iter().map(|entry| entry.data.len() as u64 + BRIEF_FRAME_BYTES).sum())
+                .exceeds_staging_limit(entries.iter().map(|entry| entry.data.len() as u64 + CHEAP_FRAME_BYTES).sum())
     }
 
     /// Makes all applied entries durable. Returns the last one.

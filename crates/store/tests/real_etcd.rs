@@ -90,7 +90,7 @@ impl Etcd {
             .spawn()
             .unwrap();
         let etcd = Etcd { child, client };
-        // Every try waits for up to a second by itself.
+        // Each attempt blocks for up to a second.
         let healthy = (0..20).any(|_| {
             let health = output(&mut etcd.command(&["endpoint", "health", "--command-timeout=1s"]));
             health.status.success()

@@ -1,7 +1,7 @@
-//! Compiling for the check: every crate once, however many steps use it.
+//! Builds each crate once for all steps of the check.
 //!
-//! Cargo compiles a crate again for another profile, and where other packages are chosen, because their features add up
-//! differently. So all steps choose the whole workspace, with the same features, in one profile.
+//! Cargo rebuilds a crate when the profile changes, or when another package selection changes its unified features. All
+//! steps therefore select the whole workspace, with the same features and profile.
 
 use crate::{go, shell};
 use anyhow::Result;

@@ -26,10 +26,10 @@ final class Leases {
         KV c = fixture.client.getKVClient();
         Lease leases = fixture.client.getLeaseClient();
         long kept = Fixture.of(leases.grant(5)).getID();
-        long brief = Fixture.of(leases.grant(1)).getID();
+        long shortLease = Fixture.of(leases.grant(1)).getID();
         try (WatchQueue gone = new WatchQueue(fixture.client.getWatchClient(), "lease/", WatchOption.builder().isPrefix(true).withNoPut(true))) {
-            put(c, "lease/b", brief);
-            put(c, "lease/a", brief);
+            put(c, "lease/b", shortLease);
+            put(c, "lease/a", shortLease);
             put(c, "lease/kept", kept);
             Fixture.assertEqual(Fixture.of(c.get(Fixture.bytes("lease/kept"))).getKvs().get(0).getLease(), kept, "the lease of a key");
             BlockingQueue<Object> renewals = new LinkedBlockingQueue<>();
@@ -62,8 +62,8 @@ final class Leases {
                 }
                 Fixture.must(last instanceof EtcdException error && error.getErrorCode() == NOT_FOUND, "the end of renewals: " + last);
             }
-            Fixture.assertEqual(Fixture.of(leases.timeToLive(brief, LeaseOption.DEFAULT)).getTTL(), -1L, "the TTL of an expired lease");
-            Fixture.refused(leases.keepAliveOnce(brief), NOT_FOUND, GONE);
+            Fixture.assertEqual(Fixture.of(leases.timeToLive(shortLease, LeaseOption.DEFAULT)).getTTL(), -1L, "the TTL of an expired lease");
+            Fixture.refused(leases.keepAliveOnce(shortLease), NOT_FOUND, GONE);
             Fixture.refused(leases.revoke(kept), NOT_FOUND, GONE);
         }
     }

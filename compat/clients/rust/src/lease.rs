@@ -7,10 +7,10 @@ pub async fn leases(fixture: Fixture) {
     let mut c = fixture.client;
     let kept = c.lease_grant(2, Some(LeaseGrantOptions::new().with_id(4711))).await.unwrap();
     assert_eq!((kept.id(), kept.ttl()), (4711, 2));
-    let brief = c.lease_grant(1, None).await.unwrap().id();
+    let short_lease = c.lease_grant(1, None).await.unwrap().id();
     let gone = WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoPut]);
     let mut gone = c.watch("lease/", Some(gone)).await.unwrap();
-    for (key, lease) in [("lease/b", brief), ("lease/a", brief), ("lease/kept", kept.id())] {
+    for (key, lease) in [("lease/b", short_lease), ("lease/a", short_lease), ("lease/kept", kept.id())] {
         c.put(key, "1", Some(PutOptions::new().with_lease(lease))).await.unwrap();
     }
     let (mut keeper, mut renewals) = c.lease_keep_alive(kept.id()).await.unwrap();
@@ -23,7 +23,7 @@ pub async fn leases(fixture: Fixture) {
     // The unrenewed lease expires. Both keys are deleted in one revision, in key order.
     assert_eq!(watch::events(&mut gone, 2).await, "DELETE lease/a=, DELETE lease/b=");
     renew().await;
-    assert_eq!(c.lease_time_to_live(brief, None).await.unwrap().ttl(), -1);
+    assert_eq!(c.lease_time_to_live(short_lease, None).await.unwrap().ttl(), -1);
     let left = c.lease_time_to_live(4711, Some(LeaseTimeToLiveOptions::new().with_keys())).await.unwrap();
     assert_eq!((left.granted_ttl(), left.keys()), (2, &[b"lease/kept".to_vec()][..]));
     assert!(c.leases().await.unwrap().leases().iter().any(|lease| lease.id() == 4711));

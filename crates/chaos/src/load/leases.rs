@@ -32,7 +32,7 @@ async fn hold_one(id: i64, number: usize, client: &Client, recorder: &Recorder, 
     let Some(granted) = grant(id, keys, seconds, number, client, recorder).await else { return };
     let third = granted.unsigned_abs() * 1_000 / 3;
     for _ in 0..rng.u32(0..RENEWALS_MAX) {
-        // Mostly in time, now and then at the last moment.
+        // Usually early, occasionally just before the deadline.
         let late = if rng.u8(0..6) == 0 { 3 * third } else { third };
         recorder.pause(Duration::from_millis(rng.u64(third / 2..late + 1))).await;
         if recorder.stopped() {

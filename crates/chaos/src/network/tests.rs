@@ -11,7 +11,7 @@ fn packets_are_routed_by_destination_address() {
         assert_eq!(target(&packet, 3), Some(node));
     }
     packet[19] = 4;
-    assert_eq!(target(&packet, 3), None, "nobody has that address");
+    assert_eq!(target(&packet, 3), None, "no node has that address");
     packet[0] = 0x60;
     assert_eq!(target(&packet, 3), None, "not IPv4");
     assert_eq!(target(&packet[..19], 3), None, "no header");

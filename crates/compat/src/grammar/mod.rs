@@ -178,7 +178,7 @@ impl Grammar {
         EXTREME[self.rng.usize(0..EXTREME.len())]
     }
 
-    /// A number of an enum with `known` values, now and then unknown.
+    /// A number of an enum with `known` values, occasionally unknown.
     fn number(&mut self, known: i32) -> i32 {
         if self.one_in(50) {
             return [known, known + 1, -1, i32::MAX, i32::MIN][self.rng.usize(0..5)];

@@ -42,9 +42,9 @@ impl Inode {
     pub fn read(&self, offset: u64, place: u64, buffer: &mut [u8]) -> usize {
         let count = buffer.len().min((self.len() - offset.min(self.len())) as usize);
         let start = place.min(self.len()) as usize;
-        let there = count.min(self.visible.len() - start);
-        buffer[..there].copy_from_slice(&self.visible[start..start + there]);
-        buffer[there..count].fill(0);
+        let present = count.min(self.visible.len() - start);
+        buffer[..present].copy_from_slice(&self.visible[start..start + present]);
+        buffer[present..count].fill(0);
         count
     }
 
@@ -60,11 +60,11 @@ impl Inode {
     /// Reverts one sector of `bytes`, read at `offset`, to its previous contents. Returns false if none was saved.
     pub fn show_stale(&self, rng: &mut Rng, offset: u64, bytes: &mut [u8]) -> bool {
         let end = offset + bytes.len() as u64;
-        let there: Vec<_> = self.stale.range(offset / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).collect();
-        if there.is_empty() {
+        let present: Vec<_> = self.stale.range(offset / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).collect();
+        if present.is_empty() {
             return false;
         }
-        let (sector, old) = there[rng.below(there.len() as u64) as usize];
+        let (sector, old) = present[rng.below(present.len() as u64) as usize];
         for at in (sector * SECTOR_BYTES).max(offset)..((sector + 1) * SECTOR_BYTES).min(end) {
             bytes[(at - offset) as usize] = old.get((at - sector * SECTOR_BYTES) as usize).copied().unwrap_or(0);
         }

@@ -115,8 +115,8 @@ fn refuse_exchanged(config: &Config, identity: Identity, url: &Url, remote: &ask
         return Ok(());
     }
     let advertised: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
-    let is_here = |member: &&Member| member.peer_urls.iter().any(|url| advertised.contains(url));
-    let Some(owner) = remote.members.iter().find(|member| member.id != identity.member_id && is_here(member)) else {
+    let is_local = |member: &&Member| member.peer_urls.iter().any(|url| advertised.contains(url));
+    let Some(owner) = remote.members.iter().find(|member| member.id != identity.member_id && is_local(member)) else {
         return Ok(());
     };
     let Some(stored) = remote.members.iter().find(|member| member.id == identity.member_id) else {

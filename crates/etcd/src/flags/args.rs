@@ -7,7 +7,7 @@ use super::table::{self, OBSOLETE};
 use super::value::{Kind, Value};
 
 /// The parsed command line.
-pub(super) struct Split {
+pub(super) struct ParsedArgs {
     /// The value of every flag that was given. [`Kind::merge`] handles repeated flags.
     pub given: BTreeMap<&'static str, Value>,
     /// `--version` was given.
@@ -27,8 +27,8 @@ pub(super) enum Stop {
 }
 
 /// Parses the arguments. Flags end at the first argument that does not start with `-`, at `-` itself, and after `--`.
-pub(super) fn split(arguments: &[String]) -> Result<Split, Stop> {
-    let mut split = Split { given: BTreeMap::new(), version: false, positional: None, switch: None };
+pub(super) fn split(arguments: &[String]) -> Result<ParsedArgs, Stop> {
+    let mut split = ParsedArgs { given: BTreeMap::new(), version: false, positional: None, switch: None };
     let mut remaining = arguments.iter();
     while let Some(argument) = remaining.next() {
         if argument == "--" {
@@ -58,7 +58,7 @@ fn read_flag<'a>(
     name: &str,
     inline: Option<&'a str>,
     remaining: &mut std::slice::Iter<'a, String>,
-    split: &mut Split,
+    split: &mut ParsedArgs,
 ) -> Result<(), Stop> {
     if matches!(name, "h" | "help") {
         return Err(Stop::Help);

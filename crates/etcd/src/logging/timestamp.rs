@@ -19,7 +19,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn known_moments() {
+    fn known_timestamps() {
         let at = |seconds, micros| UNIX_EPOCH + Duration::from_secs(seconds) + Duration::from_micros(micros);
         assert_eq!(rfc3339(at(0, 0), 6), "1970-01-01T00:00:00.000000Z");
         assert_eq!(rfc3339(at(1_767_366_245, 7), 6), "2026-01-02T15:04:05.000007Z");

@@ -44,9 +44,9 @@ fn answer(query: &Message<&[u8]>, records: &[(&str, &str)]) -> Vec<u8> {
     answer.finish()
 }
 
-async fn belongs(names: &Names, address: &str, allowed: &[&str]) -> Result<(), String> {
+async fn check_address(names: &Names, address: &str, allowed: &[&str]) -> Result<(), String> {
     let allowed: Vec<String> = allowed.iter().map(|name| (*name).to_owned()).collect();
-    names.belongs(address.parse().unwrap(), &allowed).await
+    names.check_address(address.parse().unwrap(), &allowed).await
 }
 
 /// As with the certificates of Bitnami's chart, where the service gives each pod several names.
@@ -60,9 +60,9 @@ async fn any_name_of_an_address_may_match_including_wildcards() {
     ];
     let names = Names { hosts: String::new(), servers: serve(records).await };
     let wildcard = "*.etcd-headless.ns.svc.cluster.local";
-    assert_eq!(belongs(&names, "10.0.0.7", &["localhost", wildcard]).await, Ok(()));
-    assert_eq!(belongs(&names, "10.0.0.7", &["ETCD-0.etcd-headless.ns.svc.cluster.local"]).await, Ok(()));
-    let reason = belongs(&names, "10.0.0.8", &[wildcard]).await.unwrap_err();
+    assert_eq!(check_address(&names, "10.0.0.7", &["localhost", wildcard]).await, Ok(()));
+    assert_eq!(check_address(&names, "10.0.0.7", &["ETCD-0.etcd-headless.ns.svc.cluster.local"]).await, Ok(()));
+    let reason = check_address(&names, "10.0.0.8", &[wildcard]).await.unwrap_err();
     assert_eq!(
         reason,
         "tls: \"10.0.0.8\" does not match any of DNSNames [\"*.etcd-headless.ns.svc.cluster.local\"]; its names are \
@@ -74,10 +74,10 @@ async fn any_name_of_an_address_may_match_including_wildcards() {
 async fn an_address_without_a_ptr_record_matches_by_forward_lookup() {
     let records = &[("node1.example", "10.0.0.6"), ("node1.example", "10.0.0.7"), ("node2.test", "fd00::2")];
     let names = Names { hosts: String::new(), servers: serve(records).await };
-    assert_eq!(belongs(&names, "10.0.0.7", &["node1.example"]).await, Ok(()));
+    assert_eq!(check_address(&names, "10.0.0.7", &["node1.example"]).await, Ok(()));
     // `node2` resolves through the search domain.
-    assert_eq!(belongs(&names, "fd00::2", &["none.example", "node2"]).await, Ok(()));
-    assert!(belongs(&names, "10.0.0.8", &["node1.example", "node2"]).await.is_err());
+    assert_eq!(check_address(&names, "fd00::2", &["none.example", "node2"]).await, Ok(()));
+    assert!(check_address(&names, "10.0.0.8", &["node1.example", "node2"]).await.is_err());
 }
 
 #[tokio::test]
@@ -92,6 +92,6 @@ async fn the_hosts_file_takes_precedence_over_dns() {
         ("10.0.0.9", "node2", false),
         ("10.0.0.9", "node3", true),
     ] {
-        assert_eq!(belongs(&names, address, &[name]).await.is_ok(), expected, "{address} {name}");
+        assert_eq!(check_address(&names, address, &[name]).await.is_ok(), expected, "{address} {name}");
     }
 }

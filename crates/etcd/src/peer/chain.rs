@@ -46,7 +46,7 @@ pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> 
 
 /// Returns `None` if the member has no chain that can be compared.
 async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>, RequestError> {
-    if lock(&remote.no_chain_until).is_some_and(|moment| Instant::now() < moment) {
+    if lock(&remote.no_chain_until).is_some_and(|until| Instant::now() < until) {
         return Ok(None);
     }
     let Some(url) = remote.url() else { return Ok(None) };

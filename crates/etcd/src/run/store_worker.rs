@@ -74,7 +74,7 @@ impl Worker {
     /// Runs the job if it is cheap and cannot block. Otherwise returns it.
     pub fn try_inline(&mut self, job: StoreJob) -> Option<StoreJob> {
         match &job {
-            StoreJob::Apply(Apply::Entries(entries)) if self.driver.is_brief(entries) => {
+            StoreJob::Apply(Apply::Entries(entries)) if self.driver.is_cheap(entries) => {
                 self.work(job);
                 None
             }

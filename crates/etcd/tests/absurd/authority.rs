@@ -12,7 +12,7 @@ use crate::client;
 use crate::harness::{self, TIMEOUT};
 use crate::heads::answered;
 use crate::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, frame, literal};
-use crate::member::Attacked;
+use crate::member::TestServer;
 
 /// Values from the Go client 3.5.0 and from gRPC's C core with several addresses, and made-up ones.
 const AUTHORITIES: [&str; 10] = [
@@ -47,13 +47,13 @@ fn range(stream: u32, authority: &[u8]) -> Vec<u8> {
 }
 
 async fn every_request_is_answered(title: &str, program: PathBuf) {
-    let attacked = Attacked::start(title, program).await;
+    let server = TestServer::start(title, program).await;
     for authority in AUTHORITIES {
-        let mut connection = attacked.connect().await;
+        let mut connection = server.connect().await;
         let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-        connection.write_all(&begin).await.expect("it listens");
+        connection.write_all(&begin).await.expect("the connection is open");
         for (stream, field) in [(1, indexed(authority)), (3, LAST_INDEXED.to_vec()), (5, indexed(authority))] {
-            connection.write_all(&range(stream, &field)).await.expect("it listens");
+            connection.write_all(&range(stream, &field)).await.expect("the connection is open");
             let answer = timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response in time");
             let answer = answer.unwrap_or_else(|| panic!("{authority:?} is refused on stream {stream}"));
             assert_eq!((answer.header.is_some(), answer.count), (true, 1), "{authority:?}");
@@ -63,14 +63,14 @@ async fn every_request_is_answered(title: &str, program: PathBuf) {
 
 /// Alternates valid and invalid authorities on one connection, as a proxy might. Returns which requests succeed.
 async fn after_a_valid_host(title: &str, program: PathBuf) -> [bool; 3] {
-    let attacked = Attacked::start(title, program).await;
-    let mut connection = attacked.connect().await;
+    let server = TestServer::start(title, program).await;
+    let mut connection = server.connect().await;
     let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-    connection.write_all(&begin).await.expect("it listens");
+    connection.write_all(&begin).await.expect("the connection is open");
     let mut all = [false; 3];
     for (at, authority) in [AUTHORITIES[0], AUTHORITIES[1], AUTHORITIES[0]].into_iter().enumerate() {
         let stream = 2 * at as u32 + 1;
-        connection.write_all(&range(stream, &indexed(authority))).await.expect("it listens");
+        connection.write_all(&range(stream, &indexed(authority))).await.expect("the connection is open");
         all[at] =
             timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response or reset in time").is_some();
     }

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::client::{Reader, frame};
 use crate::harness::TIMEOUT;
-use crate::member::{Attacked, BYSTANDERS_LEASE, IGNORED_PREFIX, ask, call};
+use crate::member::{BYSTANDERS_LEASE, IGNORED_PREFIX, TestServer, ask, call};
 
 /// The codes that alarms cause. Alarms are meant to affect all clients.
 const ALARMED: [&str; 2] = ["8", "15"];
@@ -31,9 +31,9 @@ pub struct Bystander {
 }
 
 impl Bystander {
-    pub async fn start(attacked: &Attacked) -> Bystander {
+    pub async fn start(server: &TestServer) -> Bystander {
         let (rounds, again) = (Arc::new(AtomicU64::new(0)), Arc::new(Notify::new()));
-        let mut client = attacked.client().await;
+        let mut client = server.client().await;
         let grant = LeaseGrantRequest { id: BYSTANDERS_LEASE, ttl: 3600 };
         let _: LeaseGrantResponse = call(&mut client, path::LEASE_GRANT, grant).await;
         let (count, notify) = (rounds.clone(), again.clone());

@@ -16,7 +16,7 @@ use crate::bystander::Bystander;
 use crate::cases::{Case, Form, cases, valid_message};
 use crate::client::{Client, Reader, frame};
 use crate::harness::{self, TIMEOUT};
-use crate::member::{Attacked, IGNORED_PREFIX, ask, call, disarm, revoke, state};
+use crate::member::{IGNORED_PREFIX, TestServer, ask, call, disarm, revoke, state};
 use crate::refusals;
 use crate::schema::{Method, Schema};
 use crate::wire;
@@ -109,12 +109,12 @@ struct Answer {
 
 /// Runs the cases that `wanted` selects. Returns their results by title, and any failures.
 async fn attack(
-    attacked: &Attacked,
+    server: &TestServer,
     wanted: impl Fn(&Method, &Case) -> bool,
 ) -> (BTreeMap<String, Answer>, Vec<String>) {
     let schema = Schema::read();
     // One connection for all of it: no case may break it.
-    let mut client = attacked.client().await;
+    let mut client = server.client().await;
     let (mut answers, mut wrong) = (BTreeMap::new(), Vec::new());
     for method in &schema.methods {
         let whole = ["Cluster", "Maintenance"].iter().any(|service| method.path.contains(service));
@@ -160,9 +160,9 @@ fn is_served(outcome: &Outcome) -> bool {
 
 #[tokio::test]
 async fn every_field_with_every_absurd_value() {
-    let attacked = Attacked::start("absurd-fields", harness::our_program()).await;
-    let bystander = Bystander::start(&attacked).await;
-    let (answers, mut wrong) = attack(&attacked, |_, _| true).await;
+    let server = TestServer::start("absurd-fields", harness::our_program()).await;
+    let bystander = Bystander::start(&server).await;
+    let (answers, mut wrong) = attack(&server, |_, _| true).await;
     bystander.end().await;
     assert!(answers.len() > 4000, "{} cases", answers.len());
     let mut absent = BTreeSet::new();
@@ -208,13 +208,13 @@ async fn etcd_refuses_the_same_cases_with_the_same_messages() {
         served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
     };
     // Thousands of requests run sequentially, and none needs to be durable.
-    let attacked = Attacked::start_with("absurd-real", harness::real_program(), &["--unsafe-no-fsync"]).await;
-    let (answers, mut wrong) = attack(&attacked, wanted).await;
+    let server = TestServer::start_with("absurd-real", harness::real_program(), &["--unsafe-no-fsync"]).await;
+    let (answers, mut wrong) = attack(&server, wanted).await;
     assert!(answers.len() > 1000, "{} cases", answers.len());
     let expected = refusals::read();
     for (title, Answer { form, outcome, unreadable, .. }) in &answers {
-        let fine = ("0".to_owned(), String::new());
-        let expected = if *form == Form::Malformed { unreadable } else { expected.get(title).unwrap_or(&fine) };
+        let ok = ("0".to_owned(), String::new());
+        let expected = if *form == Form::Malformed { unreadable } else { expected.get(title).unwrap_or(&ok) };
         if outcome != expected {
             wrong.push(format!("{title}\n  written  {expected:?}\n  answered {outcome:?}"));
         }
@@ -229,9 +229,9 @@ fn nested(depth: usize) -> Vec<u8> {
 
 /// Sends read-only txns nested to these depths and returns their statuses.
 async fn send_nested(title: &str, program: PathBuf, depths: impl IntoIterator<Item = usize>) -> Vec<(usize, Outcome)> {
-    let attacked = Attacked::start(title, program).await;
-    let bystander = Bystander::start(&attacked).await;
-    let mut client = attacked.client().await;
+    let server = TestServer::start(title, program).await;
+    let bystander = Bystander::start(&server).await;
+    let mut client = server.client().await;
     let before = state(&mut client, true).await;
     let mut answers = Vec::new();
     for depth in depths {

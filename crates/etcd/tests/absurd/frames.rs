@@ -16,7 +16,7 @@ use crate::bystander::Bystander;
 use crate::cases::valid_message;
 use crate::client::{Answer, Client, flagged, frame};
 use crate::harness::{self, TIMEOUT};
-use crate::member::{Attacked, ask, state};
+use crate::member::{TestServer, ask, state};
 use crate::schema::Schema;
 
 /// The message size limit: `--max-request-bytes` plus 512 KiB.
@@ -44,7 +44,7 @@ fn gzip(plain: &[u8]) -> Vec<u8> {
 
 fn attempts() -> Vec<Attempt> {
     let mut attempts = Vec::new();
-    let fine = (200, "0", "");
+    let ok = (200, "0", "");
     let mut attempt = |title: &str, fields: &[(&'static str, &str)], body: Vec<u8>, expected| {
         let fields = fields.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
         attempts.push(Attempt {
@@ -58,11 +58,11 @@ fn attempts() -> Vec<Attempt> {
     };
     let cut_off = (200, "13", "unexpected EOF");
     let whole = frame(&put());
-    attempt("as it should be", &[], whole.clone(), fine);
+    attempt("as it should be", &[], whole.clone(), ok);
     for length in 1..whole.len() {
         attempt(&format!("{length} of {} bytes", whole.len()), &[], whole[..length].to_vec(), cut_off);
     }
-    attempt("two messages", &[], whole.repeat(2), fine);
+    attempt("two messages", &[], whole.repeat(2), ok);
     for length in [MESSAGE_BYTES_MAX + 1, u32::MAX as usize] {
         let claimed = [&[0], &(length as u32).to_be_bytes()[..]].concat();
         attempt(&format!("claims {length} bytes"), &[], claimed, (200, "8", "grpc: received message larger than max"));
@@ -74,9 +74,9 @@ fn attempts() -> Vec<Attempt> {
 
     let compressed = flagged(1, &gzip(&put()));
     let (gzipped, identity) = ([("grpc-encoding", "gzip")], [("grpc-encoding", "identity")]);
-    attempt("gzip", &gzipped, compressed.clone(), fine);
-    attempt("gzip allowed and not used", &gzipped, whole.clone(), fine);
-    attempt("identity", &identity, whole.clone(), fine);
+    attempt("gzip", &gzipped, compressed.clone(), ok);
+    attempt("gzip allowed and not used", &gzipped, whole.clone(), ok);
+    attempt("identity", &identity, whole.clone(), ok);
     let undeclared = (200, "13", "grpc: compressed flag set with identity or empty encoding");
     attempt("compressed without an encoding", &[], compressed.clone(), undeclared);
     attempt("compressed with identity", &identity, compressed.clone(), undeclared);
@@ -110,7 +110,7 @@ fn attempts() -> Vec<Attempt> {
     }
 
     for content_type in ["application/grpc+proto", "application/grpc;charset=utf-8", "Application/gRPC"] {
-        attempt(&format!("type {content_type}"), &[("content-type", content_type)], whole.clone(), fine);
+        attempt(&format!("type {content_type}"), &[("content-type", content_type)], whole.clone(), ok);
     }
     for content_type in ["", "text/plain", "application/json", "application/grpcx", "application/grpc-web"] {
         let refused = (415, "3", "invalid gRPC request content-type");
@@ -121,7 +121,7 @@ fn attempts() -> Vec<Attempt> {
         attempt(&format!("timeout {after:?}"), &[("grpc-timeout", after)], whole.clone(), (200, "13", message));
     }
     for after in ["99999999H", "5S"] {
-        attempt(&format!("timeout {after}"), &[("grpc-timeout", after)], whole.clone(), fine);
+        attempt(&format!("timeout {after}"), &[("grpc-timeout", after)], whole.clone(), ok);
     }
 
     for (path, message) in [
@@ -173,9 +173,9 @@ async fn attempt(client: &mut Client, attempt: &Attempt) -> Answer {
 }
 
 async fn try_all(program: PathBuf, title: &str, attempts: Vec<Attempt>) -> Vec<String> {
-    let attacked = Attacked::start(title, program).await;
-    let bystander = Bystander::start(&attacked).await;
-    let mut client = attacked.client().await;
+    let server = TestServer::start(title, program).await;
+    let bystander = Bystander::start(&server).await;
+    let mut client = server.client().await;
     let before = state(&mut client, true).await;
     let mut wrong = Vec::new();
     for one in attempts {
@@ -212,8 +212,8 @@ async fn etcd_treats_malformed_frames_alike() {
 /// Every method reads a compressed request as a plain one.
 #[tokio::test]
 async fn every_method_accepts_gzip() {
-    let attacked = Attacked::start("absurd-gzip", harness::our_program()).await;
-    let mut client = attacked.client().await;
+    let server = TestServer::start("absurd-gzip", harness::our_program()).await;
+    let mut client = server.client().await;
     let methods = Schema::read().methods;
     assert!(methods.len() >= 25);
     for method in methods.iter().filter(|method| !method.is_streaming) {

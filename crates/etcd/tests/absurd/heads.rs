@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::client;
 use crate::harness::{self, TIMEOUT};
 use crate::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, frame};
-use crate::member::Attacked;
+use crate::member::TestServer;
 
 /// Fields before the regular ones, fields after them, and whether the call is served.
 type Odd = (&'static [(&'static str, &'static [u8])], &'static [(&'static str, &'static [u8])], bool);
@@ -53,7 +53,7 @@ fn indexed((name, value): &(&str, &[u8])) -> Vec<u8> {
 }
 
 fn range(stream: u32, front: &[u8], back: &[u8]) -> Vec<u8> {
-    let proper: [(&str, &[u8]); 6] = [
+    let valid: [(&str, &[u8]); 6] = [
         (":method", b"POST"),
         (":scheme", b"http"),
         (":path", path::RANGE.as_bytes()),
@@ -61,13 +61,13 @@ fn range(stream: u32, front: &[u8], back: &[u8]) -> Vec<u8> {
         ("content-type", b"application/grpc"),
         ("te", b"trailers"),
     ];
-    let proper: Vec<u8> = proper
+    let valid: Vec<u8> = valid
         .iter()
         .flat_map(|(name, value)| [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value].concat())
         .collect();
     let range = RangeRequest { key: "k".into(), ..Default::default() };
     let message = client::frame(&range.encode_to_vec());
-    let head = frame(HEADERS, END_HEADERS, stream, &[front, &proper, back].concat());
+    let head = frame(HEADERS, END_HEADERS, stream, &[front, &valid, back].concat());
     [head, frame(DATA, END_STREAM, stream, &message)].concat()
 }
 
@@ -88,18 +88,18 @@ pub async fn answered(connection: &mut TcpStream, stream: u32) -> Option<RangeRe
 }
 
 async fn only_the_call_is_affected(title: &str, program: PathBuf) {
-    let attacked = Attacked::start(title, program).await;
+    let server = TestServer::start(title, program).await;
     let mut wrong = Vec::new();
     for (front, back, is_served) in ODD {
-        let mut connection = attacked.connect().await;
+        let mut connection = server.connect().await;
         let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-        connection.write_all(&begin).await.expect("it listens");
+        connection.write_all(&begin).await.expect("the connection is open");
         let (mut first, mut last): (Vec<u8>, Vec<u8>) =
             (front.iter().flat_map(indexed).collect(), back.iter().flat_map(indexed).collect());
         let newest = 0x80 | 62;
         for (stream, is_served) in [(1, is_served), (3, true), (5, is_served), (7, true)] {
             let odd = if stream % 4 == 1 { range(stream, &first, &last) } else { range(stream, &[], &[]) };
-            connection.write_all(&odd).await.expect("it listens");
+            connection.write_all(&odd).await.expect("the connection is open");
             let answer =
                 timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response or reset in time");
             if answer.is_some_and(|answer| answer.count == 1) != is_served {

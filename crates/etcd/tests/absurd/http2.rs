@@ -13,7 +13,7 @@ use crate::harness::{self, TIMEOUT};
 use crate::http2_frames::{
     ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, frame, literal,
 };
-use crate::member::{Attacked, ask, state};
+use crate::member::{TestServer, ask, state};
 
 const PRIORITY: u8 = 2;
 const PUSH_PROMISE: u8 = 5;
@@ -146,8 +146,8 @@ fn attacks() -> Vec<(Outcome, &'static str, Vec<u8>)> {
 
 /// Sends the bytes, followed by a ping. The client's side stays open until the outcome is known, so only the member can
 /// close the connection.
-async fn send_and_probe(attacked: &Attacked, title: &str, bytes: &[u8]) -> Outcome {
-    let (mut reader, mut writer) = attacked.connect().await.into_split();
+async fn send_and_probe(server: &TestServer, title: &str, bytes: &[u8]) -> Outcome {
+    let (mut reader, mut writer) = server.connect().await.into_split();
     let sent = async {
         // The member may hang up in the middle.
         let _sent = writer.write_all(bytes).await;
@@ -190,21 +190,21 @@ async fn ends(title: &str, mut reader: OwnedReadHalf) -> Vec<u8> {
 
 #[tokio::test]
 async fn malformed_http2() {
-    let attacked = Attacked::start("absurd-http2", harness::our_program()).await;
-    let bystander = Bystander::start(&attacked).await;
-    let mut before = attacked.client().await;
+    let server = TestServer::start("absurd-http2", harness::our_program()).await;
+    let bystander = Bystander::start(&server).await;
+    let mut before = server.client().await;
     let held = state(&mut before, true).await;
     let mut wrong = Vec::new();
     for (expected, title, bytes) in attacks() {
         for settings in [frame(SETTINGS, 0, 0, &[]), Vec::new()] {
-            let outcome = send_and_probe(&attacked, title, &[PREFACE, &settings, &bytes].concat()).await;
+            let outcome = send_and_probe(&server, title, &[PREFACE, &settings, &bytes].concat()).await;
             if outcome != expected {
                 wrong.push(format!("{title}, after {} bytes of settings: {outcome:?}", settings.len()));
             }
         }
         bystander.wait_for_round().await;
         // New clients are still served.
-        let mut client = attacked.client().await;
+        let mut client = server.client().await;
         let answer = ask(&mut client, path::STATUS, &[], vec![0; 5]).await;
         assert_eq!(answer.grpc().0, "0", "after {title}");
     }
@@ -212,15 +212,15 @@ async fn malformed_http2() {
     // After incomplete input, the member closes the connection when the client does.
     let half = frame(HEADERS, END_HEADERS, 1, &head())[..20].to_vec();
     for sent in [PREFACE[..10].to_vec(), [PREFACE, &frame(SETTINGS, 0, 0, &[]), &half].concat()] {
-        send_and_close(&attacked, "incomplete input", &sent).await;
+        send_and_close(&server, "incomplete input", &sent).await;
     }
     assert_eq!(state(&mut before, true).await, held);
     bystander.end().await;
 }
 
 /// Sends the bytes and half-closes the connection. Returns what the member sends before it closes too.
-async fn send_and_close(attacked: &Attacked, title: &str, bytes: &[u8]) -> Vec<u8> {
-    let (reader, mut writer) = attacked.connect().await.into_split();
+async fn send_and_close(server: &TestServer, title: &str, bytes: &[u8]) -> Vec<u8> {
+    let (reader, mut writer) = server.connect().await.into_split();
     writer.write_all(bytes).await.expect("the write succeeds");
     writer.shutdown().await.expect("the connection is open");
     ends(title, reader).await
@@ -228,8 +228,8 @@ async fn send_and_close(attacked: &Attacked, title: &str, bytes: &[u8]) -> Vec<u
 
 #[tokio::test]
 async fn malformed_http1() {
-    let attacked = Attacked::start("absurd-http1", harness::our_program()).await;
-    let bystander = Bystander::start(&attacked).await;
+    let server = TestServer::start("absurd-http1", harness::our_program()).await;
+    let bystander = Bystander::start(&server).await;
     let lines: [(&str, &str, Vec<u8>); 7] = [
         ("no verb", "400", b"/health\r\n\r\n".to_vec()),
         ("an unknown version", "400", b"GET /health HTTP/9.9\r\n\r\n".to_vec()),
@@ -241,19 +241,19 @@ async fn malformed_http1() {
     ];
     // The client's side stays open. The member responds with an error and closes.
     for (title, status, bytes) in lines {
-        let (reader, mut writer) = attacked.connect().await.into_split();
+        let (reader, mut writer) = server.connect().await.into_split();
         let sent = async {
             // The member may hang up in the middle.
             let _sent = writer.write_all(&bytes).await;
             writer
         };
-        let (_saying, received) = tokio::join!(sent, ends(title, reader));
+        let (_sent, received) = tokio::join!(sent, ends(title, reader));
         let received = String::from_utf8_lossy(&received);
         assert!(received.starts_with(&format!("HTTP/1.1 {status} ")), "{title}: {received}");
         bystander.wait_for_round().await;
     }
     for (title, bytes) in [("nothing", &b""[..]), ("no line", b"\r\n\r\n"), ("half a line", b"GET /he")] {
-        let received = send_and_close(&attacked, title, bytes).await;
+        let received = send_and_close(&server, title, bytes).await;
         assert!(received.is_empty(), "{title} is answered: {}", String::from_utf8_lossy(&received));
     }
     bystander.end().await;
@@ -261,11 +261,11 @@ async fn malformed_http1() {
 
 #[tokio::test]
 async fn idle_connections_do_not_block_other_clients() {
-    let attacked = Attacked::start("absurd-silent", harness::our_program()).await;
-    let bystander = Bystander::start(&attacked).await;
+    let server = TestServer::start("absurd-silent", harness::our_program()).await;
+    let bystander = Bystander::start(&server).await;
     let mut silent = Vec::new();
     for number in 0..300 {
-        let mut stream = attacked.connect().await;
+        let mut stream = server.connect().await;
         match number % 3 {
             0 => {}
             1 => stream.write_all(&PREFACE[..5]).await.expect("the write succeeds"),
@@ -275,7 +275,7 @@ async fn idle_connections_do_not_block_other_clients() {
     }
     bystander.wait_for_round().await;
     let started = std::time::Instant::now();
-    let mut client = attacked.client().await;
+    let mut client = server.client().await;
     let answer = timeout(Duration::from_secs(10), ask(&mut client, path::STATUS, &[], vec![0; 5])).await;
     assert_eq!(answer.expect("the new client is served").grpc().0, "0", "{:?}", started.elapsed());
     bystander.end().await;

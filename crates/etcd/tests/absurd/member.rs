@@ -25,7 +25,7 @@ pub const LEASE: i64 = 7;
 /// The lease that the bystander renews.
 pub const BYSTANDERS_LEASE: i64 = 4711;
 
-pub struct Attacked {
+pub struct TestServer {
     _cluster: Cluster,
     pub port: u16,
 }
@@ -39,26 +39,26 @@ pub struct State {
     members: Vec<u64>,
 }
 
-impl Attacked {
+impl TestServer {
     /// Starts a member with a lease and two versions of one key.
-    pub async fn start(title: &str, program: PathBuf) -> Attacked {
-        Attacked::start_with(title, program, &[]).await
+    pub async fn start(title: &str, program: PathBuf) -> TestServer {
+        TestServer::start_with(title, program, &[]).await
     }
 
     /// The same with more flags.
-    pub async fn start_with(title: &str, program: PathBuf, flags: &[&str]) -> Attacked {
+    pub async fn start_with(title: &str, program: PathBuf, flags: &[&str]) -> TestServer {
         let mut cluster = Cluster::plan_of(title, vec![program], &[&QUICK, flags].concat());
         cluster.start_all();
         cluster.leader().await;
-        let attacked = Attacked { port: cluster.members[0].client_port, _cluster: cluster };
-        let mut client = attacked.client().await;
+        let server = TestServer { port: cluster.members[0].client_port, _cluster: cluster };
+        let mut client = server.client().await;
         let _: LeaseGrantResponse =
             call(&mut client, path::LEASE_GRANT, LeaseGrantRequest { id: LEASE, ttl: 3600 }).await;
         for lease in [0, LEASE] {
             let put = PutRequest { key: "k".into(), value: "v".into(), lease, ..Default::default() };
             let _: PutResponse = call(&mut client, path::PUT, put).await;
         }
-        attacked
+        server
     }
 
     /// A client on a connection of its own.

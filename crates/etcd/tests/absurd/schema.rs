@@ -95,7 +95,7 @@ impl Schema {
     pub fn fields(&self, message: &str) -> Vec<Field> {
         let descriptor = &self.messages[message];
         let field = |field: &prost_types::FieldDescriptorProto| {
-            let together = |other: &&prost_types::FieldDescriptorProto| {
+            let is_sibling = |other: &&prost_types::FieldDescriptorProto| {
                 other.oneof_index.is_some() && other.oneof_index == field.oneof_index && other.number != field.number
             };
             Field {
@@ -103,7 +103,7 @@ impl Schema {
                 number: field.number() as u32,
                 kind: self.kind(field),
                 is_repeated: field.label() == Label::Repeated,
-                siblings: descriptor.field.iter().filter(together).map(|other| other.number() as u32).collect(),
+                siblings: descriptor.field.iter().filter(is_sibling).map(|other| other.number() as u32).collect(),
             }
         };
         descriptor.field.iter().map(field).collect()

@@ -32,8 +32,8 @@ fn main() -> ExitCode {
             the_remaining_ttl_survives_a_leader_change().await;
         }
         #[cfg(feature = "real-etcd")]
-        if wanted("beside_the_real_etcd") {
-            beside_the_real_etcd().await;
+        if wanted("with_real_etcd") {
+            with_real_etcd().await;
         }
     });
     ExitCode::SUCCESS
@@ -50,10 +50,10 @@ fn run_member(arguments: &[String]) -> ExitCode {
 
 /// Plans a cluster with lease checkpoints enabled.
 fn plan(title: &str, programs: Vec<PathBuf>) -> Cluster {
-    let myself = std::env::current_exe().expect("this program has a name");
+    let this_program = std::env::current_exe().expect("this program has a name");
     let mut cluster = Cluster::plan_of(title, programs, &[]);
     for member in &mut cluster.members {
-        if member.program == myself {
+        if member.program == this_program {
             member.arguments.insert(0, AS_MEMBER.to_owned());
             member.flags(&["--feature-gates", "LeaseCheckpoint=true"]);
         } else {
@@ -63,7 +63,7 @@ fn plan(title: &str, programs: Vec<PathBuf>) -> Cluster {
     cluster
 }
 
-fn myself() -> PathBuf {
+fn this_program() -> PathBuf {
     std::env::current_exe().expect("this program has a name")
 }
 
@@ -103,16 +103,16 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
     cluster.members[leader].kill();
 
     harness::disappears(&client, &key(1)).await;
-    let lived = granted.elapsed();
-    assert!(lived >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lived:?}");
+    let lifetime = granted.elapsed();
+    assert!(lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lifetime:?}");
     // Without the checkpoint, it would last 8 + 12 seconds.
-    assert!(lived < Duration::from_secs(TTL + 5), "the checkpoint was not used: it ended after {lived:?}");
+    assert!(lifetime < Duration::from_secs(TTL + 5), "the checkpoint was not used: it ended after {lifetime:?}");
     assert!(exists(&client, 2).await, "the renewed one lives on");
     harness::disappears(&client, &key(2)).await;
-    let lived = asked.elapsed();
+    let lifetime = asked.elapsed();
     assert!(
-        lived >= Duration::from_secs(TTL) - Duration::from_millis(50),
-        "it ended early, {lived:?} after its renewal"
+        lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50),
+        "it ended early, {lifetime:?} after its renewal"
     );
     cluster.members[leader].start();
     cluster.leader().await;
@@ -121,7 +121,7 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
 }
 
 async fn the_remaining_ttl_survives_a_leader_change() {
-    let mut cluster = plan("checkpoints", vec![myself(), myself(), myself()]);
+    let mut cluster = plan("checkpoints", vec![this_program(), this_program(), this_program()]);
     cluster.start_all();
     let leader = cluster.leader().await;
     let mut cluster = outlive_the_leader(cluster, leader).await;
@@ -136,16 +136,16 @@ async fn the_remaining_ttl_survives_a_leader_change() {
     cluster.start_all();
     cluster.leader().await;
     harness::disappears(&client, &key(3)).await;
-    let lived = granted.elapsed();
-    assert!(lived >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lived:?}");
-    assert!(lived < Duration::from_secs(TTL + 6), "the checkpoint was not used: it ended after {lived:?}");
+    let lifetime = granted.elapsed();
+    assert!(lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lifetime:?}");
+    assert!(lifetime < Duration::from_secs(TTL + 6), "the checkpoint was not used: it ended after {lifetime:?}");
 }
 
 /// etcd 3.5.1 honours Quorate's checkpoints, and all members stay consistent.
 #[cfg(feature = "real-etcd")]
-async fn beside_the_real_etcd() {
+async fn with_real_etcd() {
     let real = harness::real_program();
-    let mut cluster = plan("checkpoints-mixed", vec![real.clone(), real, myself()]);
+    let mut cluster = plan("checkpoints-mixed", vec![real.clone(), real, this_program()]);
     cluster.start_all();
     cluster.leader().await;
     let ours = cluster.id(2).await;

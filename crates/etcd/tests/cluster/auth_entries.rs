@@ -52,7 +52,7 @@ async fn ask_all(channel: &Channel) {
 
 #[tokio::test]
 async fn auth_entries_that_change_no_users_crash_no_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (ours, real) = (harness::our_program(), harness::real_program());
     let mut cluster = Cluster::plan_of("auth-entries", vec![ours, real.clone(), real], &[]);
     cluster.start_all();

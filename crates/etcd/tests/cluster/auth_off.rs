@@ -11,7 +11,7 @@ use proto::methods::path;
 
 #[tokio::test]
 async fn authentication_is_reported_as_disabled() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut transcripts = Vec::new();
     for program in [harness::our_program(), harness::real_program()] {
         let mut cluster = Cluster::plan_of("auth-off", vec![program], &[]);

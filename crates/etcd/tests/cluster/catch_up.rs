@@ -49,14 +49,14 @@ async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
 
 #[tokio::test]
 async fn by_the_log() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let output = miss("catch-up-log", "20000", 1_200).await;
     assert!(!output.contains(INSTALLED), "the log was long enough, yet a snapshot was sent");
 }
 
 #[tokio::test]
 async fn by_a_snapshot_when_the_log_is_gone() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let output = miss("catch-up-snapshot", "10", 600).await;
     assert!(output.contains(INSTALLED), "the log was too short, yet no snapshot was installed");
 }
@@ -64,7 +64,7 @@ async fn by_a_snapshot_when_the_log_is_gone() {
 /// Followers are killed in turn, also while they are catching up.
 #[tokio::test]
 async fn killed_while_catching_up() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let flags = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
     let mut cluster = Cluster::start("catch-up-killed", 3, &flags).await;
     let away = cluster.others(cluster.leader().await)[0];

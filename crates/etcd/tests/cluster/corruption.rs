@@ -91,7 +91,7 @@ async fn forged(title: &str, members: u16) -> Cluster {
 
 #[tokio::test]
 async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = forged("differs", 3).await;
     let (healthy, corrupt) = (cluster.client_of(&[0]), cluster.client_of(&[1]));
     let named = AlarmMember { member_id: cluster.id(1).await, alarm: 2 };
@@ -133,7 +133,7 @@ async fn first_response(
 /// The alarm ends the member's open streams with the same error. Streams of other members stay open.
 #[tokio::test]
 async fn the_alarm_ends_the_streams_of_a_corrupt_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("named-streams", 3, &[]).await;
     let (healthy, corrupt) = (cluster.client_of(&[0]), cluster.client_of(&[1]));
     healthy.lease_grant(LeaseGrantRequest { id: 7, ttl: 3 }).await.expect("a lease");
@@ -175,7 +175,7 @@ async fn the_alarm_ends_the_streams_of_a_corrupt_member() {
 
 #[tokio::test]
 async fn in_a_diverged_cluster_of_two_both_stop_serving() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = forged("two-differ", 2).await;
     let clients = [cluster.client_of(&[0]), cluster.client_of(&[1])];
     let unattributed = AlarmMember { member_id: 0, alarm: 2 };

@@ -77,7 +77,7 @@ fn one_more_frame(path: &Path) -> (Vec<u8>, usize) {
 /// The last frame was only partly written when the machine stopped.
 #[tokio::test]
 async fn half_a_frame_at_the_end_of_the_log_is_cut() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let tear = |path: &Path| {
         let (bytes, start) = one_more_frame(path);
         std::fs::write(path, &bytes[..start + 1_500]).expect("the log can be written");
@@ -88,7 +88,7 @@ async fn half_a_frame_at_the_end_of_the_log_is_cut() {
 /// The file had its length, but one sector of the last frame never arrived.
 #[tokio::test]
 async fn a_lost_sector_at_the_end_of_the_log_is_cut() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let tear = |path: &Path| {
         let (mut bytes, start) = one_more_frame(path);
         let sector = (start + 1_000) / 512 * 512;
@@ -101,7 +101,7 @@ async fn a_lost_sector_at_the_end_of_the_log_is_cut() {
 /// The write-ahead log has everything that the revision log lacks, so the truncation need not be logged.
 #[tokio::test]
 async fn half_a_frame_at_the_end_of_the_revision_log_is_cut() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (mut cluster, acknowledged) = all_dead("torn-revisions").await;
     let path = newest(&cluster.members[1].data.join("member/store"));
     let (bytes, start) = one_more_frame(&path);
@@ -188,13 +188,13 @@ async fn a_flipped_bit(title: &str, directory: &str) {
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_log_stops_the_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     a_flipped_bit("flipped-log", "member/log").await;
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_store_stops_the_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     a_flipped_bit("flipped-store", "member/store").await;
 }
 
@@ -202,7 +202,7 @@ async fn a_flipped_bit_in_the_store_stops_the_member() {
 /// error.
 #[tokio::test]
 async fn a_log_that_lost_acknowledged_entries_stops_the_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (mut cluster, dead, acknowledged) = one_dead("lost-end").await;
     let path = newest(&cluster.members[dead].data.join("member/log"));
     let bytes = written(&path);

@@ -21,7 +21,7 @@ fn blocks(text: &str) -> Vec<(String, String)> {
 
 #[tokio::test]
 async fn the_example_of_the_docs_runs() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("fenced", 3, &[]).await;
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/locks.md");
     let blocks = blocks(&std::fs::read_to_string(docs).expect("the page"));

@@ -32,7 +32,7 @@ async fn get(port: u16, path: &str) -> etcd::ask::Answer {
 
 #[tokio::test]
 async fn the_log_names_missing_members_until_there_is_a_leader() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("first-quorum", 3, &[]);
     cluster.members[0].start();
     let first = &cluster.members[0];
@@ -48,14 +48,14 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
     }
     let record = &lines[2];
     assert_eq!((&record["voters"], &record["needed"], &record["answer"]), (&3.into(), &2.into(), &1.into()));
-    let lacking: Vec<&str> =
+    let unreachable: Vec<&str> =
         record["lacking"].as_array().expect("a list").iter().filter_map(|one| one.as_str()).collect();
     for (number, name) in [(1, "m2"), (2, "m3")] {
         let url = cluster.members[number].peer_url();
-        let found = lacking
+        let found = unreachable
             .iter()
             .any(|one| one.starts_with(&format!("{name}: ")) && one.contains(&url) && one.contains("refused"));
-        assert!(found, "{name}: {lacking:?}");
+        assert!(found, "{name}: {unreachable:?}");
     }
 
     cluster.members[1].start();
@@ -71,7 +71,7 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
 #[tokio::test]
 async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
     const UNREACHED: &str = "no leader has reached this member yet";
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let programs = vec![harness::real_program(), harness::real_program(), harness::our_program()];
     let mut cluster = Cluster::plan_of("first-quorum-join", programs, &[]);
     let two = format!("{},{}", cluster.members[0].pair(), cluster.members[1].pair());
@@ -101,8 +101,8 @@ async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
     assert_eq!(record["peer-urls"], serde_json::json!([url]));
     // The member list that it fetched includes the member that is down.
     let gone = cluster.members[0].peer_url();
-    let lacking = record["lacking"].as_array().expect("a list");
-    assert!(lacking.len() == 1 && lacking[0].as_str().is_some_and(|one| one.contains(&gone)), "{record}");
+    let unreachable = record["lacking"].as_array().expect("a list");
+    assert!(unreachable.len() == 1 && unreachable[0].as_str().is_some_and(|one| one.contains(&gone)), "{record}");
     assert!(records(joiner, NO_QUORUM).is_empty(), "{}", joiner.output());
 
     cluster.members[0].start();
@@ -120,11 +120,11 @@ async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
     .await;
     for record in lines {
         assert_eq!(record["leader"], names[led], "{record}");
-        let lacking = record["lacking"].as_array().expect("a list");
+        let unreachable = record["lacking"].as_array().expect("a list");
         let found = |name: &String| {
-            lacking.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
+            unreachable.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
         };
-        assert!(lacking.len() == 2 && names.iter().all(found), "{record}");
+        assert!(unreachable.len() == 2 && names.iter().all(found), "{record}");
     }
     cluster.start_all();
     cluster.leader().await;
@@ -138,7 +138,7 @@ async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
 
 #[tokio::test]
 async fn probes_are_answered_at_once_on_the_metrics_port() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let ports = Ports::reserve();
     let port = ports.port(0);
     let url = format!("http://127.0.0.1:{port}");
@@ -167,7 +167,7 @@ async fn probes_are_answered_at_once_on_the_metrics_port() {
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn the_real_etcd_answers_the_same_probes() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let ports = Ports::reserve();
     let port = ports.port(0);
     let url = format!("http://127.0.0.1:{port}");
@@ -184,7 +184,7 @@ async fn the_real_etcd_answers_the_same_probes() {
 
 #[tokio::test]
 async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("first-flags", 1, &[]).await;
     let ignored = |member: &Member| -> Vec<String> {
         let records = records(member, "flag is ignored: the data directory already contains a member");

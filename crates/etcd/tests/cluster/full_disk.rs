@@ -152,7 +152,7 @@ async fn start(title: &str, count: u16, options: &str) -> (Cluster, SmallDisk) {
 
 #[tokio::test]
 async fn a_single_member_refuses_writes_until_space_is_free() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (mut cluster, disk) = start("full-alone", 1, SIXTEEN_MIB).await;
     let client = cluster.client();
     let load = Load::start(&cluster, "load", 4, &[0]);
@@ -184,7 +184,7 @@ async fn a_single_member_refuses_writes_until_space_is_free() {
 
 #[tokio::test]
 async fn a_member_killed_on_a_full_disk_loses_nothing() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (mut cluster, disk) = start("full-killed", 1, SIXTEEN_MIB).await;
     let client = cluster.client();
     for _ in 0..3 {
@@ -205,7 +205,7 @@ async fn a_member_killed_on_a_full_disk_loses_nothing() {
 /// The others do not need it, and it catches up once it can.
 #[tokio::test]
 async fn one_full_disk_of_three_does_not_block_the_cluster() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
     if cluster.leader().await == 0 {
         let other = cluster.id(1).await;
@@ -230,7 +230,7 @@ async fn one_full_disk_of_three_does_not_block_the_cluster() {
 /// The error names the directory once and gives advice.
 #[tokio::test]
 async fn a_first_start_on_a_full_disk_says_what_to_do() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("full-first", 1, &[]);
     let disk = SmallDisk::mount(&cluster.members[0].data, "size=64k");
     disk.fill();
@@ -251,7 +251,7 @@ async fn a_first_start_on_a_full_disk_says_what_to_do() {
 async fn without_free_inodes_the_logs_keep_their_current_segments() {
     const STORE: &str = "member/store";
     const LOG: &str = "member/log";
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (mut cluster, disk) = start("full-files", 1, "size=600m,nr_inodes=100").await;
     let client = cluster.client();
     let big = |at: usize| PutRequest {

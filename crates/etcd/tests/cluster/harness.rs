@@ -36,16 +36,16 @@ const COMPACTED_WITHIN: Duration = Duration::from_secs(20);
 /// Lines of a log that are printed when a test fails.
 const LOG_LINES_SHOWN: usize = 60;
 
-static TURN: LazyLock<RwLock<()>> = LazyLock::new(RwLock::default);
+static TEST_LOCK: LazyLock<RwLock<()>> = LazyLock::new(RwLock::default);
 
 /// Lets the test run concurrently with others.
-pub async fn together() -> RwLockReadGuard<'static, ()> {
-    TURN.read().await
+pub async fn shared_lock() -> RwLockReadGuard<'static, ()> {
+    TEST_LOCK.read().await
 }
 
 /// Excludes the other tests of this program. For tests that measure time.
-pub async fn alone() -> RwLockWriteGuard<'static, ()> {
-    TURN.write().await
+pub async fn exclusive_lock() -> RwLockWriteGuard<'static, ()> {
+    TEST_LOCK.write().await
 }
 
 /// Polls until `poll` returns a value.
@@ -233,7 +233,7 @@ impl Member {
     }
 
     /// A memory counter from /proc/PID/status, such as `VmRSS` or `VmHWM`, in bytes.
-    #[allow(dead_code, reason = "only some test programs look at memory")]
+    #[allow(dead_code, reason = "only some test programs measure memory")]
     pub fn memory_bytes(&self, counter: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the process runs");
         let counted = |line: &str| line.strip_prefix(counter)?.strip_prefix(':').map(str::to_owned);
@@ -247,7 +247,7 @@ impl Member {
     }
 
     /// The id of its running process.
-    #[allow(dead_code, reason = "only some test programs look at processes")]
+    #[allow(dead_code, reason = "only some test programs inspect processes")]
     pub fn pid(&self) -> u32 {
         self.child.as_ref().expect("the process is running").id()
     }

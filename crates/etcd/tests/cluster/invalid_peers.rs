@@ -68,7 +68,7 @@ fn snapshots(member: &Member) -> usize {
 /// Snapshots that are never installed cannot fill the disk.
 #[tokio::test]
 async fn snapshots_from_non_members_leave_no_files() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("strange-snapshots", 1, &[]).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
@@ -96,7 +96,7 @@ async fn snapshots_from_non_members_leave_no_files() {
 /// A committed entry that cannot be applied would crash every member at every start.
 #[tokio::test]
 async fn invalid_proposals_never_enter_the_log() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("strange-proposals", 3, &[]).await;
     let headers: Vec<ResponseHeader> = futures_util::future::join_all(cluster.members.iter().map(|member| async {
         member.status().await.and_then(|status| status.header).expect("the process is running")
@@ -123,8 +123,8 @@ async fn invalid_proposals_never_enter_the_log() {
         assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
         member.client().put(PutRequest { key: "known".into(), ..PutRequest::default() }).await.expect("a put");
     }
-    let strange = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
-    assert_eq!(cluster.client().range(strange).await.expect("a range").kvs, [], "proposed by a non-member");
+    let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
+    assert_eq!(cluster.client().range(forged_key).await.expect("a range").kvs, [], "proposed by a non-member");
     for member in &cluster.members {
         assert_eq!(member.output().matches("starting an etcd server").count(), 1, "the member did not restart");
     }
@@ -141,8 +141,8 @@ async fn invalid_proposals_never_enter_the_log() {
     let answer = post(member, header.cluster_id, &message).await;
     assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
     harness::until("it is written", async || {
-        let strange = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
-        cluster.client().range(strange).await.ok().filter(|answer| answer.count == 1)
+        let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
+        cluster.client().range(forged_key).await.ok().filter(|answer| answer.count == 1)
     })
     .await;
     cluster.wait_until_consistent().await;
@@ -150,7 +150,7 @@ async fn invalid_proposals_never_enter_the_log() {
 
 #[tokio::test]
 async fn invalid_raft_messages_crash_no_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("invalid-peers", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(20).await;

@@ -21,7 +21,7 @@ async fn serve_members(listener: TcpListener, members: String) {
 /// With a different limit, the member would refuse changes that the others apply, and compute different quorums.
 #[tokio::test]
 async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("too-many-learners", 3, &["--initial-cluster-state", "existing"]);
     let members: Vec<String> = (cluster.members.iter().enumerate())
         .map(|(at, member)| {
@@ -49,7 +49,7 @@ async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
 
 #[tokio::test]
 async fn a_peer_with_an_outdated_member_list_does_not_prevent_joining() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("outdated-list", 3, &["--initial-cluster-state", "existing"]);
     let members: Vec<String> = (cluster.members.iter().enumerate())
         .map(|(at, member)| format!(r#"{{"id":{},"peerURLs":["{}"]}}"#, at + 1, member.peer_url()))

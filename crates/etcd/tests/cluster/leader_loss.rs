@@ -15,7 +15,7 @@ const ROUND_TRIPS: Duration = Duration::from_millis(50);
 
 #[tokio::test]
 async fn a_new_leader_within_two_election_timeouts() {
-    let _turn = harness::alone().await;
+    let _guard = harness::exclusive_lock().await;
     let mut cluster = Cluster::start("leader-loss", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     let mut took = Vec::new();

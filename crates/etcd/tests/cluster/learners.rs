@@ -83,7 +83,7 @@ async fn asked(channel: &Channel) -> Vec<(&'static str, (i32, String))> {
 
 #[tokio::test]
 async fn a_learner_refuses_most_calls() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = with_learner("learner", harness::our_program()).await;
     let learner = &cluster.members[1];
     assert!(learner.status().await.expect("a status").is_learner);
@@ -126,7 +126,7 @@ async fn a_learner_refuses_most_calls() {
 /// Only the leader knows whether a learner is ready, so a follower forwards the request.
 #[tokio::test]
 async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for leader in [0, 1] {
         let programs = vec![harness::our_program(), harness::real_program(), harness::our_program()];
         let mut cluster = without_last("promoted", programs).await;

@@ -17,7 +17,7 @@ async fn put(client: &Client, key: &str, lease: i64) {
 }
 
 /// Keys below `prefix` as this member has them now.
-async fn count_here(client: &Client, prefix: &str) -> i64 {
+async fn count_local(client: &Client, prefix: &str) -> i64 {
     let range = RangeRequest {
         key: prefix.to_owned().into(),
         range_end: client::range::prefix_end(prefix.as_bytes()),
@@ -30,7 +30,7 @@ async fn count_here(client: &Client, prefix: &str) -> i64 {
 
 #[tokio::test]
 async fn expires_everywhere_and_is_renewed_through_a_follower() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("lease-expires", 3, &[]).await;
     let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
     let leader = cluster.leader().await;
@@ -45,7 +45,7 @@ async fn expires_everywhere_and_is_renewed_through_a_follower() {
 
     let granted = Instant::now();
     let kept = clients[other].clone();
-    let keeping = tokio::spawn(async move {
+    let renewer = tokio::spawn(async move {
         let mut keep_alive = kept.lease_keep_alive(7);
         while granted.elapsed() < Duration::from_secs(5) {
             let renewed = tokio::time::timeout(TIMEOUT, keep_alive.next()).await.expect("in time");
@@ -59,9 +59,9 @@ async fn expires_everywhere_and_is_renewed_through_a_follower() {
     let took = granted.elapsed();
     assert!(took >= Duration::from_millis(1500), "a lease of 2 s ended after {took:?}");
     assert!(took <= Duration::from_secs(5), "a lease of 2 s ended after {took:?}");
-    keeping.await.expect("all renewals succeed");
+    renewer.await.expect("all renewals succeed");
     for (number, client) in clients.iter().enumerate() {
-        assert_eq!(count_here(client, "kept/").await, 2, "through member {number}");
+        assert_eq!(count_local(client, "kept/").await, 2, "through member {number}");
         let request = LeaseTimeToLiveRequest { id: 7, keys: true };
         let left = client.lease_time_to_live(request).await.expect("the remaining TTL");
         assert!((0..=2).contains(&left.ttl) && left.granted_ttl == 2, "{left:?}");
@@ -80,14 +80,14 @@ async fn expires_everywhere_and_is_renewed_through_a_follower() {
     assert_eq!(left.ttl, -1);
 
     clients[other].lease_revoke(7).await.expect("a revocation");
-    assert_eq!(count_here(&clients[other], "kept/").await, 0, "the keys are deleted before the response");
+    assert_eq!(count_local(&clients[other], "kept/").await, 0, "the keys are deleted before the response");
     cluster.wait_until_consistent().await;
 }
 
 /// After a leader change, the lease gets its full TTL again and then expires.
 #[tokio::test]
 async fn outlives_its_leader() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("lease-leader", 3, &[]).await;
     let leader = cluster.leader().await;
     let others = cluster.others(leader);
@@ -110,14 +110,14 @@ async fn outlives_its_leader() {
     cluster.members[leader].start();
     cluster.leader().await;
     cluster.wait_until_consistent().await;
-    assert_eq!(count_here(&cluster.members[leader].client(), "leased/").await, 0);
+    assert_eq!(count_local(&cluster.members[leader].client(), "leased/").await, 0);
 }
 
 /// A leader is paused with renewals in flight, and the lease is renewed at the next leader. When the old leader
 /// resumes, its own deadline has passed. It must not report the lease as expired.
 #[tokio::test]
 async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("lease-stopped-leader", 3, &[]).await;
     let leader = cluster.leader().await;
     let kept = cluster.client_of(&cluster.others(leader));

@@ -55,12 +55,12 @@ impl Load {
         *self.count.borrow()
     }
 
-    /// Waits until this many more writes were acknowledged than now.
+    /// Waits for `more` additional acknowledged writes.
     pub async fn wait_for_writes(&self, more: usize) {
         let wanted = self.count() + more;
         let mut counts = self.count.subscribe();
         let reached = tokio::time::timeout(TIMEOUT, counts.wait_for(|count| *count >= wanted)).await;
-        assert!(reached.is_ok(), "no {more} writes were acknowledged within {TIMEOUT:?}");
+        assert!(reached.is_ok(), "fewer than {more} writes were acknowledged within {TIMEOUT:?}");
     }
 
     /// A copy of what was acknowledged so far.
@@ -126,7 +126,7 @@ pub async fn expect_since(client: &Client, title: &str, acknowledged: &Acknowled
         })
         .collect();
     for (key, revision) in acknowledged.iter().filter(|(_, revision)| **revision > seen) {
-        let there = found.get(key).unwrap_or_else(|| panic!("{key}, acknowledged at revision {revision}, is lost"));
-        assert_eq!(there, &(key.clone(), *revision), "{key} is not as it was acknowledged");
+        let stored = found.get(key).unwrap_or_else(|| panic!("{key}, acknowledged at revision {revision}, is lost"));
+        assert_eq!(stored, &(key.clone(), *revision), "{key} differs from the acknowledged write");
     }
 }

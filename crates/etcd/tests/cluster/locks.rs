@@ -83,7 +83,7 @@ async fn elected(waiting: Waiting<CampaignResponse>) -> LeaderKey {
 /// loses its lease.
 #[tokio::test]
 async fn locks_are_granted_in_arrival_order() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("locks-order", 3, &[]).await;
     let client = cluster.client();
     let mut waiting = Vec::new();
@@ -115,7 +115,7 @@ async fn locks_are_granted_in_arrival_order() {
 /// The cluster's leader is killed while it has a waiter. Every waiter keeps its queue position.
 #[tokio::test]
 async fn queue_positions_survive_the_loss_of_a_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("locks-loss", 3, &[]).await;
     let leader = cluster.leader().await;
     let [one, other] = cluster.others(leader)[..] else { panic!("three members") };
@@ -149,7 +149,7 @@ async fn queue_positions_survive_the_loss_of_a_member() {
 /// A waiter whose lease ends gets an error immediately, without waiting for its turn.
 #[tokio::test]
 async fn a_waiter_whose_lease_ends_fails_immediately() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("locks-lease", 3, &[]).await;
     let client = cluster.client();
     for lease in 1..=4 {
@@ -178,7 +178,7 @@ async fn a_waiter_whose_lease_ends_fails_immediately() {
 /// A cancelled waiter leaves no key and no server-granted lease. Later waiters are unaffected.
 #[tokio::test]
 async fn a_cancelled_waiter_leaves_nothing() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("locks-leave", 3, &[]).await;
     let client = cluster.client();
     for lease in 1..=3 {
@@ -188,10 +188,10 @@ async fn a_cancelled_waiter_leaves_nothing() {
     // A holder that repeats its request and cancels it keeps the lock.
     let position = created(&client, "leave/1").await;
     let channel = raw::channel(&cluster.members[0]);
-    for moment in 0..200 {
+    for delay_steps in 0..200 {
         let (channel, request) = (channel.clone(), LockRequest { name: "leave".into(), lease: 1 });
         let again = tokio::spawn(async move { raw::unary::<_, LockResponse>(&channel, path::LOCK, request).await });
-        for _ in 0..moment {
+        for _ in 0..delay_steps {
             tokio::task::yield_now().await;
         }
         again.abort();
@@ -240,7 +240,7 @@ async fn a_cancelled_waiter_leaves_nothing() {
 
 #[tokio::test]
 async fn compactions_disturb_no_waiter() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("locks-compaction", 1, &[]).await;
     let client = cluster.client();
     grant(&client, 1).await;
@@ -261,7 +261,7 @@ async fn compactions_disturb_no_waiter() {
 #[tokio::test]
 async fn many_wait() {
     const WAITERS: i64 = 500;
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("locks-many", 3, &[]).await;
     let client = cluster.client();
     grant(&client, 1).await;
@@ -287,7 +287,7 @@ async fn many_wait() {
 #[tokio::test]
 async fn observers_see_every_leader_once() {
     const LEADERS: i64 = 24;
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("locks-observe", 3, &[]).await;
     let leader = cluster.leader().await;
     let others = cluster.others(leader);

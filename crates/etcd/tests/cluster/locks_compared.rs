@@ -47,7 +47,7 @@ impl Side {
     fn header(&self, header: Option<&ResponseHeader>) -> String {
         let Some(header) = header else { return "no header".to_owned() };
         let mine = header.member_id == self.member_id && header.cluster_id == self.cluster_id;
-        format!("@{}{}", header.revision, if mine && header.raft_term > 0 { "" } else { " of somebody else" })
+        format!("@{}{}", header.revision, if mine && header.raft_term > 0 { "" } else { " of another member" })
     }
 
     async fn ask<M, R>(&self, path: &'static str, request: M) -> Result<R, Status>
@@ -219,8 +219,8 @@ async fn locks(member: &Member) -> Vec<String> {
     let waiting = side.begin(path::LOCK, lock("c", 0x1000));
     side.appears("c/1000").await;
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("c/somebody")).await;
-    side.note_header("somebody's key unlocked", answer, |answer| answer.header.as_ref());
-    side.lock("after somebody's key", waiting.await.expect("no panic"));
+    side.note_header("a foreign key unlocked", answer, |answer| answer.header.as_ref());
+    side.lock("after a foreign key", waiting.await.expect("no panic"));
     side.put("c/1000", 0).await;
     let answer = side.ask(path::LOCK, lock("c", 0x1000)).await;
     side.lock("own key written meanwhile", answer);
@@ -273,11 +273,11 @@ async fn elections(member: &Member) -> Vec<String> {
     };
     let leader = |name: &'static str| LeaderRequest { name: name.into() };
     let answer = side.ask(path::ELECTION_LEADER, leader("e")).await;
-    side.leader("nobody", answer);
+    side.leader("without a leader", answer);
     let answer = side.ask(path::ELECTION_CAMPAIGN, campaign("e", 0x1000, "one")).await;
     let first = side.campaign("free", answer).expect("a leader");
     let answer = side.ask(path::ELECTION_LEADER, leader("e")).await;
-    side.leader("somebody", answer);
+    side.leader("with a leader", answer);
     let answer = side.ask(path::ELECTION_CAMPAIGN, campaign("e", 0x1000, "one")).await;
     side.campaign("again", answer);
     let answer = side.ask(path::ELECTION_CAMPAIGN, campaign("e", 0x1000, "eins")).await;
@@ -291,7 +291,7 @@ async fn elections(member: &Member) -> Vec<String> {
 
     let proclaim = |leader: Option<LeaderKey>, value: &'static str| ProclaimRequest { leader, value: value.into() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(None, "x")).await;
-    side.note_header("proclaim as nobody", answer, |answer| answer.header.as_ref());
+    side.note_header("proclaim without a leader key", answer, |answer| answer.header.as_ref());
     let wrong = LeaderKey { rev: first.rev + 1, ..first.clone() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(Some(wrong), "x")).await;
     side.note_header("proclaim at another revision", answer, |answer| answer.header.as_ref());
@@ -337,7 +337,7 @@ async fn elections(member: &Member) -> Vec<String> {
 
     let resign = |leader: Option<LeaderKey>| ResignRequest { leader };
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(None)).await;
-    side.note_header("resign as nobody", answer, |answer| answer.header.as_ref());
+    side.note_header("resign without a leader key", answer, |answer| answer.header.as_ref());
     let wrong = LeaderKey { rev: first.rev + 1, ..first.clone() };
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(Some(wrong))).await;
     side.note_header("resign at another revision", answer, |answer| answer.header.as_ref());
@@ -438,7 +438,7 @@ const ON_PURPOSE: [(&str, &str); 2] = [
 ];
 
 async fn both(title: &str, scenario: impl AsyncFn(&Member) -> Vec<String>) {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut transcripts = Vec::new();
     for (name, program) in [("real", harness::real_program()), ("ours", harness::our_program())] {
         let mut cluster = Cluster::plan_of(&format!("{title}-{name}"), vec![program], &[]);

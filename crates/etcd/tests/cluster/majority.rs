@@ -26,7 +26,7 @@ fn get(key: &'static str, serializable: bool) -> RangeRequest {
 
 /// `leads`: whether the surviving member was the leader.
 async fn lose_the_majority(title: &str, leads: bool) {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start(title, 3, &[]).await;
     let leader = cluster.leader().await;
     let survivor = if leads { leader } else { cluster.others(leader)[0] };

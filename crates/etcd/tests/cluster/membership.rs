@@ -76,7 +76,7 @@ async fn join(cluster: &mut Cluster, number: usize) -> u64 {
 
 #[tokio::test]
 async fn a_cluster_grows_to_five_and_shrinks_to_one_under_load() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = of_one("grows", 5, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2, 3, 4]);
     load.wait_for_writes(50).await;
@@ -106,7 +106,7 @@ async fn a_cluster_grows_to_five_and_shrinks_to_one_under_load() {
 /// Raft makes one change at a time. The others are queued, whichever member receives them.
 #[tokio::test]
 async fn concurrent_changes_all_succeed() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("changes-together", 3, &["--strict-reconfig-check=false", "--max-learners=9"]).await;
     let add = |number: usize| {
         let request =
@@ -126,7 +126,7 @@ async fn concurrent_changes_all_succeed() {
 
 #[tokio::test]
 async fn invalid_and_unsafe_changes_are_refused_as_in_etcd() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("members-refused", 3, &[]).await;
     let outcome = |status: Status| (status.code(), status.message().to_owned());
     let id = cluster.id(1).await;
@@ -162,7 +162,7 @@ async fn add_voter(cluster: &Cluster, port: u16) -> Result<MemberAddResponse, St
 
 #[tokio::test]
 async fn a_member_moves_to_another_address() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("moves", 4, &[]);
     let pairs: Vec<String> = cluster.members[..3].iter().map(Member::pair).collect();
     for member in &mut cluster.members[..3] {
@@ -191,7 +191,7 @@ async fn a_member_moves_to_another_address() {
 
 #[tokio::test]
 async fn learners_are_promoted_automatically_with_the_flag() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = of_one("promoted-by-itself", 2, &["--auto-promote-learners"]).await;
     let id = add(&cluster, 0, 1, true).await.expect("it is added").member.expect("the new member").id;
     cluster.members[1].start();
@@ -206,7 +206,7 @@ async fn learners_are_promoted_automatically_with_the_flag() {
 /// grows again.
 #[tokio::test]
 async fn the_last_member_forms_a_new_cluster_and_grows() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("alone", 4, &[]);
     let pairs: Vec<String> = cluster.members[..3].iter().map(Member::pair).collect();
     for member in &mut cluster.members[..3] {

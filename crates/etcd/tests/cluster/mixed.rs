@@ -138,7 +138,7 @@ async fn agree_at(clients: &[Client], revisions: &[i64]) {
 
 /// `ours` of three members are ours, the others are the real etcd.
 async fn three(title: &str, ours: usize) {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let programs = (0..3).map(|number| if number < ours { harness::our_program() } else { harness::real_program() });
     let mut cluster = Cluster::plan_of(title, programs.collect(), &[]);
     cluster.start_all();
@@ -204,7 +204,7 @@ async fn two_of_ours_with_one_of_etcd() {
 
 /// A member that was down gets a snapshot from a leader of the other kind.
 async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let program = |ours| if ours { harness::our_program() } else { harness::real_program() };
     let programs = ours.map(program).to_vec();
     let mut cluster = Cluster::plan_of(title, programs, &["--snapshot-count", "50"]);
@@ -267,7 +267,7 @@ async fn cluster_version(member: &Member) -> String {
 
 /// A downgrade is enabled through an etcd member, carried out by a Quorate leader, and cancelled.
 async fn downgrade(title: &str, real: PathBuf) {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let programs = vec![harness::our_program(), real.clone(), real];
     let mut cluster = Cluster::plan_of(title, programs, &[]);
     cluster.start_all();

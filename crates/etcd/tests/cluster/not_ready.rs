@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[tokio::test]
 async fn calls_wait_for_the_first_quorum() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("not-ready", 3, &[]);
     cluster.members[0].start();
     harness::until("the member has its port", async || {

@@ -7,7 +7,7 @@ use tokio::process::Command;
 
 #[tokio::test]
 async fn systemd_is_notified_once_the_member_serves() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::plan("notify", 1, &[]);
     let socket = cluster.members[0].data.with_extension("socket");
     let systemd = UnixDatagram::bind(&socket).expect("a socket");

@@ -6,7 +6,7 @@ use crate::load::{self, Load};
 /// An even size is allowed, but tolerates no more failures than one member fewer.
 #[tokio::test]
 async fn an_even_number_of_members_logs_a_warning() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("even", 2, &[]).await;
     let load = Load::start(&cluster, "load", 2, &[0, 1]);
     load.wait_for_writes(20).await;
@@ -25,14 +25,14 @@ async fn an_even_number_of_members_logs_a_warning() {
 
 #[tokio::test]
 async fn an_odd_number_logs_no_warning() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("odd", 1, &[]).await;
     assert!(!cluster.members[0].output().contains("even number of members"));
 }
 
 #[tokio::test]
 async fn five_members_survive_the_loss_of_two() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("five", 5, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2, 3, 4]);
     load.wait_for_writes(50).await;

@@ -104,7 +104,7 @@ fn put() -> PutRequest {
 
 #[tokio::test]
 async fn the_playground_starts_stops_and_keeps_its_data() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground"), Ports::reserve());
     let output = || std::fs::read_to_string(directory.join("out")).unwrap_or_default();
     let member = |number: u16| {
@@ -135,7 +135,7 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
 
 #[tokio::test]
 async fn the_playground_runs_until_its_last_member_exits() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground-loss"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
@@ -156,7 +156,7 @@ async fn the_playground_runs_until_its_last_member_exits() {
 /// Like a new user, runs each line in a shell in another directory, after the `export` line if there is one.
 #[tokio::test]
 async fn the_commands_that_the_playground_prints_run_as_printed() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for flags in [&["--members", "1"][..], &["--members", "1", "--tls"]] {
         let (directory, ports) = (harness::new_directory("playground's words"), Ports::reserve());
         let mut playground = Playground::start(&directory, &ports, flags);
@@ -166,7 +166,7 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         let variables = output.lines().find(|line| line.trim().starts_with("export ")).unwrap_or_default();
         assert_eq!(variables.is_empty(), flags.len() == 2, "{output}");
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();
-        // The last watches for ever.
+        // The last command is a watch, which never exits.
         let [put, get, health, _watch] = lines[..] else { panic!("{output}") };
         for (line, answer) in [(put, "OK\n"), (get, "name\njoe\n"), (health, "")] {
             let mut shell = Command::new("sh");
@@ -183,7 +183,7 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
 /// A member that lost its data refuses to start, and the playground cannot replace it. The others have all data.
 #[tokio::test]
 async fn the_playground_starts_again_with_a_majority() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground-majority"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
@@ -204,7 +204,7 @@ async fn the_playground_starts_again_with_a_majority() {
 /// Follows the printed instructions: `kill -9` of a member's pid, then the restart command.
 #[tokio::test]
 async fn sigusr1_restarts_killed_members() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground-again"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
@@ -249,7 +249,7 @@ async fn sigusr1_restarts_killed_members() {
 
 #[tokio::test]
 async fn a_failed_start_leaves_no_files_and_foreign_directories_are_refused() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground-refused"), Ports::reserve());
     let taken = std::net::TcpListener::bind(("127.0.0.1", ports.port(10))).expect("the reserved port is free");
     let error = refused(&directory, ports.port(0), &[]);
@@ -281,7 +281,7 @@ async fn a_failed_start_leaves_no_files_and_foreign_directories_are_refused() {
 
 #[tokio::test]
 async fn the_playground_leaves_no_member_behind() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground-orphans"), Ports::reserve());
     for (signal, code) in [(Signal::HUP, Some(0)), (Signal::KILL, None)] {
         let mut playground = Playground::start(&directory, &ports, &[]);
@@ -314,7 +314,7 @@ async fn the_playground_leaves_no_member_behind() {
 
 #[tokio::test]
 async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (directory, ports) = (harness::new_directory("playground-home"), Ports::reserve());
     let (port, other) = (ports.port(0), ports.port(4));
     let mut playground = Playground::start(&directory, &ports, &["--members", "1"]);

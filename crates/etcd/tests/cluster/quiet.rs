@@ -21,7 +21,7 @@ fn warnings(output: &str) -> Vec<Value> {
 /// The members start with different delays between them.
 #[tokio::test]
 async fn a_normal_start_or_restart_logs_no_warnings() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for round in 0..3 {
         let mut cluster = Cluster::plan("quiet", 3, &[]);
         for number in 0..3 {
@@ -61,7 +61,7 @@ async fn dial(member: &Member, path: &str, headers: &str) -> String {
 
 #[tokio::test]
 async fn a_refused_peer_is_logged_once_with_the_reason() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("quiet-refusals", 1, &[]).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
@@ -96,7 +96,7 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
 
 #[tokio::test]
 async fn messages_for_another_member_are_logged_once_with_the_reason() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("quiet-messages", 1, &[]).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
@@ -116,7 +116,7 @@ async fn messages_for_another_member_are_logged_once_with_the_reason() {
 /// The members have different cluster tokens.
 #[tokio::test]
 async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("quiet-two", 2, &[]);
     cluster.members[1].flags(&["--initial-cluster-token", "another"]);
     cluster.start_all();
@@ -130,8 +130,11 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
         .await
         .pop()
         .expect("a line");
-        let lacking = record["lacking"][0].as_str().expect("a reason").to_owned();
-        assert!(lacking.contains("cluster ID mismatch") && lacking.contains("--initial-cluster-token"), "{lacking}");
+        let unreachable = record["lacking"][0].as_str().expect("a reason").to_owned();
+        assert!(
+            unreachable.contains("cluster ID mismatch") && unreachable.contains("--initial-cluster-token"),
+            "{unreachable}"
+        );
         for message in ["refused a member at the peer port", "request sent was ignored by remote peer"] {
             let output = member.output();
             let lines: Vec<Value> = records(&output).into_iter().filter(|record| record["msg"] == message).collect();

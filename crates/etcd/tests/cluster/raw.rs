@@ -76,7 +76,7 @@ where
 }
 
 /// Requests a promotion on the peer port. Returns the HTTP status and the body.
-#[allow(dead_code, reason = "for tests beside the real etcd, and for those of the metrics")]
+#[allow(dead_code, reason = "used by the real-etcd and metrics tests")]
 pub async fn promote(member: &Member, id: &str) -> (u16, String) {
     let exchange = async {
         let mut stream = TcpStream::connect(("127.0.0.1", member.peer_port)).await?;

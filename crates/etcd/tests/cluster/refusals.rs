@@ -180,7 +180,7 @@ async fn a_restore_that_was_interrupted() {
 /// empty or only report a missing file.
 #[tokio::test]
 async fn incomplete_directories() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("refused-parts", 1, &[]).await;
     cluster.members[0].signal(rustix::process::Signal::TERM);
     cluster.members[0].ended().await;
@@ -258,7 +258,7 @@ async fn a_port_that_is_taken() {
 
 #[tokio::test]
 async fn a_directory_in_use() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("refused-in-use", 1, &[]).await;
     let mut fixture = Fixture::new("refused-second");
     fixture.member.flags(&["--data-dir", &cluster.members[0].data.display().to_string()]);
@@ -269,7 +269,7 @@ async fn a_directory_in_use() {
 /// The data belongs to one cluster, and the members in the flags to another.
 #[tokio::test]
 async fn data_of_another_cluster() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut one = Cluster::start("refused-one", 3, &[]).await;
     let other = Cluster::start("refused-other", 3, &[]).await;
     one.members[0].kill();
@@ -290,7 +290,7 @@ async fn data_of_another_cluster() {
 /// exits at the first heartbeat or, if the leader has changed, votes with an empty log.
 #[tokio::test]
 async fn an_empty_directory_in_a_running_cluster() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("refused-amnesia", 3, &[]).await;
     cluster.wait_for_membership().await;
     let leader = cluster.leader().await;
@@ -322,7 +322,7 @@ async fn an_empty_directory_in_a_running_cluster() {
 /// Otherwise the member would run with the name and peer URL of another.
 #[tokio::test]
 async fn the_directory_of_another_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("refused-exchanged", 3, &[]).await;
     let ids = [cluster.id(0).await, cluster.id(1).await];
     cluster.members[1].kill();
@@ -347,7 +347,7 @@ async fn the_directory_of_another_member() {
 /// After a power cut, all members start at once, so none can be asked. The flags still say `new`.
 #[tokio::test]
 async fn an_empty_directory_when_all_start_at_once() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("refused-all-at-once", 3, &[]).await;
     let lost = cluster.others(cluster.leader().await)[0];
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
@@ -400,7 +400,7 @@ async fn an_empty_directory_when_all_start_at_once() {
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn a_member_that_lost_its_data_rejoins_after_remove_and_add() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let programs = vec![harness::real_program(), harness::our_program(), harness::our_program()];
     let mut cluster = Cluster::plan_of("refused-replaced", programs, &[]);
     cluster.start_all();

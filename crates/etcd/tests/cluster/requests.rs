@@ -232,7 +232,7 @@ async fn answers(member: &Member) -> Vec<(&'static str, i32, String)> {
 
 #[tokio::test]
 async fn refused_with_etcds_messages() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("requests", 1, &[]).await;
     let expected: Vec<_> =
         bad_requests().into_iter().map(|(title, _, code, message)| (title, code, message.to_owned())).collect();
@@ -244,7 +244,7 @@ async fn refused_with_etcds_messages() {
 /// These errors are newer than the etcd that the tests compare with, or come from the transport.
 #[tokio::test]
 async fn refused_before_it_is_read() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("requests-new", 1, &[]).await;
     let channel = raw::channel(&cluster.members[0]);
     let sorted = RangeRequest { sort_order: 9, ..range("key", 0) };
@@ -259,7 +259,7 @@ async fn refused_before_it_is_read() {
 /// Through a follower the responses are the same.
 #[tokio::test]
 async fn refused_by_a_follower_too() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("requests-follower", 3, &[]).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let answers = answers(&cluster.members[follower]).await;
@@ -276,7 +276,7 @@ async fn refused_by_a_follower_too() {
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn etcd_returns_the_same_errors() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan_of("requests-real", vec![harness::real_program()], &[]);
     cluster.start_all();
     cluster.leader().await;

@@ -28,7 +28,7 @@ fn watch() -> WatchCreateRequest {
 
 #[tokio::test]
 async fn calls_that_require_a_leader_fail_immediately_without_one() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("require-leader", 3, &[]).await;
     let (client, channel) = (cluster.members[0].client(), raw::channel(&cluster.members[0]));
     client.put(put("before")).await.expect("a put");
@@ -90,7 +90,7 @@ async fn watch_requiring_leader(channel: &Channel) -> Streaming<WatchResponse> {
 /// The Go client resumes a watch on another member after any error except "no leader".
 #[tokio::test]
 async fn shutdown_does_not_end_watches_with_no_leader() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("require-leader-stop", 3, &[]).await;
     let leader = cluster.leader().await;
     // A follower, and then the leader.

@@ -14,7 +14,7 @@ const ALL_EVERY: usize = 10;
 
 #[tokio::test]
 async fn killed_all_at_once_a_hundred_times() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     // Small numbers, so that segments are released and the two logs cover different entries.
     let mut flags = vec!["--snapshot-count", "100", "--snapshot-catchup-entries", "50"];
     // Half of a round is the election.

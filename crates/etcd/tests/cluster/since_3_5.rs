@@ -67,7 +67,7 @@ async fn next(stream: &mut WatchStream) -> WatchResponse {
 
 #[tokio::test]
 async fn keys_only_lease() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("keys-only", async |client| {
         client.lease_grant(LeaseGrantRequest { id: 7, ttl: 600 }).await.expect("a lease");
         put(client, "key", 7).await;
@@ -82,7 +82,7 @@ async fn keys_only_lease() {
 
 #[tokio::test]
 async fn hash_revision() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("hash-revision", async |client| {
         for _ in 0..3 {
             put(client, "key", 0).await;
@@ -97,7 +97,7 @@ async fn hash_revision() {
 
 #[tokio::test]
 async fn hash_at_compacted() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("hash-compacted", async |client| {
         for _ in 2..=6 {
             put(client, "key", 0).await;
@@ -122,7 +122,7 @@ async fn hash_at_compacted() {
 /// are not deleted yet.
 #[tokio::test]
 async fn hash_while_compacting() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     // Slows the compaction down to about two seconds.
     let slow: fn(Side) -> &'static [&'static str] = |side| match side {
         V3_5 => &["--experimental-compaction-batch-limit", "50"],
@@ -158,7 +158,7 @@ async fn hash_while_compacting() {
 /// 3.5.1 ignores an unknown sort order, and crashes on an unknown sort target.
 #[tokio::test]
 async fn sort_option() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let order = RangeRequest { sort_order: 9, ..all_keys() };
     let target = RangeRequest { sort_target: 9, sort_order: SortOrder::Descend.into(), ..all_keys() };
     let ask = async |cluster: &Cluster, range: &RangeRequest| {
@@ -182,7 +182,7 @@ async fn sort_option() {
 
 #[tokio::test]
 async fn watch_negative_start() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("watch-negative", async |client| {
         let create = WatchCreateRequest { key: "key".into(), start_revision: -5, ..WatchCreateRequest::default() };
         next(&mut client.watch_stream(create).await.expect("a stream")).await
@@ -199,7 +199,7 @@ async fn watch_negative_start() {
 /// A watcher that waits for the future is not synced.
 #[tokio::test]
 async fn progress_unsynced() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("progress-unsynced", async |client| {
         let create = WatchCreateRequest { key: "key".into(), start_revision: 100, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(create).await.expect("a stream");
@@ -218,7 +218,7 @@ async fn progress_unsynced() {
 
 #[tokio::test]
 async fn sort_ties() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("sort-ties", async |client| {
         // Every third key has been put twice.
         for number in (0..40).chain((0..40).step_by(3)) {
@@ -239,7 +239,7 @@ async fn sort_ties() {
 /// id.
 #[tokio::test]
 async fn watch_id_minus_one() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("watch-minus-one", async |client| {
         let watch = |watch_id| WatchCreateRequest { key: "key".into(), watch_id, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(watch(-1)).await.expect("a stream");
@@ -274,7 +274,7 @@ async fn watch_id_minus_one() {
 /// 3.5 skips a txn's ranges on members that do not respond to the client, and so misses their errors.
 #[tokio::test]
 async fn txn_range_refused() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for (side, cluster) in sides("txn-range", 3, no_flags).await {
         let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
         let op = |request| RequestOp { request: Some(request) };
@@ -299,7 +299,7 @@ async fn txn_range_refused() {
 /// The check for conflicts between puts and deletions misses open-ended deletions.
 #[tokio::test]
 async fn txn_keeps_deleted() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let op = |request| RequestOp { request: Some(request) };
     let delete = DeleteRangeRequest { key: "a".into(), range_end: "\0".into(), prev_kv: false };
     let keep = PutRequest { key: "key".into(), ignore_value: true, ..PutRequest::default() };
@@ -325,7 +325,7 @@ async fn txn_keeps_deleted() {
 /// A key that a transaction deletes and puts again.
 #[tokio::test]
 async fn hash_put_again() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("put-again", async |client| {
         put(client, "a", 0).await;
         put(client, "b", 0).await;
@@ -346,7 +346,7 @@ async fn hash_put_again() {
 
 #[tokio::test]
 async fn tombstone_at_compacted() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let results = run_on_each("tombstone", async |client| {
         put(client, "key", 0).await;
         let delete = DeleteRangeRequest { key: "key".into(), ..DeleteRangeRequest::default() };
@@ -367,7 +367,7 @@ async fn tombstone_at_compacted() {
 /// After a restart, 3.5.1 loads only leases with ids in `0..i64::MAX`.
 #[tokio::test]
 async fn lease_ids_at_restart() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for (side, mut cluster) in sides("lease-restart", 1, no_flags).await {
         for id in [i64::MIN, -1, 5, i64::MAX] {
             cluster.client().lease_grant(LeaseGrantRequest { id, ttl: 600 }).await.expect("a lease");
@@ -388,7 +388,7 @@ async fn lease_ids_at_restart() {
 /// 3.5.1 validates every token. Later versions do so only if authentication is enabled.
 #[tokio::test]
 async fn token_while_auth_off() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for (side, cluster) in sides("token", 1, no_flags).await {
         let mut request = tonic::Request::new(all_keys());
         request.metadata_mut().insert("token", tonic::metadata::MetadataValue::from_static("of.another.day"));
@@ -402,7 +402,7 @@ async fn token_while_auth_off() {
 
 #[tokio::test]
 async fn text_no_utf8() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for (side, cluster) in sides("utf8", 1, no_flags).await {
         // On the wire as an AuthenticateRequest with name and password.
         let request = PutRequest { key: b"\xff"[..].into(), value: "x".into(), ..PutRequest::default() };
@@ -420,7 +420,7 @@ async fn text_no_utf8() {
 
 #[tokio::test]
 async fn alarm_kind() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let alarm = |action, alarm| AlarmRequest { action, member_id: 5, alarm };
     for (side, mut cluster) in sides("alarm-kind", 1, no_flags).await {
         let channel = raw::channel(&cluster.members[0]);
@@ -447,7 +447,7 @@ async fn alarm_kind() {
 /// 3.5 checks all puts before the ranges, and a put's key before its lease.
 #[tokio::test]
 async fn txn_refusal_order() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let op = |request| RequestOp { request: Some(request) };
     let future = RangeRequest { key: "key".into(), revision: 100, ..RangeRequest::default() };
     let leased = PutRequest { key: "key".into(), lease: 99, ..PutRequest::default() };
@@ -477,7 +477,7 @@ async fn txn_refusal_order() {
 /// A NOSPACE alarm refuses puts; 3.5.1 does not find those of nested txns.
 #[tokio::test]
 async fn txn_nested_no_space() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let op = |request| RequestOp { request: Some(request) };
     let put = PutRequest { key: "key".into(), ..PutRequest::default() };
     let nested = TxnRequest { success: vec![op(Request::RequestPut(put))], ..TxnRequest::default() };

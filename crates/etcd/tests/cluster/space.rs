@@ -48,7 +48,7 @@ async fn empty(client: &Client) {
 
 #[tokio::test]
 async fn the_quota_blocks_writes_until_space_is_free() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("quota", 3, &["--quota-backend-bytes", "4000000"]).await;
     let client = cluster.client();
     fill(&client).await;
@@ -61,7 +61,7 @@ async fn the_quota_blocks_writes_until_space_is_free() {
 
 #[tokio::test]
 async fn the_alarm_stays_without_auto_disarm() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let flags = ["--quota-backend-bytes", "4000000", "--auto-disarm-nospace=false"];
     let cluster = Cluster::start("quota-by-hand", 1, &flags).await;
     let client = cluster.client();
@@ -83,7 +83,7 @@ const RAISED: &str = "raised the NOSPACE alarm";
 /// A write that the alarm refused may find it disarmed afterwards. That does not mean that the quota is reached.
 #[tokio::test]
 async fn writers_do_not_raise_an_alarm_that_is_disarmed() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("disarmed-under-load", 1, &[]).await;
     let load = Load::start(&cluster, "load", 64, &[0]);
     load.wait_for_writes(64).await;
@@ -102,7 +102,7 @@ async fn writers_do_not_raise_an_alarm_that_is_disarmed() {
 
 #[tokio::test]
 async fn the_alarm_of_a_removed_member_is_disarmed() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("quota-removed", 3, &[]);
     cluster.members[2].flags(&["--quota-backend-bytes", "2000000"]);
     cluster.start_all();
@@ -119,7 +119,7 @@ async fn the_alarm_of_a_removed_member_is_disarmed() {
 
 #[tokio::test]
 async fn history_is_compacted_automatically() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("auto-compaction", 3, &["--auto-compaction-retention=1s"]).await;
     let client = cluster.client();
     let first = put(&client, "k").await.expect("a put");
@@ -135,7 +135,7 @@ async fn history_is_compacted_automatically() {
 
 #[tokio::test]
 async fn defragmentation_succeeds_after_a_compaction() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("defragment", 1, &[]).await;
     let client = cluster.client();
     for number in 0..100 {
@@ -151,7 +151,7 @@ async fn defragmentation_succeeds_after_a_compaction() {
 
 #[tokio::test]
 async fn a_downgrade_is_checked_begun_and_cancelled() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("downgrade", 1, &[]).await;
     let channel = raw::channel(&cluster.members[0]);
     harness::until("the cluster has its version", async || {
@@ -173,7 +173,7 @@ async fn a_downgrade_is_checked_begun_and_cancelled() {
     assert_eq!(ask(7, "3.6").await, refused(Code::Unknown, "etcdserver: unknown method"));
     assert_eq!(ask(enable, "3.6.0").await, Ok("3.7".to_owned()));
     let running = refused(Code::FailedPrecondition, "etcdserver: cluster has a downgrade job in progress");
-    harness::until("the downgrade is under way", async || {
+    harness::until("the downgrade is in progress", async || {
         cluster.members[0].status().await?.downgrade_info.filter(|info| info.enabled).map(|_| ())
     })
     .await;
@@ -187,7 +187,7 @@ async fn a_downgrade_is_checked_begun_and_cancelled() {
 /// The stream has a point-in-time image, followed by its hash.
 #[tokio::test]
 async fn a_snapshot_is_streamed_with_its_hash() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("snapshot", 1, &[]).await;
     let client = cluster.client();
     for number in 0..30 {
@@ -221,7 +221,7 @@ async fn a_snapshot_is_streamed_with_its_hash() {
 #[tokio::test]
 async fn the_ninth_snapshot_at_once_is_refused() {
     const AT_ONCE: usize = 8;
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("many-snapshots", 1, &[]).await;
     let client = cluster.client();
     for number in 0..100 {

@@ -11,7 +11,7 @@ const FOR_EVER: Duration = Duration::from_secs(100_000);
 
 #[tokio::test]
 async fn clients_skip_a_paused_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("stopped", 3, &[]).await;
     let leader = cluster.leader().await;
     let [stopped, other] = cluster.others(leader)[..] else { panic!("two followers") };

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 #[tokio::test]
 async fn a_leader_transfers_leadership_on_shutdown() {
-    let _turn = harness::alone().await;
+    let _guard = harness::exclusive_lock().await;
     let mut cluster = Cluster::start("hand-over", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     for _ in 0..3 {
@@ -41,7 +41,7 @@ async fn a_leader_transfers_leadership_on_shutdown() {
 
 #[tokio::test]
 async fn a_shutdown_of_all_members_loses_nothing() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("stop-all", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(200).await;
@@ -81,7 +81,7 @@ async fn graceful_shutdown_neither_fails_nor_duplicates_puts() {
     const CLIENTS: usize = 3;
     const WRITERS: usize = 8;
     const STOPS: usize = 6;
-    let _turn = harness::alone().await;
+    let _guard = harness::exclusive_lock().await;
     let mut cluster = Cluster::start("no-put-fails", 3, &["--unsafe-no-fsync"]).await;
     let (count, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let mut writers = Vec::new();

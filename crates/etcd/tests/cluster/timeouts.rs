@@ -54,7 +54,7 @@ async fn lose(title: &str, count: u16) -> (Cluster, [usize; 2], Waiting) {
 /// The member that received the request proposes it again to the next leader.
 #[tokio::test]
 async fn a_proposal_lost_with_the_leader_is_applied_once() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (cluster, [leader, follower], waiting) = lose("timeout-leader", 3).await;
     assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
     // The old leader's copy has no effect when it resumes.
@@ -66,7 +66,7 @@ async fn a_proposal_lost_with_the_leader_is_applied_once() {
 /// The same when a majority comes back only after a while.
 #[tokio::test]
 async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let (mut cluster, [leader, follower], waiting) = lose("timeout-links", 2).await;
     let begun = Instant::now();
     is_pending(&cluster, follower).await;
@@ -88,7 +88,7 @@ async fn versions(cluster: &Cluster, number: usize) -> i64 {
 
 #[tokio::test]
 async fn a_transfer_to_a_paused_member_times_out() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("timeout-transfer", 3, &[]).await;
     let leader = cluster.leader().await;
     let target = cluster.others(leader)[0];
@@ -105,7 +105,7 @@ async fn a_transfer_to_a_paused_member_times_out() {
 /// A request that is pending at shutdown gets an error. Its outcome is unknown.
 #[tokio::test]
 async fn pending_requests_fail_at_shutdown() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("timeout-stopped", 3, &[]).await;
     cluster.members[1].kill();
     cluster.members[2].kill();

@@ -50,7 +50,7 @@ fn files(dir: &Path) -> usize {
 
 #[tokio::test]
 async fn from_the_first_start() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("wal-dir", 1, &[]);
     let wal = cluster.directory.join("wal");
     set_wal_dir(&mut cluster.members[0], &wal);
@@ -102,7 +102,7 @@ async fn from_the_first_start() {
 
 #[tokio::test]
 async fn moved_as_the_error_says() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("wal-dir-later", 1, &[]).await;
     put(&cluster.client(), "first").await;
     cluster.members[0].kill();
@@ -139,7 +139,7 @@ async fn moved_as_the_error_says() {
 
 #[tokio::test]
 async fn interrupted_before_the_old_log_was_deleted() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("wal-dir-both", 1, &[]).await;
     put(&cluster.client(), "first").await;
     cluster.members[0].kill();
@@ -156,7 +156,7 @@ async fn interrupted_before_the_old_log_was_deleted() {
 
 #[tokio::test]
 async fn restored_with_the_same_flag() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut old = Cluster::start("wal-dir-backup", 1, &[]).await;
     put(&old.client(), "first").await;
     old.members[0].kill();

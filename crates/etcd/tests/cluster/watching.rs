@@ -59,7 +59,7 @@ async fn collect(stream: &mut WatchStream, count: usize) -> Vec<FlatEvent> {
 
 #[tokio::test]
 async fn a_watch_sees_writes_through_all_members() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("watch-others", 3, &[]).await;
     let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
     let mut streams = Vec::new();
@@ -113,7 +113,7 @@ async fn a_watch_sees_writes_through_all_members() {
 
 #[tokio::test]
 async fn a_watch_starts_at_a_future_revision() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("watch-future", 1, &[]).await;
     let client = cluster.client();
     let revision = put(&client, "w/now", "").await;
@@ -129,7 +129,7 @@ async fn a_watch_starts_at_a_future_revision() {
 
 #[tokio::test]
 async fn a_watch_from_compacted_history_is_cancelled() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("watch-compacted", 3, &[]).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let client = cluster.members[follower].client();
@@ -159,7 +159,7 @@ async fn a_watch_from_compacted_history_is_cancelled() {
 
 #[tokio::test]
 async fn progress_is_sent_on_request_and_periodically() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("watch-progress", 3, &["--watch-progress-notify-interval", "100ms"]).await;
     let [one, other] = [0, 1].map(|number| cluster.members[number].client());
     let create = WatchCreateRequest { progress_notify: true, ..prefix("w/") };
@@ -196,7 +196,7 @@ async fn progress_is_sent_on_request_and_periodically() {
 #[tokio::test]
 async fn many_watches_on_one_stream() {
     const WATCHES: usize = 500;
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("watch-many", 3, &[]).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let client = cluster.members[follower].client();
@@ -249,7 +249,7 @@ async fn many_watches_on_one_stream() {
 /// The member that serves the watch is killed. The watch resumes on another, without missing or duplicate events.
 #[tokio::test]
 async fn a_watch_outlives_its_member() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("watch-outlives", 3, &[]).await;
     let mut watcher = cluster.client().watch(WatchCreateRequest { start_revision: 1, ..prefix("load/") });
     let load = crate::load::Load::start(&cluster, "load", 4, &[0, 1, 2]);
@@ -288,7 +288,7 @@ async fn a_watch_outlives_its_member() {
 /// With `hasleader`, a stream ends when its member has lost the leader.
 #[tokio::test]
 async fn a_watch_that_requires_a_leader() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("watch-leader", 3, &[]).await;
     let client = cluster.members[0].client().with_require_leader();
     let mut stream = client.watch_stream(prefix("w/")).await.expect("a stream");

@@ -260,7 +260,7 @@ async fn calls_above_the_number_of_streams_wait_for_one_to_end() {
         assert!(server.hangs().await);
     }
     let fourth = tokio::time::timeout(Duration::from_millis(50), server.hanging.recv()).await;
-    assert!(fourth.is_err(), "a fourth call began beside three");
+    assert!(fourth.is_err(), "a fourth concurrent call started");
     hanging.remove(0).send.send_reset(h2::Reason::CANCEL);
     assert!(!server.hangs().await);
     assert!(server.hangs().await);

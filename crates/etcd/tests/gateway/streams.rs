@@ -114,7 +114,7 @@ async fn a_disconnect_removes_the_waiter_from_a_lock() {
     };
     let waits = async {
         post(&member, "/v3/lock/lock", r#"{"name":"bA==","lease":"27"}"#).await;
-        panic!("somebody else holds the lock");
+        panic!("another client holds the lock");
     };
     tokio::select! {
         () = waits => {}

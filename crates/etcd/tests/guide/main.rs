@@ -1,17 +1,17 @@
-//! The steps of docs/operating.md, run as they are printed: a reader who copies them gets what the page says.
+//! Runs the commands of docs/operating.md verbatim and checks the documented results.
 //!
 //! Addresses are the only thing that is changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
 //! and `/var/lib/etcd` its data directory.
 
-#[allow(dead_code, reason = "made for tests of each certificate")]
+#[allow(dead_code, reason = "shared with the certificate tests")]
 #[path = "../secured/certificates.rs"]
 mod certificates;
-#[allow(dead_code, reason = "made for all tests with processes")]
+#[allow(dead_code, reason = "shared by all process tests")]
 #[path = "../cluster/harness.rs"]
 mod harness;
 mod page;
 mod repairs;
-#[allow(dead_code, reason = "made for tests of full disks")]
+#[allow(dead_code, reason = "shared with the full-disk tests")]
 #[path = "../cluster/small_disk.rs"]
 mod small_disk;
 

@@ -36,7 +36,7 @@ fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
 }
 
 #[tokio::test]
-async fn with_a_leaders_snapshot_beside_its_database() {
+async fn with_an_uninstalled_leader_snapshot() {
     let Some(real) = harness::newest_program() else { return };
     let away = 2;
     let mut cluster = Cluster::plan_of("import-pending", vec![real; 3], &["--snapshot-catchup-entries", "10"]);

@@ -11,16 +11,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
 pub async fn tcp(port: u16) -> Socket {
-    Socket::Tcp(in_time("a connection", TcpStream::connect(("127.0.0.1", port))).await.expect("it listens"))
+    Socket::Tcp(
+        in_time("a connection", TcpStream::connect(("127.0.0.1", port))).await.expect("the member is listening"),
+    )
 }
 
 pub async fn unix(path: &Path) -> Socket {
-    Socket::Unix(in_time("a connection", UnixStream::connect(path)).await.expect("it listens"))
+    Socket::Unix(in_time("a connection", UnixStream::connect(path)).await.expect("the member is listening"))
 }
 
 /// A TLS handshake with these ALPN protocols and this certificate. The server's certificate is not verified.
-pub async fn handshake(socket: Socket, speaks: &[&'static str], pair: Option<&Pair>) -> Result<Stream, HandshakeError> {
-    let settings = ClientSettings { pair: pair.cloned(), alpn_protocols: speaks.to_vec(), ..ClientSettings::default() };
+pub async fn handshake(socket: Socket, alpn: &[&'static str], pair: Option<&Pair>) -> Result<Stream, HandshakeError> {
+    let settings = ClientSettings { pair: pair.cloned(), alpn_protocols: alpn.to_vec(), ..ClientSettings::default() };
     Client::new(settings).expect("the files are good").connect(socket, "localhost", TIMEOUT).await
 }
 

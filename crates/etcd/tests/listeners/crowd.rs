@@ -12,7 +12,7 @@ const HELLO: [u8; 9] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc];
 
 #[tokio::test]
 async fn unfinished_handshakes_do_not_block_other_clients() {
-    let _turn = harness::alone().await;
+    let _guard = harness::exclusive_lock().await;
     let mut cluster = Cluster::plan("crowd", 1, &[]);
     let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
     let member = &mut cluster.members[0];

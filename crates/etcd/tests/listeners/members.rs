@@ -17,7 +17,7 @@ fn set_peer_urls(cluster: &mut Cluster, url: impl Fn(&Member) -> String) {
 
 #[tokio::test]
 async fn three_members_form_a_cluster_over_tls() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("secure-peers", 3, &[]);
     let authority = authority(&cluster.directory);
     let pair = sign(&authority, "member", &["localhost", "127.0.0.1"]);
@@ -39,7 +39,7 @@ async fn three_members_form_a_cluster_over_tls() {
 
 #[tokio::test]
 async fn members_form_a_cluster_over_unix_sockets() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for scheme in ["unix", "unixs"] {
         let mut cluster = Cluster::plan("peer-sockets", 3, &["--peer-auto-tls"]);
         let directory = cluster.directory.display().to_string();

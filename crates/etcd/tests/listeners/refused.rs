@@ -5,7 +5,7 @@ use crate::harness::{self, Cluster};
 /// Each is refused with one line that names the flag and the URL.
 #[tokio::test]
 async fn unusable_urls_are_refused() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cases = [
         (
             "--listen-client-urls=https://127.0.0.1:1",
@@ -35,7 +35,7 @@ async fn unusable_urls_are_refused() {
 
 #[tokio::test]
 async fn a_client_url_cannot_be_bound_twice() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("same-url", 1, &[]);
     let url = cluster.members[0].client_url();
     cluster.members[0].flags(&["--listen-client-http-urls", &url]);
@@ -49,7 +49,7 @@ async fn a_client_url_cannot_be_bound_twice() {
 /// In etcd, the second socket replaces the first.
 #[tokio::test]
 async fn a_peer_socket_cannot_be_bound_twice() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("same-socket", 1, &["--peer-auto-tls"]);
     let path = cluster.directory.join("peers").display().to_string();
     cluster.members[0].flags(&["--listen-peer-urls", &format!("unix://{path},unixs://{path}")]);

@@ -22,7 +22,7 @@ async fn record(member: &Member, reason: &str) -> Value {
 
 #[tokio::test]
 async fn each_kind_is_logged_once() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("rejected", 1, &[]);
     let authority = authority(&cluster.directory);
     let own = sign(&authority, "member", &["localhost", "127.0.0.1"]);
@@ -80,7 +80,7 @@ async fn each_kind_is_logged_once() {
 
 #[tokio::test]
 async fn a_start_with_certificates_logs_etcds_messages() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("tls-log", 1, &["--client-cert-auth", "--peer-client-cert-auth"]);
     let authority = authority(&cluster.directory);
     let pair = sign(&authority, "member", &["localhost"]);

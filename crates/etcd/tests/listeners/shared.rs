@@ -10,7 +10,7 @@ use tls::Stream;
 
 #[tokio::test]
 async fn one_port_accepts_plain_text_and_tls() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("shared-port", 1, &[]);
     let member = &mut cluster.members[0];
     let port = member.client_port;
@@ -46,7 +46,7 @@ async fn one_port_accepts_plain_text_and_tls() {
 /// The response exceeds the TLS buffers, so the server has to wait for the client.
 #[tokio::test]
 async fn a_long_answer_arrives_whole_over_tls() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("long-answer", 1, &["--auto-tls"]);
     let member = &mut cluster.members[0];
     let port = member.client_port;

@@ -10,7 +10,7 @@ use tls::Stream;
 
 #[tokio::test]
 async fn sockets_are_created_at_start_and_removed_at_shutdown() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("sockets", 1, &[]);
     let [plain, secure, metrics] = ["plain", "secure", "metrics"].map(|name| cluster.directory.join(name));
     let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
@@ -40,7 +40,7 @@ async fn sockets_are_created_at_start_and_removed_at_shutdown() {
 
 #[tokio::test]
 async fn a_regular_file_is_not_replaced_by_a_socket() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("no-socket", 1, &[]);
     let file = cluster.directory.join("notes");
     std::fs::write(&file, "user data").expect("it can be written");

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 async fn an_undecodable_stream_counts_as_failed() {
     let cluster = Cluster::start("metrics-streams", 1, &[]).await;
     let member = &cluster.members[0];
-    let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("it listens");
+    let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("the member is listening");
     let mut client = Client::new(stream).await;
     // Its client resets it.
     drop(client.begin(path::WATCH, &[]));

@@ -155,7 +155,7 @@ fn differences(found: &BTreeMap<String, String>, wanted: &BTreeMap<String, Strin
 
 #[tokio::test]
 async fn pages_match_etcd() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let differences = differences(&answers(harness::our_program()).await, &recorded());
     assert!(differences.is_empty(), "{differences}");
 }
@@ -163,7 +163,7 @@ async fn pages_match_etcd() {
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn etcd_responds_as_recorded() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let Some(program) = harness::newest_program() else { return };
     let found = answers(program).await;
     if std::env::var_os("PAGES_UPDATE").is_some() {

@@ -11,7 +11,7 @@ use std::io::Read;
 
 #[tokio::test]
 async fn the_variables_are_those_of_this_process() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("debug-vars", 1, &["--discovery-password=secret"]).await;
     let member = &cluster.members[0];
     let id = format!("{:x}", cluster.id(0).await);
@@ -37,7 +37,7 @@ async fn the_variables_are_those_of_this_process() {
 
 #[tokio::test]
 async fn a_profile_names_functions() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("debug-profile", 1, &["--enable-pprof"]).await;
     let member = &cluster.members[0];
     let port = member.client_port;
@@ -86,7 +86,7 @@ fn records(member: &Member, message: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn slow_requests_are_logged_without_values() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let flags = ["--warning-unary-request-duration=1ns", "--warning-apply-duration=1ns"];
     let cluster = Cluster::start("slow-requests", 1, &flags).await;
     let member = &cluster.members[0];

@@ -32,7 +32,7 @@ pub async fn ask(port: u16, method: &str, path: &str) -> Page {
 /// Like [`ask`], but returns `None` if the connection closes without a response.
 pub async fn try_ask(port: u16, method: &str, path: &str) -> Option<Page> {
     let answered = async {
-        let stream = TcpStream::connect(("127.0.0.1", port)).await.expect("it listens");
+        let stream = TcpStream::connect(("127.0.0.1", port)).await.expect("the member is listening");
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.expect("HTTP");
         let connection = tokio::spawn(connection);
         let request = Request::builder().method(method).uri(path).header("host", format!("127.0.0.1:{port}"));

@@ -43,21 +43,21 @@ async fn leases_are_granted_renewed_and_revoked() {
     assert_eq!((left.id, left.ttl, left.granted_ttl), (12345, -1, 0));
 
     // Each request gets one response, in order. The stream ends when the client closes its side.
-    let mut keeping = client.begin(path::LEASE_KEEP_ALIVE, &[]);
+    let mut renewals = client.begin(path::LEASE_KEEP_ALIVE, &[]);
     let ask = |id| frame(&LeaseKeepAliveRequest { id }.encode_to_vec());
-    keeping.send.send_data(Bytes::from([ask(granted.id), ask(12345)].concat()), true).unwrap();
-    let answer = keeping.answer().await;
+    renewals.send.send_data(Bytes::from([ask(granted.id), ask(12345)].concat()), true).unwrap();
+    let answer = renewals.answer().await;
     assert_eq!(answer.grpc().0, "0");
     let kept = messages::<LeaseKeepAliveResponse>(&answer.body);
     let kept: Vec<_> = kept.iter().map(|kept| (kept.id, kept.ttl)).collect();
     assert_eq!(kept, [(granted.id, 60), (12345, 0)]);
 
     // In a batch, all valid requests get responses before a malformed one ends the stream.
-    let mut keeping = client.begin(path::LEASE_KEEP_ALIVE, &[]);
+    let mut renewals = client.begin(path::LEASE_KEEP_ALIVE, &[]);
     let id_of = |number: i64| if number % 3 == 0 { granted.id } else { 20_000 + number };
     let asked: Vec<u8> = (0..100).flat_map(|number| ask(id_of(number)).to_vec()).collect();
-    keeping.send.send_data(Bytes::from([&asked[..], &frame(b"\xff")].concat()), true).unwrap();
-    let answer = keeping.answer().await;
+    renewals.send.send_data(Bytes::from([&asked[..], &frame(b"\xff")].concat()), true).unwrap();
+    let answer = renewals.answer().await;
     assert_eq!(answer.grpc().0, "13", "{:?}", answer.grpc());
     let kept = messages::<LeaseKeepAliveResponse>(&answer.body);
     assert_eq!(kept.len(), 100);

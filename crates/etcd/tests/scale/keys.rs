@@ -242,8 +242,8 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_keys_are_read_in_pages_and_at_once_within_the_budget() {
-    let _turn = harness::alone().await;
-    let cluster = memory::alone("scale-keys").await;
+    let _guard = harness::exclusive_lock().await;
+    let cluster = memory::start_single("scale-keys").await;
     let (member, client) = (&cluster.members[0], cluster.client());
     let keys = memory::number("KEYS", KEYS);
     let begun = Instant::now();

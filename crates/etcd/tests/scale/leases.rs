@@ -35,8 +35,8 @@ async fn count(client: &Client) -> i64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_leases_expire_in_the_same_second() {
-    let _turn = harness::alone().await;
-    let cluster = memory::alone("scale-leases").await;
+    let _guard = harness::exclusive_lock().await;
+    let cluster = memory::start_single("scale-leases").await;
     let leases = memory::number("LEASES", LEASES);
     memory::reset_peak(&cluster.members[0]);
     let idle = memory::resident(&cluster.members[0]);

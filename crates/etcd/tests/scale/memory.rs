@@ -29,7 +29,7 @@ pub fn program() -> (PathBuf, bool) {
 }
 
 /// Starts a single-member cluster of that program.
-pub async fn alone(title: &str) -> Cluster {
+pub async fn start_single(title: &str) -> Cluster {
     let mut cluster = Cluster::plan_of(title, vec![program().0], &["--unsafe-no-fsync"]);
     cluster.start_all();
     cluster.leader().await;

@@ -50,8 +50,8 @@ async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
-    let _turn = harness::alone().await;
-    let cluster = memory::alone("scale-prefixes").await;
+    let _guard = harness::exclusive_lock().await;
+    let cluster = memory::start_single("scale-prefixes").await;
     let member = &cluster.members[0];
     let clients: Vec<Client> = (0..CONNECTIONS).map(|_| member.client()).collect();
     let mut opening = tokio::task::JoinSet::new();
@@ -81,7 +81,7 @@ async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
     }
     tokio::time::timeout(4 * TIMEOUT, writing.join_all()).await.expect("the writes finish");
     println!("{} puts answered after {:?}", WRITERS * PUTS_PER_WRITER, begun.elapsed());
-    memory::check("writing beside 10,000 watchers of prefixes", memory::peak(member) - before, WRITING_BYTES);
+    memory::check("writing with 10,000 prefix watchers", memory::peak(member) - before, WRITING_BYTES);
     // A new watch gets its events too.
     let begun = Instant::now();
     let create = prefix("late/".to_owned());

@@ -15,7 +15,7 @@ const MEMORY_BYTES: u64 = 64 * MIB + 128 * MIB;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_above_the_queue_limit_are_refused_and_the_rest_time_out() {
-    let _turn = harness::alone().await;
+    let _guard = harness::exclusive_lock().await;
     let mut cluster = Cluster::start("scale-pressure", 3, &["--unsafe-no-fsync"]).await;
     cluster.members[1].kill();
     cluster.members[2].kill();

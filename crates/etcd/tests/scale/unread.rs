@@ -37,8 +37,8 @@ async fn expect_event(reader: &mut Reader, revision: i64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unread_watches_do_not_block_other_clients() {
-    let _turn = harness::alone().await;
-    let cluster = memory::alone("scale-unread").await;
+    let _guard = harness::exclusive_lock().await;
+    let cluster = memory::start_single("scale-unread").await;
     let member = &cluster.members[0];
     let mut narrow = slow::connect(member, WINDOW_BYTES).await;
     let mut unread = Vec::new();

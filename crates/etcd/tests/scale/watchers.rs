@@ -70,8 +70,8 @@ async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_watchers_of_one_key_and_some_do_not_read() {
-    let _turn = harness::alone().await;
-    let cluster = memory::alone("scale-watchers").await;
+    let _guard = harness::exclusive_lock().await;
+    let cluster = memory::start_single("scale-watchers").await;
     let member = &cluster.members[0];
     let clients: Vec<Client> = (0..CONNECTIONS).map(|_| member.client()).collect();
     memory::reset_peak(member);

@@ -1,4 +1,4 @@
-//! Certificates with one thing wrong each.
+//! Certificates with one defect each.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
@@ -26,7 +26,7 @@ pub struct Certificates {
     pub expired: Pair,
     pub early: Pair,
     pub foreign: Pair,
-    /// Made for servers only.
+    /// Valid for server authentication only.
     pub for_servers: Pair,
     pub revoked_pair: Pair,
     pub self_signed: Pair,
@@ -46,7 +46,7 @@ impl Certificates {
             path
         };
         let sign = |name: &str, issuer: Option<&Issuer>, change: &dyn Fn(&mut CertificateParams)| {
-            let mut parameters = usual("friend");
+            let mut parameters = default_params("friend");
             change(&mut parameters);
             let key = KeyPair::generate().unwrap();
             let certificate = match issuer {
@@ -66,22 +66,22 @@ impl Certificates {
             revoked: save("crl.pem", &revoked(&authority)),
             member: sign("member", ours, &|_| {}),
             good: sign("good", ours, &|_| {}),
-            expired: sign("expired", ours, &|wanted| wanted.not_after = (now - DAY).into()),
-            early: sign("early", ours, &|wanted| wanted.not_before = (now + DAY).into()),
+            expired: sign("expired", ours, &|params| params.not_after = (now - DAY).into()),
+            early: sign("early", ours, &|params| params.not_before = (now + DAY).into()),
             foreign: sign("foreign", Some(&unknown_authority), &|_| {}),
-            for_servers: sign("for-servers", ours, &|wanted| {
-                wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+            for_servers: sign("for-servers", ours, &|params| {
+                params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
             }),
-            revoked_pair: sign("recalled", ours, &|wanted| wanted.serial_number = Some(REVOKED.into())),
+            revoked_pair: sign("recalled", ours, &|params| params.serial_number = Some(REVOKED.into())),
             self_signed: sign("self-signed", None, &|_| {}),
-            not_allowed: sign("uninvited", ours, &|wanted| {
-                wanted.distinguished_name.push(DnType::CommonName, "uninvited");
-                wanted.subject_alt_names = vec![SanType::IpAddress([127, 0, 0, 1].into())];
+            not_allowed: sign("uninvited", ours, &|params| {
+                params.distinguished_name.push(DnType::CommonName, "uninvited");
+                params.subject_alt_names = vec![SanType::IpAddress([127, 0, 0, 1].into())];
             }),
-            elsewhere: sign("elsewhere", ours, &|wanted| {
+            elsewhere: sign("elsewhere", ours, &|params| {
                 // The wildcard matches the allowed name and causes no DNS lookup.
                 let wildcard = SanType::DnsName("*.example".try_into().unwrap());
-                wanted.subject_alt_names = vec![SanType::IpAddress([10, 9, 9, 9].into()), wildcard];
+                params.subject_alt_names = vec![SanType::IpAddress([10, 9, 9, 9].into()), wildcard];
             }),
         }
     }
@@ -89,12 +89,12 @@ impl Certificates {
 
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
-/// The host name that clients and members have to have.
+/// The host name that clients and members must present.
 fn allowed_name() -> SanType {
     SanType::DnsName("friend.example".try_into().unwrap())
 }
 
-fn usual(name: &str) -> CertificateParams {
+fn default_params(name: &str) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     parameters.distinguished_name = rcgen::DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, name);
@@ -106,7 +106,7 @@ fn usual(name: &str) -> CertificateParams {
 }
 
 fn issuer(name: &str) -> Issuer {
-    let mut parameters = usual(name);
+    let mut parameters = default_params(name);
     parameters.subject_alt_names.clear();
     parameters.extended_key_usages.clear();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -42,7 +42,7 @@ async fn works(mut cluster: Cluster) {
 }
 
 async fn with(title: &str, theirs: PathBuf) {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let directory = new_directory(title);
     let certificates = Certificates::make(&directory);
     let file = |path: &PathBuf| path.display().to_string();

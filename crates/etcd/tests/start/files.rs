@@ -81,7 +81,7 @@ fn fill(text: &str, placeholder: &str, value: &str) -> String {
 
 #[tokio::test]
 async fn a_member_starts_with_typical_files() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for (written, name, text) in FILES {
         println!("a file that was written {written}");
         let mut configured = Configured::new(name, text);
@@ -96,7 +96,7 @@ async fn a_member_starts_with_typical_files() {
 
 #[tokio::test]
 async fn etcd_config_file_overrides_flags() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut configured = Configured::new("etcd.yml", FILES[0].2);
     let variable = format!("ETCD_CONFIG_FILE={}", configured.file.display());
     let member = &mut configured.cluster.members[0];
@@ -117,7 +117,7 @@ async fn etcd_config_file_overrides_flags() {
 
 #[tokio::test]
 async fn an_unusable_file_fails_the_start() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut configured = Configured::new("etcd.yml", "name: m1\nheartbeat-interval: 100ms\n");
     let file = configured.file.display().to_string();
     let missing = format!("{file}.bak");
@@ -135,7 +135,7 @@ async fn an_unusable_file_fails_the_start() {
 
 #[tokio::test]
 async fn memory_is_locked_where_the_limit_allows_it() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     // A process with this capability may lock memory whatever its limit is.
     let is_privileged = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK));
     if is_privileged {
@@ -155,7 +155,7 @@ async fn memory_is_locked_where_the_limit_allows_it() {
 }
 
 #[cfg(feature = "real-etcd")]
-mod beside_etcd {
+mod with_real_etcd {
     use super::*;
     use serde_json::Value;
     use std::collections::BTreeMap;
@@ -185,7 +185,7 @@ mod beside_etcd {
     #[tokio::test]
     async fn the_same_file_has_the_same_effect() {
         let Some(etcd) = harness::newest_program() else { return };
-        let _turn = harness::together().await;
+        let _guard = harness::shared_lock().await;
         for (written, name, text) in FILES {
             println!("a file that was written {written}");
             let mut configured = Configured::new(name, text);

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 #[tokio::test]
 async fn the_journal_gets_every_record() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let directory = new_directory("journal");
     let socket = directory.join("socket");
     let journal = UnixDatagram::bind(&socket).expect("a socket");
@@ -39,7 +39,7 @@ async fn the_journal_gets_every_record() {
 
 #[tokio::test]
 async fn without_a_journal_a_member_does_not_start() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("no-journal", 1, &["--log-outputs=systemd/journal"]);
     let member = &mut cluster.members[0];
     let program = std::mem::replace(&mut member.program, PathBuf::from("env"));
@@ -52,7 +52,7 @@ async fn without_a_journal_a_member_does_not_start() {
 
 #[tokio::test]
 async fn a_full_log_file_is_rotated_and_compressed() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let directory = new_directory("rotated");
     let path = directory.join("etcd.log");
     std::fs::write(&path, "x".repeat((1 << 20) - 10)).expect("a file");
@@ -75,7 +75,7 @@ async fn a_full_log_file_is_rotated_and_compressed() {
 
 #[tokio::test]
 async fn signals_change_the_level() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("log-level", 1, &["--log-level=warn"]).await;
     let member = &cluster.members[0];
     let logged = |fragment: &str| member.output().contains(fragment);

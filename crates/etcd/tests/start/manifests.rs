@@ -83,7 +83,7 @@ const MANIFESTS: [(&str, &str, &str); 8] = [
 
 #[tokio::test]
 async fn a_member_starts_with_common_manifests() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for (origin, environment, flags) in MANIFESTS {
         println!("the manifest of {origin}");
         let mut cluster = Cluster::plan("manifest", 1, &[]);

@@ -41,7 +41,7 @@ const START: &str = "etcd-version git-sha go-version go-os go-arch max-cpu-set m
 
 #[tokio::test]
 async fn the_log_is_appended_to_all_outputs() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("log-files", 1, &[]);
     let files = ["one.log", "two.log"].map(|name| cluster.directory.join(name));
     std::fs::write(&files[0], "from before\n").expect("the directory can be written");
@@ -65,7 +65,7 @@ async fn the_log_is_appended_to_all_outputs() {
 
 #[tokio::test]
 async fn startup_and_shutdown_log_etcds_messages() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let flags = [
         "--snapshot-catchup-entries=1000",
         "--max-snapshots=10",

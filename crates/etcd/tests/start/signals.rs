@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 #[tokio::test]
 async fn a_member_terminates_by_the_signal_that_stopped_it() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("dies-of-signal", 1, &[]).await;
     for signal in [Signal::TERM, Signal::INT] {
         cluster.members[0].signal(signal);
@@ -28,7 +28,7 @@ fn bit(signal: Signal) -> u64 {
 
 #[tokio::test]
 async fn a_signal_during_recovery_terminates_immediately() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::start("reads-its-data", 1, &[]).await;
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
@@ -65,7 +65,7 @@ fn contain(member: &mut Member) {
 
 #[tokio::test]
 async fn pid_1_of_a_container_exits_with_0() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("process-1", 1, &[]);
     contain(&mut cluster.members[0]);
     cluster.start_all();

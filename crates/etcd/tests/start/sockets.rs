@@ -8,7 +8,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 #[tokio::test]
 async fn clients_are_served_at_the_http_urls_too() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let spare = Ports::reserve();
     let address = format!("127.0.0.1:{}", spare.port(0));
     let cluster = Cluster::start("http-urls", 1, &["--listen-client-http-urls", &format!("http://{address}")]).await;
@@ -20,7 +20,7 @@ async fn clients_are_served_at_the_http_urls_too() {
 
 #[tokio::test]
 async fn a_port_can_be_shared_with_reuse_port() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     for is_shared in [true, false] {
         let mut cluster = Cluster::plan("shared-port", 1, &[&format!("--socket-reuse-port={is_shared}")]);
         let other = TcpSocket::new_v4().expect("a socket");
@@ -28,7 +28,7 @@ async fn a_port_can_be_shared_with_reuse_port() {
         let address = ([127, 0, 0, 1], cluster.members[0].peer_port).into();
         other.bind(address).expect("the port is free");
         // The listener only occupies the port. A single-member cluster has no peer connections.
-        let _listener = other.listen(1).expect("it listens");
+        let _listener = other.listen(1).expect("the socket listens");
         cluster.start_all();
         if is_shared {
             cluster.leader().await;
@@ -40,10 +40,11 @@ async fn a_port_can_be_shared_with_reuse_port() {
 
 #[tokio::test]
 async fn the_keepalive_flags_disconnect_an_unresponsive_client() {
-    let _turn = harness::together().await;
+    let _guard = harness::shared_lock().await;
     let flags = ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s"];
     let cluster = Cluster::start("keepalive", 1, &flags).await;
-    let mut client = TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.expect("it listens");
+    let mut client =
+        TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.expect("the member is listening");
     let greeting = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, ACK, 0, &[])].concat();
     client.write_all(&greeting).await.expect("it reads");
     let mut received = Vec::new();

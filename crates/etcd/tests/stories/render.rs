@@ -87,13 +87,13 @@ pub fn txn(response: &TxnResponse, at: &str) -> Vec<String> {
 
 pub fn watch(response: &WatchResponse) -> Vec<String> {
     let mut output = format!("watch {}", response.watch_id);
-    for (name, there) in [
+    for (name, is_present) in [
         ("created", response.created),
         ("canceled", response.canceled),
         ("fragment", response.fragment),
         ("progress", !response.created && !response.canceled && response.events.is_empty()),
     ] {
-        if there {
+        if is_present {
             output.push_str(&format!(" {name}"));
         }
     }

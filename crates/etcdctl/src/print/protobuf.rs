@@ -7,7 +7,7 @@ use super::Answer;
 use super::style::unsupported;
 use crate::fail::{Exit, Failure, Result};
 
-/// The answer as it is on the wire.
+/// The wire encoding of the response.
 pub fn bytes(answer: &Answer) -> Result<Vec<u8>> {
     match answer {
         Answer::Get(response) => Ok(response.encode_to_vec()),

@@ -137,9 +137,9 @@ fn a_slow_disk_and_an_interruption() {
 }
 
 /// Waits until the resident memory of a process is stable, and returns it in kB.
-fn stable_memory(process: u32) -> usize {
+fn stable_memory(pid: u32) -> usize {
     let resident = || {
-        let status = fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is running");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a VmRSS line");
         line.trim().trim_end_matches(" kB").parse::<usize>().expect("a number")
     };

@@ -127,10 +127,10 @@ impl Replay {
         disk: &D,
         dir: &str,
         sequence: u64,
-        standing: SegmentPosition,
+        segment_position: SegmentPosition,
     ) -> Result<End, Fault> {
         let path = path_of(dir, sequence);
-        let mut reader = SegmentReader::open(disk, &path, standing)?;
+        let mut reader = SegmentReader::open(disk, &path, segment_position)?;
         let chain_seed = self.chain.unwrap_or(reader.header().chain_seed);
         reader.expect_header(SegmentHeader { kind: LogKind::WAL, sequence, chain_seed })?;
         let mut last_index = 0;

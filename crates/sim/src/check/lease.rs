@@ -24,12 +24,9 @@ pub fn reported_expired(record: &Record, now: Micros, id: i64) {
     if let Some(&(since, ttl_seconds)) = record.leases.get(&id)
         && !record.ended.contains(&id)
     {
-        let lived = now.saturating_sub(since);
+        let age = now.saturating_sub(since);
         let least = min_lifetime(record, ttl_seconds);
-        assert!(
-            lived >= least,
-            "lease {id} of {ttl_seconds} s was reported as expired {lived} µs after its last renewal"
-        );
+        assert!(age >= least, "lease {id} of {ttl_seconds} s was reported as expired {age} µs after its last renewal");
     }
 }
 
@@ -54,9 +51,9 @@ pub fn changed(record: &mut Record, now: Micros, change: &LeaseChange) {
                 return;
             }
             let Some((granted, ttl_seconds)) = record.leases.get(&id).copied() else { return };
-            let lived = now.saturating_sub(granted);
+            let age = now.saturating_sub(granted);
             let least = min_lifetime(record, ttl_seconds);
-            assert!(lived >= least, "lease {id} of {ttl_seconds} s ended {lived} µs after it was granted or renewed");
+            assert!(age >= least, "lease {id} of {ttl_seconds} s ended {age} µs after it was granted or renewed");
         }
         LeaseChange::Checkpointed { .. } => {}
     }

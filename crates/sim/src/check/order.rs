@@ -1,7 +1,7 @@
 //! Checks the order of the store driver's effects.
 //!
 //! The simulator executes the effects of a batch without interruption, but in production other threads run between any
-//! two of them. This checker inspects the state that those threads would see at the moment of a response.
+//! two of them. This checker inspects the state that those threads would see at the time of a response.
 
 use crate::member::Member;
 use store::{Refusal, Reply};

@@ -129,8 +129,8 @@ pub fn is_durable(member: u64, disk: &SimDisk) {
 pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
     let status = core.raft_status();
     let before = logs.durable.remove(&member).unwrap_or_default();
-    let sure = before.last().min(before.torn_from.map_or(u64::MAX, |from| from.saturating_sub(1)));
-    for index in status.first.max(before.before + 1)..=sure {
+    let last_intact = before.last().min(before.torn_from.map_or(u64::MAX, |from| from.saturating_sub(1)));
+    for index in status.first.max(before.before + 1)..=last_intact {
         let (is, was) = (core.term_at(index), before.terms[(index - before.before - 1) as usize]);
         assert_eq!(is, Some(was), "{member:x} has lost the entry at index {index} of its log, which was durable");
     }

@@ -26,10 +26,10 @@ impl Member {
         for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty()) {
             let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
             let own = entry.data.clone();
-            let seldom = entry.index.is_multiple_of(50);
+            let is_sampled = entry.index.is_multiple_of(50);
             match self.tuning.mutant {
-                Some(Mutant::SkipsEntry) if seldom => entry.data.clear(),
-                Some(Mutant::RepeatsEntry) if seldom => entry.data = before,
+                Some(Mutant::SkipsEntry) if is_sampled => entry.data.clear(),
+                Some(Mutant::RepeatsEntry) if is_sampled => entry.data = before,
                 Some(Mutant::SkipsCompaction) if request.compaction.is_some() => entry.data.clear(),
                 Some(Mutant::SkipsGrant) if request.lease_grant.is_some() && entry.index % 5 == 0 => entry.data.clear(),
                 Some(Mutant::DropsNegativeLeases) if request.lease_grant.as_ref().is_some_and(|grant| grant.id < 0) => {
@@ -56,7 +56,7 @@ impl Member {
                         entry.data = request.encode_to_vec().into();
                     }
                 }
-                Some(Mutant::FlipsBit) if seldom => {
+                Some(Mutant::FlipsBit) if is_sampled => {
                     flip_bit(entry);
                 }
                 _ => {}
@@ -103,7 +103,7 @@ impl Member {
     }
 
     /// Delays each response with events until the next one, so that other responses overtake it.
-    fn held_back(&mut self, out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
+    fn delay_events(&mut self, out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
         let mut responses = Vec::new();
         for (stream, response) in out {
             if response.events.is_empty() {
@@ -123,18 +123,19 @@ impl Member {
             answers.for_each(|(_, response)| response.revision = revision);
         }
         if self.has_mutant(Mutant::ForgetsPrevious) {
-            let some = |revision: i64| revision % 10 == 0;
-            let responses = out.iter_mut().filter(|(_, response)| some(response.revision));
+            let is_affected = |revision: i64| revision % 10 == 0;
+            let responses = out.iter_mut().filter(|(_, response)| is_affected(response.revision));
             responses.for_each(|(_, response)| response.events.iter_mut().for_each(|event| event.previous = None));
         }
         if self.has_mutant(Mutant::ProgressOvertakes) {
-            out = self.held_back(out);
+            out = self.delay_events(out);
         }
         if self.has_mutant(Mutant::DoublesEvents) {
-            let again = |response: &&(u64, Response)| !response.1.events.is_empty() && response.1.revision % 7 == 0;
+            let is_duplicated =
+                |response: &&(u64, Response)| !response.1.events.is_empty() && response.1.revision % 7 == 0;
             out = out
                 .iter()
-                .flat_map(|response| std::iter::once(response).chain(Some(response).filter(again)))
+                .flat_map(|response| std::iter::once(response).chain(Some(response).filter(is_duplicated)))
                 .cloned()
                 .collect();
         }
@@ -167,8 +168,8 @@ pub(super) fn flip_bit(entry: &mut Entry) -> bool {
     }
     let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
     // The put must succeed, or the member would not diverge.
-    let certain = |put: &&mut PutRequest| !put.value.is_empty() && !put.ignore_lease && put.lease == 0;
-    let Some(put) = request.put.as_mut().filter(certain) else { return false };
+    let is_unconditional = |put: &&mut PutRequest| !put.value.is_empty() && !put.ignore_lease && put.lease == 0;
+    let Some(put) = request.put.as_mut().filter(is_unconditional) else { return false };
     let mut value = put.value.to_vec();
     value[0] ^= 1;
     put.value = value.into();

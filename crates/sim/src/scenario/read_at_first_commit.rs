@@ -10,7 +10,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Leaders are killed while clients do little but read.
+/// Leaders are killed under a read-heavy load.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, mut leader) = busy(variant, 3);
     world.set_load(Mix { reads: 200, ..Mix::default() }, SECOND / 200, None);

@@ -34,7 +34,7 @@ pub fn run(variant: Variant) -> Outcome {
         world.run_for(SECOND / 2);
         world.set_client_leases(leases.clone());
         world.set_load(Mix { keep_alives: 1, ..nothing }, SECOND / 50, None);
-        // At another moment of the leader's election timeout each time.
+        // At a different phase of the leader's election timeout each time.
         world.run_for(SECOND + (variant.seed + round as u64) % 10 * SECOND / 10);
         world.inject(Fault::Stall(leader, 12 * SECOND));
         world.grant(leader, first + 9, 60);

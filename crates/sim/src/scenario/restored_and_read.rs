@@ -9,7 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// A member that needs a snapshot is asked for nothing but reads.
+/// A member that needs a snapshot receives only reads.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, leader) = busy(variant, 3);
     let isolated = (leader + 1) % 3;

@@ -12,7 +12,7 @@ use store::snapshot::RestoredCluster;
 /// The first term of a restored cluster.
 const FIRST_TERM: u64 = 1;
 
-/// The data of one member at some moment.
+/// A point-in-time copy of one member's data.
 pub struct Backup {
     /// The snapshot in etcd's database format.
     image: Vec<u8>,

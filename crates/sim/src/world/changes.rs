@@ -18,8 +18,8 @@ impl World {
     }
 
     /// An operator asks a member to add a learner that never starts, or to remove it.
-    pub fn ask_for_learner(&mut self, asked: usize, id: u64, is_there: bool) {
-        match is_there {
+    pub fn ask_for_learner(&mut self, asked: usize, id: u64, is_present: bool) {
+        match is_present {
             true => self.ask_for(asked, ConfChangeType::ConfChangeRemoveNode, id, String::new()),
             false => {
                 let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":true}}"#);

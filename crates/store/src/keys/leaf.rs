@@ -15,8 +15,8 @@ use std::{ops::Range, sync::Arc};
 /// A leaf with more keys than this is split. Measured with `benches/keys.rs`: smaller leaves make the tree deeper and
 /// use more memory per key. Larger ones make inserts and copy-on-write more expensive.
 pub(super) const LEAF_KEYS_MAX: usize = 64;
-/// A leaf whose keys, without what they have in common, take more bytes than this is split, unless it has only one key.
-/// It bounds the work of an insert when keys are long.
+/// A leaf with several keys is split when their prefix-compressed size exceeds this. It bounds the work of an insert
+/// when keys are long.
 pub(super) const LEAF_KEY_BYTES_MAX: usize = 16 * 1024;
 /// A leaf with fewer keys than this is merged with a neighbour if possible.
 const LEAF_KEYS_MIN: usize = LEAF_KEYS_MAX / 4;
@@ -82,7 +82,7 @@ impl Leaf {
         }
     }
 
-    /// Takes `key` out, if it is there.
+    /// Removes `key` if present.
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Head> {
         let at = self.keys.search(key).ok()?;
         self.keys = self.keys.removed(at);

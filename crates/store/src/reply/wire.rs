@@ -1,8 +1,7 @@
 //! The protobuf primitives used to encode replies.
 //!
-//! Every function comes as a pair, length and writing, so that a whole reply is
-//! measured first and written into one allocation. Scalars that are zero are left
-//! out, as proto3 has it; a message that is present is written also when empty.
+//! Each writer has a matching length function, so a reply is measured first and written into one allocation. As in
+//! proto3, zero scalars are omitted, and a present message is written even if empty.
 
 use bytes::BufMut;
 use prost::encoding::{encode_varint, encoded_len_varint};
@@ -24,7 +23,7 @@ pub(crate) fn scalar_len(field: u32, value: u64) -> usize {
     }
 }
 
-/// Writes a scalar field. Negative `int64` values go in as their two's complement.
+/// Writes a scalar field. Negative `int64` values are encoded in two's complement.
 pub(crate) fn put_scalar(field: u32, value: u64, out: &mut impl BufMut) {
     if value != 0 {
         encode_varint(tag(field, VARINT), out);

@@ -187,12 +187,12 @@ impl Replay {
         layout: &Layout<D>,
         name: Name,
         id: u32,
-        standing: SegmentPosition,
+        segment_position: SegmentPosition,
         expected: Option<(u64, u32)>,
         end: u64,
     ) -> Result<(Segment<D::File>, u32, Tail), Fault> {
         let path = name.path(&layout.dir);
-        let mut reader = SegmentReader::open(&layout.disk, &path, standing)?;
+        let mut reader = SegmentReader::open(&layout.disk, &path, segment_position)?;
         let chain_seed = expected.map_or(reader.header().chain_seed, |(_, chain)| chain);
         if let Some((sequence, _)) = expected
             && name.first != sequence
@@ -222,7 +222,7 @@ impl Replay {
             return Err(Fault::corrupt(&path, tail.offset, "the last frame of a batch is missing"));
         }
         if let Some(ending) = reader.ending() {
-            assert!(ending == Ending::Clean || standing == SegmentPosition::Last);
+            assert!(ending == Ending::Clean || segment_position == SegmentPosition::Last);
             // An empty frame may follow the last one.
             tail = reader.tail();
         }

@@ -215,11 +215,11 @@ fn needs_bytes(live: u64) -> u64 {
 /// Whether a segment is worth rewriting by itself.
 fn is_dirty<D: Disk>(writer: &Writer<D>, at: usize) -> bool {
     let (live, len) = (live_bytes(writer, at), writer.log.sealed[at].len);
-    let is_worth_it = match writer.background.is_defragmenting {
+    let should_rewrite = match writer.background.is_defragmenting {
         true => needs_bytes(live) * DEAD_SHARE_DEFRAGMENTING < len * (DEAD_SHARE_DEFRAGMENTING - 1),
         false => live * LIVE_SHARE < len,
     };
-    is_worth_it && len > SWEPT_BYTES_MIN
+    should_rewrite && len > SWEPT_BYTES_MIN
 }
 
 /// Whether a segment counts as dead: rewriting it frees much more space than it needs.

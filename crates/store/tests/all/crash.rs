@@ -125,8 +125,8 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     };
     let applied = store.applied().0;
     assert!(applied >= durable, "operation {operation}: {durable} was durable, {applied} was recovered");
-    let is_whole = workload.steps.iter().any(|(before, _, after)| [*before, *after].contains(&applied));
-    assert!(is_whole || workload.settings.frame_bytes < 1_000, "recovery ends at a batch boundary");
+    let is_at_boundary = workload.steps.iter().any(|(before, _, after)| [*before, *after].contains(&applied));
+    assert!(is_at_boundary || workload.settings.frame_bytes < 1_000, "recovery ends at a batch boundary");
     let mut rng = Rng::new(operation);
     let model = &workload.models[applied as usize];
     assert_same(&store.view(), model, &mut rng);
@@ -158,7 +158,7 @@ fn crash_everywhere(settings: &Settings, seeds: std::ops::Range<u64>) {
         let workload = generate(seed, 120, settings.clone());
         swept += workload.swept;
         segments += workload.segments;
-        // Other seeds and strides were run for longer; these take seconds.
+        // These strides keep the test within seconds.
         let stride = if seed == first { 2 } else { 5 };
         for operation in (1..=workload.operations + 1).step_by(stride) {
             crash_at(&workload, seed, operation);

@@ -277,7 +277,7 @@ fn an_empty_map_can_be_queried() {
 }
 
 #[test]
-fn keys_of_megabytes_beside_small_ones() {
+fn megabyte_keys_mixed_with_small_ones() {
     let mut keys = Keys::new();
     let mut model = Model::new();
     for number in 0..200i64 {

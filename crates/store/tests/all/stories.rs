@@ -545,14 +545,14 @@ fn a_negative_revision_hashes_no_rows() {
     assert_eq!(store.view().hash_kv(i64::MIN).unwrap().hash, none, "a negative revision is never compacted");
 }
 
-/// Any thread may apply brief entries inline, so they must not wait for the disk, whichever records are in memory.
+/// Any thread may apply cheap entries inline, so they must not wait for the disk, whichever records are in memory.
 #[test]
-fn brief_entries_do_no_disk_io() {
+fn cheap_entries_do_no_disk_io() {
     let disk = disk();
     let mut rng = Rng::new(5);
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     apply_all(&mut store, vec![grant(7, 60)]);
-    let mut brief = 0;
+    let mut cheap = 0;
     for index in 2..2_000 {
         let lease = if rng.one_in(5) { 7 } else { 0 };
         let value = "v".repeat(rng.below(300) as usize);
@@ -563,14 +563,14 @@ fn brief_entries_do_no_disk_io() {
             ..Default::default()
         };
         let entries = [entry(index, pb::InternalRaftRequest { put: Some(put), ..request() })];
-        let is_brief = store.is_brief(&entries);
+        let is_cheap = store.is_cheap(&entries);
         let before = disk.operations();
         store.apply(&entries, &|_| true).unwrap();
-        brief += u64::from(is_brief);
-        assert!(!is_brief || disk.operations() == before, "entry {index} went to the disk");
+        cheap += u64::from(is_cheap);
+        assert!(!is_cheap || disk.operations() == before, "entry {index} went to the disk");
         if rng.one_in(100) {
             store.flush().unwrap();
         }
     }
-    assert!(brief > 1_000, "{brief} were brief");
+    assert!(cheap > 1_000, "{cheap} were cheap");
 }

@@ -24,7 +24,7 @@ impl fmt::Debug for Roots {
 impl Roots {
     /// All certificates of a PEM file. Other blocks are skipped.
     ///
-    /// An error if there is none, since then nobody would be trusted, or if one cannot be read, naming which.
+    /// Fails if there is no certificate, or if one cannot be parsed. The error identifies it.
     pub fn from_pem(bytes: &[u8]) -> Result<Roots, Unreadable> {
         let blocks = pem::blocks(bytes, &["CERTIFICATE", "X509 CERTIFICATE"]);
         if blocks.is_empty() {

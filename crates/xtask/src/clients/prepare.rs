@@ -1,5 +1,5 @@
 //! Fetching and building each program, once, into `.cache/clients`. What is
-//! fetched is pinned by the lock files beside the programs.
+//! fetched is pinned by the lock files next to the programs.
 
 use crate::{go, shell};
 use anyhow::{Context, Result, bail};

@@ -98,8 +98,8 @@ async fn requests_are_built_as_etcd_expects_them() {
     assert!(matches!(pipeline::check(StatusCode::NO_CONTENT, b""), Ok(())));
     let removed = b"{\"message\":\"cannot process message from removed member\"}";
     assert!(matches!(pipeline::check(StatusCode::FORBIDDEN, removed), Err(pipeline::PostError::Removed)));
-    let mistaken = b"{\"message\":\"cannot process message to mismatch member\"}";
-    assert!(matches!(pipeline::check(StatusCode::FORBIDDEN, mistaken), Err(pipeline::PostError::Status { .. })));
+    let mismatch = b"{\"message\":\"cannot process message to mismatch member\"}";
+    assert!(matches!(pipeline::check(StatusCode::FORBIDDEN, mismatch), Err(pipeline::PostError::Status { .. })));
     let mismatch = pipeline::check(StatusCode::PRECONDITION_FAILED, b"cluster ID mismatch\n").unwrap_err();
     assert!(mismatch.to_string().contains("while posting: cluster ID mismatch ("));
 }

@@ -145,7 +145,7 @@ fn a_member_keeps_its_vote_and_its_entries() {
 }
 
 #[test]
-fn a_crash_at_any_moment_loses_nothing() {
+fn a_crash_at_any_point_loses_nothing() {
     let untouched = etcd();
     let begun = untouched.operations();
     import(&untouched, settings()).unwrap();
