@@ -75,7 +75,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     .map_err(|fault| unreadable(config, &fault))?;
     if opened.identity != plan.identity {
         let data_dir = config.data_dir.display();
-        return Err(format!("data directory {data_dir} was taken by another member while this one started"));
+        return Err(format!("data directory {data_dir} was claimed by another member while this one was starting"));
     }
     refuse_many_learners(config, opened.store.view().roster().members())?;
     Ok(Booted {

@@ -22,7 +22,7 @@ const INITIAL_VERSION_INTERVAL: Duration = Duration::from_millis(100);
 const INITIAL_VERSION_CHECKS: u32 = 30;
 /// The timeout for fetching a member's version.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long serving the peer port is delayed at most while committed entries are replayed.
+/// The maximum time to wait for committed entries to be replayed before serving the peer port.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between attempts to publish.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);

@@ -17,8 +17,7 @@ const THREADS_MAX: usize = 8;
 /// The period of the timer in [`run_until_stopped`]. It is well below the shortest request timeout.
 const TIMER_PERIOD: Duration = Duration::from_millis(500);
 
-/// The threads that serve clients. They end when this is dropped, and drop
-/// their connections.
+/// The threads that serve clients. When this is dropped, they drop their connections and exit.
 pub struct Edge {
     threads: Vec<Thread>,
     next: AtomicUsize,
@@ -26,7 +25,7 @@ pub struct Edge {
 
 struct Thread {
     runtime: Handle,
-    /// Dropped with the edge, which ends the thread.
+    /// Dropped with the edge, which stops the thread.
     _stop: oneshot::Sender<()>,
 }
 

@@ -228,12 +228,12 @@ impl Handle {
         self.0.status.clone()
     }
 
-    /// Whether this member leads, as far as it knows.
+    /// Whether this member is the leader, according to its latest status.
     pub fn leads(&self) -> bool {
         self.status().leader == self.0.settings.member_id
     }
 
-    /// Whether this member knows a leader.
+    /// Whether there is a known leader.
     pub fn has_leader(&self) -> bool {
         self.status().leader != 0
     }

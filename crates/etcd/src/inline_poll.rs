@@ -22,7 +22,7 @@ use std::task::{Context, Poll, Wake, Waker};
 /// The result of a connection.
 pub(crate) type Ended = Result<(), Box<dyn Error + Send + Sync>>;
 
-/// An inline poll polls a connection that keeps waking itself at most this many times.
+/// The limit on consecutive inline polls of a connection that keeps waking itself.
 const POLLS_MAX: usize = 3;
 /// The limit on deferred polls per thread. Further connections are left to their tasks.
 const DEFERRED_MAX: usize = 4;
@@ -58,7 +58,7 @@ pub(crate) fn with_deferred_polls<R>(work: impl FnOnce() -> R) -> R {
     done
 }
 
-/// Runs `respond`, which must cause only little work for a client's connection. Inside `with_deferred_polls`, the
+/// Runs `respond`, which must cause very little work for a client's connection. Inside `with_deferred_polls`, the
 /// connection is polled inline later. Otherwise its task is woken.
 pub(crate) fn defer_poll(respond: impl FnOnce()) {
     if IS_POLLING.get()

@@ -1,8 +1,8 @@
 //! Client listeners. One port serves HTTP/2 (gRPC) and HTTP/1, with or without TLS.
 //!
 //! ```text
-//!   accept ─▶ edge: task per connection ─▶ first ─┬─ HTTP/2 ─▶ grpc
-//!                                                 └─ HTTP/1 ─▶ pages ─▶ http
+//!   accept ─▶ edge: task per connection ─▶ protocol ─┬─ HTTP/2 ─▶ grpc
+//!                                                    └─ HTTP/1 ─▶ pages ─▶ http
 //! ```
 //!
 //! The accept loop never waits for a client. A connection whose protocol is still unknown is closed after a timeout, or
@@ -63,7 +63,7 @@ pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped:
     .await;
 }
 
-/// Serves `/metrics`, `/health` and the probes (`--listen-metrics-urls`) likewise.
+/// Like [`serve`], but for `/metrics`, `/health` and the probes (`--listen-metrics-urls`).
 pub async fn serve_http(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
     accept(endpoint, &edge, Limits::default().handshake_timeout, stopped, move |accepted, stopped| {
         let handle = handle.clone();

@@ -32,7 +32,7 @@ pub struct Slot {
 impl PendingConnections {
     /// Creates a set with `capacity` slots.
     pub fn new(capacity: usize) -> Arc<PendingConnections> {
-        assert!(capacity > 0, "a listener takes at least one connection");
+        assert!(capacity > 0, "a listener accepts at least one connection");
         Arc::new(PendingConnections { capacity, state: Mutex::default() })
     }
 

@@ -25,7 +25,7 @@ mod keys;
 mod member;
 mod workspace;
 
-/// Ports between one member and the next.
+/// The offset between the ports of consecutive members.
 const PORT_STEP: u16 = 10;
 /// How long a cluster may take to elect its first leader.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -33,19 +33,19 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a member may take to shut down gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// How much of a log's tail is searched for the reason of an exit.
+/// How much of a log's tail is searched for the reason for an exit.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 
 #[derive(Parser)]
 #[command(
     name = "etcd playground",
     bin_name = "etcd playground",
-    about = "Starts a cluster on this machine, prints where it is, and runs it until Ctrl-C",
+    about = "Starts a cluster on this machine, prints its endpoints, and runs it until Ctrl-C",
     disable_version_flag = true
 )]
 struct Arguments {
     /// Number of members
-    #[arg(long, default_value = "3", value_parser = PossibleValuesParser::new(["1", "3", "5", "7"]).map(|text| text.parse::<u16>().expect("one of these")))]
+    #[arg(long, default_value = "3", value_parser = PossibleValuesParser::new(["1", "3", "5", "7"]).map(|text| text.parse::<u16>().expect("the allowed values are numbers")))]
     members: u16,
     /// Where the members keep their data; kept for the next start
     #[arg(long, default_value = "playground.etcd")]
@@ -314,7 +314,7 @@ async fn next_exit(members: &mut [Member]) -> Option<String> {
     Some(format!("member {name} exited with {status}{detail} (log: {})", log.display()))
 }
 
-/// "signal 9 (SIGKILL)", "exit status 1".
+/// Describes an exit status, such as "signal 9 (SIGKILL)" or "exit status 1".
 fn describe_exit(status: ExitStatus) -> String {
     status.to_string().replacen(": ", " ", 1)
 }

@@ -37,7 +37,7 @@ impl Version {
         numbers.next().is_none().then_some(version)
     }
 
-    /// Major and minor, by which compatibility is decided.
+    /// The major and minor version, which determine compatibility.
     pub fn major_minor(self) -> (u64, u64) {
         (self.major, self.minor)
     }
@@ -72,7 +72,7 @@ pub fn decide_cluster(servers: impl IntoIterator<Item = Option<Version>>) -> Opt
     lowest
 }
 
-/// Whether every member runs this version; patches do not matter.
+/// Whether every member runs this version, ignoring the patch version.
 pub fn all_run(version: Version, servers: &[Option<Version>]) -> bool {
     servers.iter().all(|server| server.is_some_and(|server| server.major_minor() == version.major_minor()))
 }

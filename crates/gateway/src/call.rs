@@ -11,7 +11,7 @@ use http::header::{CONTENT_TYPE, HeaderValue, TE};
 use http::{HeaderMap, Method, Request};
 use std::future::poll_fn;
 
-/// A flag for compression, and the length.
+/// The size of a message's prefix: the compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 
 /// Begins a call of the RPC at `path`.
@@ -85,7 +85,7 @@ impl Receiver {
         while self.remaining.is_none() {
             if let Some(&[compressed, a, b, c, d]) = self.received.first_chunk::<PREFIX_BYTES>() {
                 if compressed != 0 {
-                    return Err(Failure::new(INTERNAL, "a response is compressed, which was not asked for"));
+                    return Err(Failure::new(INTERNAL, "a response is unexpectedly compressed"));
                 }
                 self.received.advance(PREFIX_BYTES);
                 self.remaining = Some(u32::from_be_bytes([a, b, c, d]) as usize);
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_of_statuses_are_decoded() {
+    fn status_messages_are_decoded() {
         assert_eq!(percent_decode("100%25 of %E2%80%9Ea%E2%80%9C%0A"), "100% of „a“\n");
         assert_eq!(percent_decode("%4"), "%4");
         assert_eq!(percent_decode("%zz%"), "%zz%");

@@ -1,4 +1,4 @@
-//! JSON to message, as Go's protojson reads it.
+//! Decodes JSON into a protobuf message, as Go's protojson does.
 //!
 //! Fields use their protobuf name (`range_end`) or lowerCamelCase. Unknown fields and unknown enum names are ignored,
 //! and `null` means absent. The deserializer of `prost-reflect` is not used for three reasons: its errors do not name
@@ -61,7 +61,10 @@ impl<'de> Visitor<'de> for Message<'_> {
             let Some(value) = json.next_value_seed(Field(&field, self.1))? else { continue };
             let mut others = field.containing_oneof().into_iter().flat_map(|oneof| oneof.fields().collect::<Vec<_>>());
             if let Some(other) = others.find(|other| message.has_field(other)) {
-                return Err(A::Error::custom(format!("the fields {:?} and {name:?} exclude each other", other.name())));
+                return Err(A::Error::custom(format!(
+                    "the fields {:?} and {name:?} are mutually exclusive",
+                    other.name()
+                )));
             }
             message.set_field(&field, value);
         }
@@ -217,7 +220,7 @@ fn number(kind: &Kind, value: i128) -> Option<Value> {
     })
 }
 
-/// A number that was written as a string, in the same form as without quotes.
+/// Parses a quoted number. The syntax is the same as for an unquoted one.
 fn quoted(text: &str) -> Option<i128> {
     let is_bare = !text.contains(|letter: char| letter.is_whitespace());
     let number: serde_json::Number = serde_json::from_str(text).ok().filter(|_| is_bare)?;
@@ -231,8 +234,8 @@ fn float_to_integer(value: f64) -> Option<i128> {
     (value.fract() == 0.0 && value > i64::MIN as f64).then_some(value as i128)
 }
 
-/// Base64 in either alphabet. As in Go, a text whose length is a multiple of four has to be padded, and others must not be.
-/// Line breaks count for the length only.
+/// Decodes standard or URL-safe base64. As in Go, padding is required if the length is a multiple of four, and
+/// forbidden otherwise. Line breaks count towards the length, but are otherwise ignored.
 fn bytes(text: &str) -> Option<Vec<u8>> {
     let alphabet = if text.contains(['-', '_']) { &alphabet::URL_SAFE } else { &alphabet::STANDARD };
     let padding = match text.len() % 4 {

@@ -1,5 +1,5 @@
-//! Message to JSON, as etcd writes it: the protocol's field names, no fields with default values, 64-bit numbers as
-//! strings, bytes in base64, enum values by name.
+//! Encodes a protobuf message as JSON in etcd's format: protobuf field names, no fields with default values, 64-bit
+//! numbers as strings, bytes in base64, enum values by name.
 
 use crate::failure::{Failure, INTERNAL};
 use bytes::Bytes;

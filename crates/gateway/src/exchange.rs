@@ -38,8 +38,8 @@ pub(crate) enum Progress {
     Ended,
 }
 
-/// How long the rest of a refused body is read. A connection that is closed before may be reset, and then the client does not
-/// see the reason.
+/// How long the rest of a refused body is drained. Closing the connection earlier may reset it, and the client would
+/// not see the error.
 const LINGER: Duration = Duration::from_secs(1);
 
 impl Requests {

@@ -1,4 +1,4 @@
-//! Failures in the gateway's form, and the HTTP status that each gRPC code becomes.
+//! The gateway's error format, and the mapping from gRPC codes to HTTP statuses.
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -15,7 +15,7 @@ pub(crate) const INTERNAL: u32 = 13;
 pub(crate) const UNAVAILABLE: u32 = 14;
 pub(crate) const UNAUTHENTICATED: u32 = 16;
 
-/// Why a request failed: a gRPC code and a text.
+/// Why a request failed: a gRPC code and a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub code: u32,

@@ -55,7 +55,7 @@ impl IncrementalEncoder {
         Ok(json)
     }
 
-    /// All of the message was translated.
+    /// Whether the whole message has been translated.
     pub fn is_complete(&self) -> bool {
         self.remaining == 0
     }
@@ -91,7 +91,7 @@ fn malformed() -> Failure {
 
 /// The number and length of the first field, if it is complete.
 fn first_field(received: &[u8]) -> Result<Option<(u32, usize)>, Failure> {
-    /// Bytes of a key and of a length.
+    /// The maximum encoded size of a field's key and length.
     const HEAD_BYTES_MAX: usize = 20;
     let mut rest = received;
     let head = |rest: &[u8]| match rest.len() < HEAD_BYTES_MAX {

@@ -52,7 +52,8 @@ pub const PREFIX: &str = "/v3/";
 /// Flow-control windows per call and per connection. They bound the data buffered for a client that does not read.
 const CALL_WINDOW_BYTES: u32 = 256 * 1024;
 const WINDOW_BYTES: u32 = 1024 * 1024;
-/// JSON is longer than the message it stands for, mostly by a third, and by more if the message has many small fields.
+/// The allowed size ratio of JSON to protobuf. JSON is typically a third longer, and more if the message has many small
+/// fields.
 const JSON_FACTOR: usize = 4;
 
 /// Longer unary responses are translated incrementally: a decoded message with many small fields takes sixty times its
@@ -72,7 +73,7 @@ struct Inner {
 
 impl Gateway {
     /// `connect` opens a stream whose other end is served as a gRPC connection. The services refuse messages above
-    /// `message_bytes_max`; what the gateway reads of a request is bounded accordingly.
+    /// `message_bytes_max`, and the gateway derives its request size limit from that.
     pub fn new(message_bytes_max: usize, connect: impl Fn() -> DuplexStream + Send + Sync + 'static) -> Gateway {
         let json_bytes_max = message_bytes_max.saturating_mul(JSON_FACTOR);
         Gateway(Arc::new(Inner { connect: Box::new(connect), connection: Mutex::default(), json_bytes_max }))
@@ -118,7 +119,7 @@ impl Gateway {
         Ok(Exchange { requests, responses })
     }
 
-    /// The connection to the services, which is opened again if it has ended.
+    /// The connection to the services. Reconnects if it has closed.
     async fn connection(&self) -> Result<SendRequest<Bytes>, Failure> {
         let mut cached = self.0.connection.lock().await;
         if let Some(connection) = cached.take()

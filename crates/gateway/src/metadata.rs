@@ -68,7 +68,7 @@ fn binary(name: &HeaderName, value: &HeaderValue) -> Result<HeaderValue, Failure
     Ok(HeaderValue::from_str(&BASE64_STANDARD_NO_PAD.encode(decoded)).expect("base64 is a header value"))
 }
 
-/// A number with one of the units `HMSmun`.
+/// Parses a timeout: a number followed by one of the units `HMSmun`.
 fn nanoseconds(text: &str) -> Option<i128> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let unit = match unit {
@@ -84,7 +84,7 @@ fn nanoseconds(text: &str) -> Option<i128> {
     Some(i128::from(number) * unit)
 }
 
-/// In the smallest unit for which eight digits are enough, rounded up.
+/// Encodes a timeout, rounded up, in the smallest unit that needs at most eight digits.
 fn encoded_timeout(nanoseconds: u128) -> HeaderValue {
     let units = [("n", 1), ("u", 1_000), ("m", 1_000_000), ("S", 1_000_000_000), ("M", 60_000_000_000)];
     let fitting = units.into_iter().find(|(_, unit)| nanoseconds.div_ceil(*unit) <= TIMEOUT_MAX);

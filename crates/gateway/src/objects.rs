@@ -1,4 +1,4 @@
-//! Finds the JSON objects of a request body while it arrives.
+//! Splits a request body into JSON objects as it arrives.
 //!
 //! Only finds object boundaries; the decoder validates the JSON. Each byte is scanned once.
 
@@ -19,7 +19,7 @@ pub(crate) struct Objects {
 }
 
 impl Objects {
-    /// One object may have `bytes_max` bytes.
+    /// `bytes_max` is the size limit of one object.
     pub fn new(bytes_max: usize) -> Objects {
         Objects { received: BytesMut::new(), scanned: 0, depth: 0, in_string: false, is_escaped: false, bytes_max }
     }
@@ -40,7 +40,7 @@ impl Objects {
             Some(b'{') => {}
             Some(_) => {
                 let start = String::from_utf8_lossy(&self.received[..self.received.len().min(16)]).into_owned();
-                let text = format!("the request body must be a JSON object, and begins with {start:?}");
+                let text = format!("the request body must be a JSON object, but begins with {start:?}");
                 return Err(Failure::new(INVALID_ARGUMENT, text));
             }
         }
@@ -64,7 +64,7 @@ impl Objects {
         if self.received.len() > self.bytes_max { Err(self.too_long()) } else { Ok(None) }
     }
 
-    /// Checks that the body timed out after an object.
+    /// Checks that the body did not end in the middle of an object.
     pub fn end(&self) -> Result<(), Failure> {
         if self.received.iter().all(u8::is_ascii_whitespace) {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The OpenAPI document of the gateway, made from the routes and the descriptors.
+//! The OpenAPI document of the gateway, generated from the routes and the descriptors.
 
 use crate::routes::{ROUTES, find};
 use crate::schema::types;
@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 const FAILURE: &str = "Status";
 
-/// The document as JSON. `version` is that of the server.
+/// The document as JSON. `version` is the server's version.
 pub fn document(version: &str) -> String {
     let mut schemas = Map::new();
     schemas.insert(FAILURE.to_owned(), failure());
@@ -37,7 +37,7 @@ pub fn document(version: &str) -> String {
     document.to_string()
 }
 
-/// The `count`th path to this method.
+/// The OpenAPI operation for the `count`th path of this method.
 fn operation(method: &Method, count: usize, schemas: &mut Map<String, Value>) -> Value {
     let (input, output) = types(method);
     let service = method.service.rsplit('.').next().unwrap_or(method.service);
@@ -83,7 +83,7 @@ fn failure() -> Value {
     })
 }
 
-/// Refers to a message, whose schema and those of its fields are added if they are missing.
+/// Returns a reference to a message's schema. Adds the schemas of the message and its fields if they are missing.
 fn message(kind: &MessageDescriptor, schemas: &mut Map<String, Value>) -> Value {
     let name = kind.full_name();
     if !schemas.contains_key(name) {

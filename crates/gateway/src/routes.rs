@@ -3,7 +3,7 @@
 use crate::call::percent_decode;
 use proto::methods::{METHODS, Method, path};
 
-/// Path and RPC, in the order of etcd's services. An RPC with two paths is there twice.
+/// Path and RPC, in the order of etcd's services. An RPC with two paths is listed twice.
 pub(crate) const ROUTES: &[(&str, &str)] = &[
     ("/v3/kv/range", path::RANGE),
     ("/v3/kv/put", path::PUT),

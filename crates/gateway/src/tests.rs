@@ -11,9 +11,9 @@ use prost::Message;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Value};
 use proto::etcdserverpb::{PutRequest, RangeRequest, TxnRequest, request_op};
 
-/// Messages for each type.
+/// The number of random messages per type.
 const MESSAGES: usize = 100;
-/// Arbitrary messages contain messages to this depth.
+/// The maximum nesting depth of random messages.
 const DEPTH_MAX: usize = 5;
 
 fn kind(name: &str) -> MessageDescriptor {
@@ -33,7 +33,7 @@ fn range(json: &str) -> RangeRequest {
 }
 
 #[test]
-fn numbers_come_as_numbers_and_strings() {
+fn numbers_may_be_quoted_or_unquoted() {
     for json in [r#"{"limit":7}"#, r#"{"limit":"7"}"#, r#"{"limit":7.0}"#, r#"{"limit":"0.7e1"}"#] {
         assert_eq!(range(json).limit, 7, "{json}");
     }
@@ -48,7 +48,7 @@ fn numbers_come_as_numbers_and_strings() {
 }
 
 #[test]
-fn bytes_come_in_all_forms_of_base64() {
+fn all_forms_of_base64_are_accepted() {
     for wrong in ["YQ=", r"YQ==\n", r"YQ=\n=", r"YWI=\n", r"YW\nI=", "Pz8/-"] {
         let error = read::<RangeRequest>("RangeRequest", &format!(r#"{{"key":"{wrong}"}}"#));
         assert!(error.unwrap_err().contains("base64"), "{wrong}");
@@ -74,7 +74,7 @@ fn transactions_nest() {
     let txn: TxnRequest = read("TxnRequest", json).unwrap();
     let Some(request_op::Request::RequestTxn(inner)) = &txn.success[0].request else { panic!("{txn:?}") };
     assert!(matches!(inner.success[0].request, Some(request_op::Request::RequestPut(_))));
-    assert!(txn.compare[0].target_union.is_some(), "a version of 0 is a version");
+    assert!(txn.compare[0].target_union.is_some(), "an explicit version of 0 is kept");
 }
 
 /// The messages are part of the contract: they name the field and the position.
@@ -99,7 +99,7 @@ fn errors_name_the_field_and_position() {
     }
     let twice = r#"{"success":[{"request_put":{},"request_range":{}}]}"#;
     let error = read::<TxnRequest>("TxnRequest", twice).unwrap_err();
-    assert!(error.contains(r#"the fields "request_put" and "request_range" exclude each other"#), "{error}");
+    assert!(error.contains(r#"the fields "request_put" and "request_range" are mutually exclusive"#), "{error}");
     let list = read::<TxnRequest>("TxnRequest", r#"{"success":{}}"#).unwrap_err();
     assert!(list.contains(r#"expected an array for the field "success""#), "{list}");
 }
@@ -193,7 +193,7 @@ fn arbitrary(kind: &MessageDescriptor, rng: &mut Rng, depth: usize) -> DynamicMe
             true => Value::List((0..rng.usize(0..3)).map(|_| value(&field.kind(), rng, depth)).collect()),
             false => value(&field.kind(), rng, depth),
         };
-        // A later field of a "one of" replaces an earlier one.
+        // A later field of a `oneof` replaces an earlier one.
         message.set_field(&field, value);
     }
     message

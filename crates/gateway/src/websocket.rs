@@ -66,14 +66,14 @@ pub(crate) fn accept<F: Future<Output = Response<Body>> + Send + 'static>(
     response
 }
 
-/// Scripts in a browser cannot set `Authorization`. They name the subprotocols `Bearer` and the token instead.
+/// Browser scripts cannot set `Authorization`. They send `Bearer` and the token as subprotocols instead.
 fn token(headers: &HeaderMap) -> Option<HeaderValue> {
     let protocols = headers.get(SEC_WEBSOCKET_PROTOCOL)?.to_str().ok()?;
     let token = protocols.strip_prefix("Bearer")?.trim_start().strip_prefix(',')?;
     HeaderValue::from_str(&format!("Bearer {}", token.trim())).ok()
 }
 
-/// Ends when the call has ended or the client has closed the WebSocket.
+/// Returns when the call has ended or the client has closed the WebSocket.
 async fn serve<F: Future<Output = Response<Body>>>(
     head: http::request::Parts,
     upgraded: OnUpgrade,
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_come_as_subprotocols() {
+    fn a_token_is_read_from_the_subprotocols() {
         let token = |protocols: &'static str| {
             token(&HeaderMap::from_iter([(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocols))]))
         };

@@ -19,9 +19,8 @@ pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>
     let token = config.initial_cluster_token.as_str();
     if is_given("initial-cluster-token") && !members.iter().any(|member| is_made_with(token, member)) {
         let note = note(Level::Warn, config, "initial-cluster-token", token);
-        notes.push(
-            note.with("reason", "the cluster was created with another token, or its members have other peer URLs now"),
-        );
+        notes
+            .push(note.with("reason", "the cluster was created with a different token, or its peer URLs have changed"));
     }
     if is_given("initial-advertise-peer-urls")
         && let Some(me) = members.iter().find(|member| member.id == me)
@@ -41,7 +40,7 @@ pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>
     if is_given("initial-cluster") && !is_same(&config.initial_cluster, members) {
         let present: Vec<String> = members.iter().flat_map(|member| pairs(member)).collect();
         let note = note(Level::Info, config, "initial-cluster", &config.initial_cluster);
-        notes.push(note.with("reason", "the cluster has other members").with("members", present.join(",")));
+        notes.push(note.with("reason", "the cluster has different members").with("members", present.join(",")));
     }
     notes
 }
@@ -112,12 +111,12 @@ mod tests {
     fn matching_flags_are_not_logged() {
         let members = [member("m1", 1, "t"), member("m2", 2, "t")];
         assert!(ignored(&format!("--initial-cluster-token t {BOTH}"), &members).is_empty());
-        assert!(ignored("--name m1", &members).is_empty(), "not given, not ignored");
+        assert!(ignored("--name m1", &members).is_empty(), "unset flags are not reported");
         // This member was added later, so its id is derived from a timestamp. It has not started yet.
         let added = Member { id: 7, name: String::new(), ..member("", 3, "t") };
         let with = format!("--initial-cluster-token t {BOTH},m3=http://127.0.0.1:3");
         assert!(ignored(&with, &[members[0].clone(), members[1].clone(), added]).is_empty());
-        assert!(ignored(&format!("--initial-cluster-token u {BOTH}"), &[]).is_empty(), "nothing is known yet");
+        assert!(ignored(&format!("--initial-cluster-token u {BOTH}"), &[]).is_empty(), "no members are stored yet");
     }
 
     #[test]

@@ -67,7 +67,8 @@ pub async fn refuse_bootstrapped(
     Ok(())
 }
 
-/// Members with different limits would accept different membership changes, and then disagree about the quorum.
+/// Refuses a cluster with more learners than `--max-learners`. Members with different limits would accept different
+/// membership changes, and then disagree about the quorum.
 pub fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Result<(), String> {
     let learners = members.filter(|member| member.is_learner).count();
     if learners <= config.max_learners {

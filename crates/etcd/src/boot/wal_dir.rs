@@ -4,8 +4,8 @@
 //!   DATA-DIR/member/log ──symbolic link──▶ WAL-DIR/log
 //! ```
 //!
-//! The link serves starts without the flag, and `etcdutl`. This module never moves a log, because only the operator
-//! knows the mount layout.
+//! The link lets `etcdutl`, and a member started without the flag, find the log. This module never moves a log, because
+//! only the operator knows the mount layout.
 
 use super::errors::unusable;
 use super::first_start;
@@ -47,7 +47,7 @@ pub fn check(config: &Config) -> Result<(), String> {
         )),
         true if !config.data_dir.join(dirs::STORE).is_dir() => Err(format!(
             "--wal-dir {dir} has the write-ahead log of a member whose data is not in --data-dir {data}: put the data back. If it \
-             is lost, delete {}; if it is that of another member, give this one a --wal-dir of its own",
+             is lost, delete {}; if it belongs to another member, give this one a --wal-dir of its own",
             wanted.display()
         )),
         true => Ok(()),
@@ -94,7 +94,7 @@ fn move_command(from: &Path, to: &Path) -> String {
 
 fn missing(config: &Config, log: &Path) -> String {
     format!(
-        "the write-ahead log of --data-dir {} is missing in {}: a volume that is not mounted? If it is now in DIR/log, give \
+        "the write-ahead log of --data-dir {} is missing in {}: is its volume mounted? If it is now in DIR/log, give \
          --wal-dir DIR",
         config.data_dir.display(),
         log.display()

@@ -32,7 +32,7 @@ fn is_by_revision(values: &Values) -> bool {
     values.text("auto-compaction-mode") == "revision"
 }
 
-/// A bare number is hours or revisions. A duration is nanoseconds, in either mode.
+/// Parses the retention. A bare number counts hours or revisions. A duration becomes nanoseconds in either mode.
 fn nanoseconds(values: &Values) -> Result<i64, String> {
     const HOUR_NANOSECONDS: i64 = 3_600_000_000_000;
     let given = values.text("auto-compaction-retention");

@@ -15,7 +15,7 @@ use crate::logging::{Level, Note};
 const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The default keepalive interval and timeout.
 const KEEPALIVE_DEFAULT: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60), Duration::from_secs(20));
-/// Shorter timeouts of connections between members are raised to this.
+/// The minimum timeout of peer connections. Shorter values are raised to it.
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// A larger `--max-request-bytes` is accepted with a warning.
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
@@ -196,7 +196,7 @@ impl Config {
     }
 }
 
-/// `--wal-dir`, unless that is where etcd has its log anyway.
+/// The value of `--wal-dir`, unless it is etcd's default log location.
 fn wal_dir(values: &Values, data_dir: &Path) -> Option<PathBuf> {
     let given = PathBuf::from(values.text("wal-dir"));
     (!given.as_os_str().is_empty() && given != data_dir.join("member/wal")).then_some(given)

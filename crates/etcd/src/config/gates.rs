@@ -1,4 +1,4 @@
-//! `--feature-gates`: etcd's gates by name, and what they are set to.
+//! `--feature-gates`: the names and values of etcd's feature gates.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,19 @@ use crate::flags::parse_bool;
 
 /// etcd 3.7's gates.
 const GATES: [Gate; 9] = [
-    // Without effect: there is no defragmentation.
+    // No effect: there is no defragmentation.
     alpha("StopGRPCServiceOnDefrag"),
-    // Without effect: members are always compared.
+    // No effect: the corruption check is always on.
     alpha("InitialCorruptCheck"),
     alpha("CompactHashCheck"),
-    // Without effect: reads never wait for writes.
+    // No effect: reads never wait for writes.
     beta("TxnModeWriteWithSharedBuffer"),
     alpha(LEASE_CHECKPOINT),
     alpha(LEASE_CHECKPOINT_PERSIST),
     alpha(SET_MEMBER_LOCAL_ADDR),
-    // Without effect: a renewal always confirms leadership first.
+    // No effect: a renewal always confirms leadership first.
     beta("FastLeaseKeepAlive"),
-    // Without effect: a revocation that is rejected under load is retried until it is accepted.
+    // No effect: a revocation that is rejected under load is retried until it is accepted.
     alpha("PriorityRequest"),
 ];
 
@@ -45,7 +45,7 @@ const fn beta(name: &'static str) -> Gate {
 pub struct Gates {
     /// The leader checkpoints remaining TTLs, so that they survive a leader change. Checkpoints are always persisted.
     pub lease_checkpoint: bool,
-    /// Connections to other members come from the address that this one advertises.
+    /// Use this member's advertised address as the source address of peer connections.
     pub set_member_local_addr: bool,
 }
 
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn checkpoints_are_off_unless_asked_for() {
+    fn checkpoints_are_off_by_default() {
         assert_eq!(read(""), Ok(false));
         assert_eq!(read("LeaseCheckpoint=true"), Ok(true));
         assert_eq!(read(" LeaseCheckpoint=T , LeaseCheckpointPersist=true"), Ok(true));

@@ -21,7 +21,7 @@ pub(crate) fn is_needed(values: &Values) -> bool {
     pairs.into_iter().any(|(flag, listen_flag)| wildcard_port(values, flag, listen_flag).is_some())
 }
 
-/// The port, if the member listens at all addresses of the machine and no URL to advertise is given.
+/// The port, if the member listens on a wildcard address and has no advertised URL configured.
 fn wildcard_port(values: &Values, flag: &str, listen_flag: &str) -> Option<String> {
     let listened = values.urls(listen_flag);
     let first = listened.first().filter(|url| url.host() == "0.0.0.0" && !values.is_given(flag))?;

@@ -34,12 +34,12 @@ pub const DEFAULT_NAME: &str = "default";
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 * 1024 * 1024 * 1024;
 /// The maximum election timeout.
 pub const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
-/// Progress notifications come at most this often.
+/// The minimum interval between progress notifications.
 pub const WATCH_PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The interval between lease checkpoints, if they are enabled. As in etcd, there is no flag for it.
 pub const LEASE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// Whether the cluster is to be started or exists already.
+/// Whether the member bootstraps a new cluster or joins an existing one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterState {
     /// All members of `--initial-cluster` start it together.
@@ -71,7 +71,7 @@ pub struct Config {
     pub feature_gates: Vec<gates::GateStatus>,
     /// The peer URLs that are advertised at the first start.
     pub initial_advertise_peer_urls: Vec<Url>,
-    /// The address that connections to other members come from. None: the system chooses.
+    /// The source address of peer connections. With `None`, the system chooses it.
     pub local_address: Option<IpAddr>,
     /// The advertised client URLs.
     pub advertise_client_urls: Vec<Url>,
@@ -85,13 +85,13 @@ pub struct Config {
     pub given_for_first_start: Vec<&'static str>,
     /// Time between a leader's heartbeats: one tick.
     pub heartbeat_interval: Duration,
-    /// Time without a leader's message after which a follower starts an election. At least five ticks.
+    /// How long a follower waits for a message from the leader before it starts an election. At least five ticks.
     pub election_timeout: Duration,
     /// Applied entries between persisted snapshots.
     pub snapshot_count: u64,
     /// Entries kept for slow followers.
     pub snapshot_catchup_entries: u64,
-    /// Size at which the store refuses to grow. None: no bound.
+    /// The store's size limit. `None` means no limit.
     pub quota_bytes: Option<u64>,
     /// The maximum request size.
     pub max_request_bytes: usize,
@@ -107,11 +107,11 @@ pub struct Config {
     pub auto_promote_learners: bool,
     /// Reject membership changes that risk a loss of quorum.
     pub strict_reconfig_check: bool,
-    /// Streams one client connection may have open.
+    /// The maximum number of open streams per client connection.
     pub max_concurrent_streams: u32,
     /// The interval and timeout of keepalive pings to idle clients.
     pub keepalive: (Duration, Duration),
-    /// Let others listen on the same ports (`SO_REUSEPORT`).
+    /// Let other processes listen on the same ports (`SO_REUSEPORT`).
     pub socket_reuse_port: bool,
     /// TLS.
     pub security: Security,
@@ -123,9 +123,9 @@ pub struct Config {
     pub enable_grpc_gateway: bool,
     /// Serve profiles below `/debug/pprof/`.
     pub enable_pprof: bool,
-    /// A unary request that takes longer is logged.
+    /// The threshold for logging a slow unary request.
     pub warning_unary_request_duration: Duration,
-    /// A request that takes longer to apply is logged.
+    /// The threshold for logging a slow apply.
     pub warning_apply_duration: Duration,
     /// The read and write timeouts of peer connections.
     pub raft_timeouts: (Duration, Duration),
@@ -141,7 +141,7 @@ pub struct Config {
     pub lease_checkpoint_interval: Option<Duration>,
     /// Start a one-member cluster from the data of a cluster that has lost its quorum.
     pub force_new_cluster: bool,
-    /// Do not wait for the disk. Loses data on power failure.
+    /// Skip fsync. Loses data on power failure.
     pub unsafe_no_fsync: bool,
     /// Level, format and standard streams of the log.
     pub log: logging::Settings,

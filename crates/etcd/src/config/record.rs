@@ -63,13 +63,13 @@ pub(super) fn fields(config: &Config, values: &Values) -> Vec<(&'static str, Jso
         ("initial-cluster", json!(config.initial_cluster)),
         ("initial-cluster-state", flag("initial-cluster-state")),
         ("initial-cluster-token", json!(config.initial_cluster_token)),
-        // Without a bound etcd has a negative number here.
+        // etcd logs a negative number if there is no quota.
         ("quota-backend-bytes", config.quota_bytes.map_or_else(|| flag("quota-backend-bytes"), |bytes| json!(bytes))),
     ];
     fields.extend(COPIED_FIELDS.map(|(field, name)| (field, flag(name))));
-    // Members are always compared.
+    // The corruption check is always on.
     fields.push(("initial-corrupt-check", json!(true)));
-    // The default is enforced, whatever was given.
+    // The default is enforced regardless of the flag.
     fields.push(("v2-deprecation", json!("write-only")));
     fields
 }

@@ -13,7 +13,7 @@ pub struct Security {
     pub peers: Side,
     /// The minimum and maximum version.
     pub versions: (Version, Version),
-    /// The suites of TLS 1.2 that are used. Empty: all.
+    /// Allowed TLS 1.2 cipher suites. Empty allows all.
     pub cipher_suites: Vec<String>,
     /// Years for which a generated certificate is valid.
     pub generated_years: u64,
@@ -49,7 +49,7 @@ pub struct Side {
 }
 
 impl Side {
-    /// Whether the member makes its own certificate.
+    /// Whether the member generates its own certificate.
     pub fn generates(&self) -> bool {
         self.is_generated && self.is_empty()
     }

@@ -96,7 +96,7 @@ fn quota_zero_is_the_default_and_negative_is_unlimited() {
 }
 
 #[test]
-fn metrics_are_extensive_when_asked_for() {
+fn extensive_metrics_can_be_enabled() {
     assert!(config("--metrics=extensive").metrics_extensive);
     for line in ["", "--metrics=basic", "--metrics=other"] {
         assert!(!config(line).metrics_extensive, "{line}");
@@ -141,7 +141,7 @@ fn progress_notifications_are_bounded() {
 }
 
 #[test]
-fn a_cluster_reads_names_and_urls() {
+fn initial_cluster_is_parsed_into_names_and_urls() {
     let line = "--name b --initial-advertise-peer-urls http://b:1,http://b:2 \
                 --initial-cluster a=http://a:1,b=http://b:2,c=http://c:1,b=http://b:1";
     let cluster = new_cluster(line).unwrap();

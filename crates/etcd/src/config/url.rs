@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// One URL of a listener or a member. Equal and ordered by its text, as etcd compares them.
+/// One URL of a listener or a member. As in etcd, URLs are compared and ordered by their text.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Url {
     scheme: &'static str,
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_sorted_without_repetition() {
+    fn lists_are_sorted_and_deduplicated() {
         let urls = parse_list("http://b:1,http://a:1,http://b:1").unwrap();
         assert_eq!(urls.iter().map(Url::to_string).collect::<Vec<_>>(), ["http://a:1", "http://b:1"]);
     }

@@ -108,7 +108,7 @@ fn read_flag<'a>(
     }
 }
 
-/// The command line as it may be logged: without passwords.
+/// The command line with passwords hidden, for logging.
 pub(super) fn redacted(arguments: &[String]) -> Vec<String> {
     let mut is_secret = false;
     let redacted = arguments.iter().map(|argument| {

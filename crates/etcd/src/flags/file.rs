@@ -17,7 +17,7 @@ pub use read::{Read, read};
 use std::collections::BTreeMap;
 use yaml::{Document, Entry, Node, Value as Tree};
 
-/// Keys that etcd reads and that change nothing here.
+/// Keys that etcd reads but that have no effect here.
 const WITHOUT_FLAG: [&str; 6] = [
     "discovery-fallback",
     "grpc-additional-server-options",
@@ -26,7 +26,7 @@ const WITHOUT_FLAG: [&str; 6] = [
     "discovery-config.client.secure.server-name",
     "discovery-config.client.auth.token",
 ];
-/// Durations are nanoseconds when they have no unit. A shorter one was meant as seconds or milliseconds.
+/// A duration without a unit is in nanoseconds. A value below this was probably meant as seconds or milliseconds.
 const NANOSECONDS_PLAUSIBLE: i64 = 1_000_000;
 
 /// The parsed configuration file.
@@ -251,7 +251,7 @@ fn no_keys(text: &str) -> String {
                 with --env-file in Docker, instead of --config-file"
             .to_owned();
     }
-    "no keys are found; write each setting as \"key: value\", with a space after the colon, for example: name: m1"
+    "no keys found; write each setting as \"key: value\", with a space after the colon, for example: name: m1"
         .to_owned()
 }
 

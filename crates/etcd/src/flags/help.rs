@@ -2,7 +2,7 @@
 
 use super::table::{FLAGS, Flag, Group, Status};
 
-/// The short text, also printed after a command line that cannot be parsed.
+/// The short usage text, also printed after a syntax error.
 pub(super) const USAGE: &str = "Usage:
 
   etcd [flags]

@@ -1,4 +1,4 @@
-//! The one table of flags: etcd 3.7's set, with the names 3.5 and 3.6 had for the same things.
+//! The table of all flags: those of etcd 3.7, with their names in 3.5 and 3.6 as aliases.
 
 use super::value::{Kind, Value};
 use Group::{Auth, Clustering, Features, Logging, Member, Monitoring, Security, Tracing, Unsafe};
@@ -9,13 +9,13 @@ use Kind::{Bool, Duration, Gates, Int, Level, List, OneOf, Origins, SomeOf, Text
 pub struct Flag {
     /// Name on the command line, without dashes.
     pub name: &'static str,
-    /// Names that mean the same: those of etcd 3.5 and 3.6.
+    /// The flag's names in etcd 3.5 and 3.6.
     pub aliases: &'static [&'static str],
     /// The type of its value.
     pub kind: Kind,
     /// The default value, as text.
     pub default: &'static str,
-    /// Where help lists it.
+    /// Its section in the help text.
     pub group: Group,
     /// Its name in the configuration file.
     pub key: Key,
@@ -27,7 +27,7 @@ pub struct Flag {
     pub doc: &'static str,
 }
 
-/// Where help lists a flag.
+/// A section of the help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "see `Group::title`")]
 pub enum Group {
@@ -43,10 +43,10 @@ pub enum Group {
 }
 
 impl Group {
-    /// In the order of help.
+    /// All groups, in the order of the help text.
     pub const ALL: [Group; 9] = [Member, Clustering, Security, Auth, Monitoring, Logging, Tracing, Features, Unsafe];
 
-    /// Heading in help.
+    /// The heading in the help text.
     pub fn title(self) -> &'static str {
         match self {
             Member => "Member",
@@ -67,9 +67,9 @@ impl Group {
 pub enum Key {
     /// The flag's own name.
     Same,
-    /// Another path, sections separated by a dot.
+    /// A different key, with sections separated by dots.
     At(&'static str),
-    /// It cannot be given there.
+    /// The flag cannot be set in the file.
     Absent,
 }
 
@@ -87,7 +87,7 @@ pub enum Status {
 }
 
 impl Flag {
-    /// The value it has when not given.
+    /// The parsed default value.
     pub fn default_value(&self) -> Value {
         let value = self.kind.parse(self.default);
         assert!(value.is_ok(), "default of --{} is not a value of its kind: {value:?}", self.name);
@@ -99,7 +99,7 @@ impl Flag {
         self.status != Status::Unsupported || *value == self.default_value()
     }
 
-    /// Whether this environment variable stands for this flag.
+    /// Whether this environment variable sets this flag.
     pub fn has_variable(&self, variable: &str) -> bool {
         self.names().any(|name| variable_of(name) == variable)
     }
@@ -230,7 +230,7 @@ const WITH_DISCOVERY: &str = "it only applies with --discovery-endpoints";
 const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";
 const WITH_TRACING: &str = "it only applies with --enable-distributed-tracing";
 
-/// Every flag, in the order of help.
+/// Every flag, in the order of the help text.
 #[rustfmt::skip]
 pub const FLAGS: &[Flag] = &[
     works(Member, "name", Text, "default", "Human-readable name for this member."),

@@ -41,7 +41,7 @@ fn the_table_is_consistent() {
         assert!(!flag.doc.is_empty() && flag.doc.is_ascii(), "--{}", flag.name);
         assert!(flag.has_variable(&table::variable_of(flag.name)));
     }
-    assert!(count >= 113, "etcd registers 113 flags, the table knows {count} names");
+    assert!(count >= 113, "etcd registers 113 flags, the table has {count} names");
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub enum Kind {
     Text,
     /// Go's ParseBool: 1, t, T, TRUE, true, True and their opposites.
     Bool,
-    /// A signed 64-bit number; 0x, 0o, 0b and `_` are understood.
+    /// A signed 64-bit number. The prefixes 0x, 0o and 0b and the separator `_` are accepted.
     Int,
     /// An unsigned 64-bit number.
     Uint,

@@ -40,7 +40,7 @@ const PENDING_RESETS_MAX: usize = 16 * 1024;
 const LOCAL_RESETS_MAX: usize = 50_000;
 /// How many new calls are accepted before the running calls are polled.
 const ACCEPTED_AT_ONCE_MAX: usize = 256;
-/// A connection with more calls in flight is not polled inline.
+/// A connection is not polled inline if it has more than this many calls in flight.
 const INLINE_CALLS_MAX: usize = 4;
 
 /// Serves one connection until the client disconnects or violates the protocol, or until `stop` resolves and the calls

@@ -222,7 +222,7 @@ impl Parser<'_> {
         Some(Literal { is_huffman, bytes })
     }
 
-    /// Whether a string is certainly printable ASCII. Does not decode it.
+    /// Whether a string is known to be printable ASCII without decoding it.
     fn is_printable(&self, text: &Literal) -> bool {
         let bytes = &self.fields[text.bytes.clone()];
         if text.is_huffman { huffman::is_printable(bytes) } else { bytes.iter().all(u8::is_ascii_graphic) }

@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_header_block_that_outgrows_its_frame_gets_a_continuation() {
-        /// `#initially=[a:1]`, Huffman-coded: 16 letters.
+        /// `#initially=[a:1]`, Huffman-coded: 16 characters.
         const HOST: [u8; 14] = [0xff, 0xa3, 0x54, 0x64, 0x98, 0x74, 0x51, 0xea, 0x0f, 0xfd, 0x8e, 0xe0, 0x7f, 0xf9];
         let others = vec![0x83; FRAME_BYTES_MAX - 2 - HOST.len()];
         let full = [&others[..], &[0x41, 0x80 | HOST.len() as u8], &HOST].concat();

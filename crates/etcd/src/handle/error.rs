@@ -26,7 +26,7 @@ pub enum Unavailable {
     NoLeader,
     /// Only the leader can do this.
     NotLeader,
-    /// The target of a transfer cannot lead.
+    /// The target of a transfer cannot become the leader.
     BadLeaderTransferee,
     /// The target did not take over in time.
     TransferTimeout,

@@ -12,9 +12,9 @@ use tokio::sync::{oneshot, watch};
 pub struct TimeToLive {
     /// Whole seconds left; −1 for a lease that does not exist.
     pub ttl: i64,
-    /// Granted seconds.
+    /// The granted TTL in seconds.
     pub granted_ttl: i64,
-    /// Attached keys, if asked for, in key order.
+    /// The attached keys in key order, if requested.
     pub keys: Vec<Bytes>,
 }
 
@@ -53,7 +53,7 @@ impl Handle {
     /// Renews a lease as the leader. Also serves renewals that followers forward.
     ///
     /// # Errors
-    /// When this member does not lead.
+    /// If this member is not the leader.
     pub async fn keep_alive_as_leader(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
@@ -104,7 +104,7 @@ impl Handle {
     /// The remaining time of a lease, read from this member as the leader.
     ///
     /// # Errors
-    /// When this member does not lead.
+    /// If this member is not the leader.
     pub async fn time_to_live_as_leader(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
         self.wait_applied().await?;
         let (reply, receiver) = oneshot::channel();
@@ -159,7 +159,7 @@ impl Handle {
         }
     }
 
-    /// Pauses after a failed attempt at the leader `tried`, which is 0 if there was none.
+    /// Pauses after a failed request to the leader `tried`, which is 0 if there was no leader.
     pub(super) async fn wait_before_retry(&self, tried: u64, deadline: Instant) -> Result<(), Error> {
         if Instant::now() + RETRY_INTERVAL > deadline {
             let reason = if self.has_leader() { Unavailable::Timeout } else { Unavailable::NoLeader };

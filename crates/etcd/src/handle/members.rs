@@ -37,7 +37,7 @@ impl Handle {
     /// Removes a member permanently. Returns the new member list.
     ///
     /// # Errors
-    /// When there is no such member, and when a majority would be at risk (`--strict-reconfig-check`).
+    /// If there is no such member, or the quorum would be at risk (`--strict-reconfig-check`).
     pub async fn remove_member(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
         self.check_removal(id)?;
         self.change_members(Kind::ConfChangeRemoveNode, id, Vec::new()).await
@@ -177,7 +177,7 @@ impl Handle {
     /// Promotes a learner that has caught up and is healthy. Returns false if it is not ready.
     ///
     /// # Errors
-    /// When this member does not lead, and as [`Handle::promote`].
+    /// If this member is not the leader, and in the same cases as [`Handle::promote`].
     pub async fn promote_if_ready(&self, id: MemberId) -> Result<bool, Error> {
         if !self.is_healthy(id) {
             return Ok(false);

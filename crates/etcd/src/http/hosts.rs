@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn no_list_allows_all() {
+    fn an_empty_list_allows_all_hosts() {
         let head = Request::get("/health").body(()).unwrap().into_parts().0;
         assert!(refuse(&[], &head).is_none());
     }

@@ -46,7 +46,7 @@ pub struct Site {
     listener: Listener,
     handle: Handle,
     is_tls: bool,
-    /// None where it is turned off (`--enable-grpc-gateway=false`).
+    /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
     gateway: Option<Gateway>,
 }
 

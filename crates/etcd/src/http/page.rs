@@ -39,7 +39,7 @@ pub(super) fn method_not_allowed() -> Response<Bytes> {
     response
 }
 
-/// 307, with which clients repeat a request with its method and body.
+/// A 307 redirect, which preserves the request's method and body.
 pub(super) fn redirect(path: &str) -> Response<Bytes> {
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;

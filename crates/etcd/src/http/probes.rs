@@ -52,7 +52,7 @@ impl Check {
     }
 }
 
-/// The checks of a path, of which `/livez/<check>` has one; `None` if there is no such path.
+/// The checks for a path, or `None` if the path is unknown. `/livez/<check>` selects a single check.
 fn checks_for(path: &str) -> Option<(&'static str, Vec<Check>)> {
     let (kind, rest, all) = match (path.strip_prefix("/livez"), path.strip_prefix("/readyz")) {
         (Some(rest), _) => ("livez", rest, &LIVE[..]),

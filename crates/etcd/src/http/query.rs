@@ -1,6 +1,6 @@
 //! Parses query strings.
 
-/// The values of a query's parameter of this name, as Go reads a query.
+/// The values of the query parameter `name`, parsed as in Go.
 pub(super) fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = String> + 'a {
     query.split('&').filter_map(move |pair| {
         let (found, value) = pair.split_once('=').unwrap_or((pair, ""));

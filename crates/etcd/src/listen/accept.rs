@@ -18,7 +18,7 @@ const UNDECIDED_MAX: usize = 4096;
 const UNDECIDED_TLS_MAX: usize = 1024;
 /// The minimum interval between identical warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// A pause when no connection can be accepted, as when file descriptors have run out.
+/// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// A listening socket and its TLS mode.

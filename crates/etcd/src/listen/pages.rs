@@ -21,9 +21,9 @@ use tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 
-/// HTTP/1 clients keep idle connections for their next request. If one is closed just then, the request fails, and a POST is
-/// not repeated. So only connections that are most likely abandoned are closed. hyper has one limit for these and for
-/// clients that do not finish a request's head.
+/// HTTP/1 clients reuse idle connections. If one is closed just as it is reused, the request fails, and a POST is not
+/// retried. The timeout is therefore long enough to close only connections that are probably abandoned. hyper uses the
+/// same timeout for incomplete request headers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 /// Serves requests until the client disconnects or the member stops.

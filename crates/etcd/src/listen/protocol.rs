@@ -22,7 +22,7 @@ const TLS: u8 = 0x16;
 
 /// The TCP keepalive idle time and probe interval, as in Go.
 const PROBE_INTERVAL: Duration = Duration::from_secs(15);
-/// Probes without an answer before the connection ends.
+/// The number of unanswered probes after which the connection is closed.
 const PROBES: u32 = 9;
 
 /// Whether an endpoint accepts plain text, TLS or both.

@@ -65,7 +65,7 @@ impl Rejections {
         let Rejected { address, reason } = rejected;
         let is_disconnect = match reason {
             Reason::Disconnected(_) => true,
-            // Logged at the level debug, as in etcd. Port probes would otherwise fill the log.
+            // Logged at debug level, as in etcd. Port probes would otherwise fill the log.
             Reason::Handshake(error) => error.kind() == io::ErrorKind::UnexpectedEof,
             Reason::NoTls | Reason::OnlyPlain => false,
         };

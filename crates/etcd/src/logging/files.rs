@@ -1,8 +1,8 @@
 //! Writes the files of `--log-outputs` and the journal on a dedicated thread.
 //!
-//! A disk can hang for any time. The threads that log must not wait for it: one of them runs raft, and leases expire when it
-//! stops. Lines therefore wait in a bounded queue. A line that does not fit, or that cannot be written because the disk is
-//! full, is dropped. The next line that is written is followed by the number of dropped ones.
+//! A disk can hang indefinitely. Threads that log must not block on it: one of them runs raft, and leases expire if it
+//! stalls. Lines therefore wait in a bounded queue. A line is dropped if the queue or the disk is full. The number of
+//! dropped lines is logged after the next successful write.
 
 use super::journal::Journal;
 use super::level::Level;
@@ -169,7 +169,7 @@ mod tests {
         let path = directory.path().join("log/etcd.log");
         let rotation = Rotation { max_bytes: 3, ..Rotation::read("{}").unwrap() };
         let files = Files::new(vec![
-            // Always full.
+            // Every write to this device fails with ENOSPC.
             Sink::File(File::options().write(true).open("/dev/full").unwrap()),
             Sink::Rotating(Rotating::open(&path, &rotation).unwrap()),
         ])

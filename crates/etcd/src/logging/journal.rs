@@ -13,7 +13,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 
-/// Where the journal listens.
+/// The default path of the journal's socket.
 const SOCKET: &str = "/run/systemd/journal/socket";
 /// Overrides the socket path, for containers that mount it elsewhere and for tests.
 const SOCKET_VARIABLE: &str = "QUORATE_JOURNAL_SOCKET";
@@ -26,7 +26,7 @@ pub(super) struct Journal {
     identifier: String,
 }
 
-/// Where this process finds the journal.
+/// The path of the journal's socket for this process.
 pub(super) fn socket_path() -> PathBuf {
     std::env::var_os(SOCKET_VARIABLE).map_or_else(|| PathBuf::from(SOCKET), PathBuf::from)
 }
@@ -74,9 +74,9 @@ fn is_too_long(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MSGSIZE | Errno::NOBUFS))
 }
 
-/// The fields of a record, as the journal reads them.
+/// Encodes a record's fields in the journal's format.
 fn entry(line: &Line, identifier: &str) -> Vec<u8> {
-    // The numbers are those of syslog.
+    // These are syslog priorities.
     let priority = match line.level {
         Level::Debug => "7",
         Level::Info => "6",
@@ -93,7 +93,7 @@ fn entry(line: &Line, identifier: &str) -> Vec<u8> {
     entry
 }
 
-/// `NAME=value`, or with the length in front where the value has several lines.
+/// Appends `NAME=value`, or the length-prefixed form for a multi-line value.
 fn field(entry: &mut Vec<u8>, name: &str, value: &str) {
     entry.extend_from_slice(name.as_bytes());
     if value.contains('\n') {

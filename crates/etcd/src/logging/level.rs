@@ -36,7 +36,7 @@ impl Level {
         Self::NAMES.into_iter().find(|(_, name)| *name == text).map(|(level, _)| level)
     }
 
-    /// All names, the least important first.
+    /// All level names, least severe first.
     pub fn names() -> [&'static str; 7] {
         Self::NAMES.map(|(_, name)| name)
     }
@@ -73,7 +73,7 @@ pub fn current() -> Level {
     Level::NAMES[usize::from(LEVEL.load(Ordering::Relaxed))].0
 }
 
-/// Whether records of the lowest level are written.
+/// Whether debug logging is enabled.
 pub fn is_debug() -> bool {
     current() == Level::Debug
 }

@@ -30,7 +30,7 @@ pub struct Rotation {
     pub max_days: Option<i64>,
     /// The maximum number of rotated files. `None` means no limit.
     pub max_files: Option<usize>,
-    /// Names have the local time instead of UTC.
+    /// File names use local time instead of UTC.
     pub is_local_time: bool,
     /// Rotated files are compressed.
     pub compresses: bool,
@@ -169,7 +169,7 @@ impl Backups {
         found.sort_by(|a, b| b.cmp(a));
         let oldest = self.rotation.max_days.map(|days| now.saturating_sub(SignedDuration::from_hours(24 * days)));
         let mut outcome = Ok(());
-        // A file may be there twice, with and without compression; it counts once.
+        // A file may exist in both compressed and uncompressed form. It counts once.
         let mut kept: Vec<Timestamp> = Vec::new();
         for (rotated_at, name) in found {
             if kept.last() != Some(&rotated_at) {

@@ -22,7 +22,7 @@ pub struct Outputs {
 /// Logging settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
-    /// Records below it are not written, unless that is changed with [`level::set`](super::level::set).
+    /// The initial minimum level. [`level::set`](super::level::set) changes it at run time.
     pub level: Level,
     /// The line format.
     pub format: Format,

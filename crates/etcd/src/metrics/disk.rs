@@ -15,7 +15,7 @@ pub(super) struct Disk {
     wal_written: IntGauge,
     commit: Arc<Histogram>,
     commit_write: Arc<Histogram>,
-    /// Frames of the revision log when it was last written.
+    /// The revision log's frame count at its last write.
     frames: AtomicU64,
     save_fsync: Arc<Histogram>,
     save: Arc<Histogram>,

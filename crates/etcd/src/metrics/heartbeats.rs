@@ -64,11 +64,11 @@ mod tests {
         let round = [MessageKind::Heartbeat, MessageKind::App, MessageKind::Heartbeat].map(message);
         heartbeats.ticked(false);
         heartbeats.sending(&round);
-        assert_eq!(heartbeats.late.get(), 0, "in time");
+        assert_eq!(heartbeats.late.get(), 0, "the heartbeats are on time");
         heartbeats.ticked(true);
         heartbeats.sending(&round[1..2]);
         heartbeats.sending(&round);
         heartbeats.sending(&round);
-        assert_eq!(heartbeats.late.get(), 2, "once, to two members");
+        assert_eq!(heartbeats.late.get(), 2, "one round to two members is late");
     }
 }

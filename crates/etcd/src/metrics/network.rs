@@ -21,7 +21,7 @@ pub(super) struct Network {
     receiving: Snapshots,
 }
 
-/// Snapshots in one direction, by the member at the other end.
+/// Metrics of snapshot transfers in one direction, labelled by peer.
 struct Snapshots {
     in_flight: IntGaugeVec,
     done: IntCounterVec,

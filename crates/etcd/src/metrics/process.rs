@@ -8,7 +8,7 @@ use std::fs;
 /// Clock ticks per second in `/proc`, a constant of the Linux ABI (USER_HZ).
 const TICKS: f64 = 100.0;
 
-/// The families, each with one number.
+/// The process metric families. Each has a single value.
 pub(super) fn families() -> Vec<MetricFamily> {
     let read = |path: &str| fs::read_to_string(path).ok();
     let times = read("/proc/self/stat").as_deref().and_then(times);
@@ -77,7 +77,7 @@ fn times(stat: &str) -> Option<(f64, f64)> {
     Some((ticks(14)? + ticks(15)?, ticks(22)?))
 }
 
-/// When the machine was started, seconds since 1970.
+/// The machine's boot time, in seconds since the Unix epoch.
 fn boot_seconds(stat: &str) -> Option<f64> {
     stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }

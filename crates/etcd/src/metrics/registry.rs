@@ -38,7 +38,7 @@ impl Registry {
         self.register(IntGaugeVec::new(Opts::new(name, help), labels))
     }
 
-    /// Durations in seconds. Upper bounds `first`·2^k, `count` of them.
+    /// A histogram of durations in seconds, with `count` buckets whose upper bounds are `first`·2^k.
     pub(super) fn seconds(&self, name: &'static str, help: &'static str, first: f64, count: usize) -> Arc<Histogram> {
         self.histogram(name, help, Unit::Seconds, first, count)
     }

@@ -41,7 +41,7 @@ const KINDS: [(u32, &str); 32] = [
     (1301, "ClusterMemberAttrSet"),
     (1302, "DowngradeInfoSet"),
     (9900, "DowngradeVersionTest"),
-    // Never in the log: a txn that only reads.
+    // A read-only txn, which never appears in the log.
     (u32::MAX, "ReadonlyTxn"),
     // A request type of a newer version.
     (0, "unknown"),
@@ -81,7 +81,7 @@ fn row_of(data: &[u8]) -> usize {
     UNKNOWN
 }
 
-/// Failed and successful, by kind.
+/// For each request type, the histograms of failed and of successful requests.
 type Rows = Vec<[Arc<Histogram>; 2]>;
 
 pub(super) static REQUESTS: LazyLock<Requests> = LazyLock::new(|| Requests::new(&REGISTRY));
@@ -159,7 +159,7 @@ impl Pending {
                 self.observe(true);
                 true
             }
-            // It was not proposed, or the member stops.
+            // The request was not proposed, or the member is stopping.
             Err(Error::Unavailable(Unavailable::TooManyRequests | Unavailable::Stopped)) => true,
             Err(Error::Unavailable(_) | Error::Other(_)) => false,
         };
@@ -228,8 +228,8 @@ impl Drop for ReadTimer {
 }
 
 impl Requests {
-    /// These entries were applied together. `refused` lists, in ascending order, the indexes of those that had no effect. Each
-    /// entry counts with its share of the time.
+    /// Records a batch of applied entries, each with its share of the time. `refused` lists, in ascending order, the
+    /// indexes of the entries that had no effect.
     pub(super) fn applied(&self, took: Duration, entries: &[Entry], refused: &[u64]) {
         let each = took / u32::try_from(entries.len()).unwrap_or(u32::MAX).max(1);
         let add = |(kind, success): (usize, bool), times: u64| {

@@ -114,7 +114,7 @@ mod tests {
     use super::major_minor;
 
     #[test]
-    fn the_label_has_two_numbers() {
+    fn the_version_label_has_major_and_minor() {
         assert_eq!(major_minor("3.7.0"), "3.7");
         assert_eq!(major_minor("odd"), "odd");
     }

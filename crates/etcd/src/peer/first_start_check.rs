@@ -1,4 +1,5 @@
-//! During its first start, a member asks each peer whether it has run before, and until then ignores that peer.
+//! During its first start, a member asks each peer whether this member has run before, and ignores the peer until it
+//! responds.
 //!
 //! The same check before startup may have reached no peer. After a power cut all members start at once, and one may
 //! find an empty directory because its volume is not mounted. It would start empty, and could vote for a candidate that

@@ -194,7 +194,7 @@ impl Peers {
         self.transport.remotes.load().members.keys().copied().collect()
     }
 
-    /// Since when a member has been reachable. `None` if it is unreachable or unknown.
+    /// The time at which a member became reachable. `None` if it is unreachable or unknown.
     pub fn active_since(&self, id: u64) -> Option<Instant> {
         self.transport.remotes.load().members.get(&id)?.active_since()
     }

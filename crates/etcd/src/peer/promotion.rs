@@ -9,7 +9,7 @@ use super::reply::{self, Reply, text};
 use super::transport::Transport;
 use crate::http_client::{self, Connection};
 
-/// The id follows, as a decimal number.
+/// The path prefix, which is followed by the member id in decimal.
 pub(super) const PREFIX: &str = "/members/promote/";
 
 /// Handles a promotion request from another member.

@@ -44,7 +44,7 @@ pub struct Counters {
     pub sent_failures: AtomicU64,
     /// Streams that were closed because of invalid data.
     pub received_failures: AtomicU64,
-    /// How often the peer has become unreachable.
+    /// The number of times the peer has become unreachable.
     pub disconnects: AtomicU64,
 }
 

@@ -256,8 +256,8 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
         return text(StatusCode::SERVICE_UNAVAILABLE, "this member has just started");
     }
     let Some(receiving) = ReceivePermit::begin(transport, message.from) else {
-        tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "refused a database snapshot; one is being received already");
-        return text(StatusCode::SERVICE_UNAVAILABLE, "a snapshot is being received already");
+        tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "refused a database snapshot; one is already being received");
+        return text(StatusCode::SERVICE_UNAVAILABLE, "a snapshot is already being received");
     };
     tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "receiving database snapshot");
     let sender = message.from;
@@ -336,7 +336,7 @@ async fn hash_kv(transport: &Transport, request: Request<Incoming>) -> Reply {
                 ("compact_revision", hash.compact_revision),
                 ("hash_revision", hash.hash_revision),
             ];
-            // etcd's encoder leaves zeros out.
+            // etcd's encoder omits zero values.
             for (name, number) in fields.into_iter().filter(|(_, number)| *number != 0) {
                 body[name] = number.into();
             }

@@ -20,9 +20,9 @@ pub struct Timeouts {
     pub dial: Duration,
     /// The minimum time between two attempts to open a stream.
     pub redial: Duration,
-    /// A stream is closed if no data arrives for this time.
+    /// A stream is closed if no data arrives for this long.
     pub read: Duration,
-    /// A connection is closed if a write stalls for this time.
+    /// A connection is closed if a write stalls for this long.
     pub write: Duration,
     /// The interval between probes.
     pub probe: Duration,

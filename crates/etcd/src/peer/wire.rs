@@ -62,7 +62,7 @@ impl WireError {
     }
 }
 
-/// `raftpb.Entry` of an entry. Cheap: data is shared.
+/// Converts an entry to `raftpb.Entry` without copying its data.
 pub(super) fn entry_to_wire(entry: &Entry) -> raftpb::Entry {
     raftpb::Entry { r#type: entry.kind as i32, term: entry.term, index: entry.index, data: entry.data.clone() }
 }
@@ -74,12 +74,12 @@ fn entry_from_wire(entry: raftpb::Entry) -> Result<Entry, WireError> {
     Ok(Entry { kind, term: entry.term, index: entry.index, data })
 }
 
-/// Reads one entry.
+/// Decodes one entry.
 pub(super) fn decode_entry(bytes: Bytes) -> Result<Entry, WireError> {
     entry_from_wire(raftpb::Entry::decode(bytes).map_err(|error| WireError::malformed("entry", error))?)
 }
 
-/// `raftpb.Message` of a message. Cheap: data is shared.
+/// Converts a message to `raftpb.Message` without copying its data.
 pub(super) fn to_wire(message: &Message) -> raftpb::Message {
     raftpb::Message {
         r#type: message.kind as i32,
@@ -99,12 +99,12 @@ pub(super) fn to_wire(message: &Message) -> raftpb::Message {
     }
 }
 
-/// The whole message in one buffer.
+/// Encodes a message into one buffer.
 pub(super) fn encode(message: &Message) -> Bytes {
     Bytes::from(to_wire(message).encode_to_vec())
 }
 
-/// Reads one message.
+/// Decodes one message.
 pub(super) fn decode(bytes: Bytes) -> Result<Message, WireError> {
     let wire = raftpb::Message::decode(bytes).map_err(|error| WireError::malformed("message", error))?;
     let kind = MessageKind::try_from(wire.r#type)
@@ -119,7 +119,7 @@ pub(super) fn decode(bytes: Bytes) -> Result<Message, WireError> {
         entries: wire.entries.into_iter().map(entry_from_wire).collect::<Result<_, _>>()?,
         commit: wire.commit,
         vote: wire.vote,
-        // Members up to 3.6 send an empty one with every message.
+        // Members up to 3.6 send an empty snapshot with every message.
         snapshot: wire.snapshot.filter(|_| kind == MessageKind::Snap).map(snapshot_from_wire),
         reject: wire.reject,
         reject_hint: wire.reject_hint,

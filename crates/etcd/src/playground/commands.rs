@@ -15,7 +15,7 @@ pub(super) struct Commands {
     /// The value of `--initial-cluster`.
     cluster: String,
     file: PathBuf,
-    /// None: connections are not encrypted.
+    /// `None` if TLS is disabled.
     keys: Option<Keys>,
 }
 
@@ -45,7 +45,7 @@ impl Commands {
         let log_start = log.metadata().map_err(unwritable)?.len();
         let mut command = Command::new(&self.program);
         command.args(self.arguments(member)).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        // The members' own settings come from here, not from the shell.
+        // Members must not inherit settings from the shell's environment.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
             command.env_remove(name);
         }

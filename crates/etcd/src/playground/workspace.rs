@@ -88,7 +88,7 @@ impl Workspace {
         }
     }
 
-    /// Where the certificates of a secured playground are.
+    /// The directory of the certificates for `--tls`.
     pub fn keys(&self) -> Result<PathBuf, String> {
         // The path is absolute, so that the example commands work in any directory.
         std::path::absolute(self.directory.join("tls"))
@@ -117,7 +117,7 @@ impl Workspace {
     /// may have moved.
     pub fn etcdctl(&self) -> Result<PathBuf, String> {
         let link = self.directory.join(ETCDCTL);
-        let failed = |error| format!("cannot make the link {}: {error}", link.display());
+        let failed = |error| format!("cannot create the link {}: {error}", link.display());
         if link.is_symlink() {
             std::fs::remove_file(&link).map_err(failed)?;
         }

@@ -27,7 +27,7 @@ pub const UNREAD_BYTES_MAX: usize = 64 << 20;
 pub const INLINE_BYTES_MIN: usize = 4 << 10;
 /// The size of the pieces of a large response. Two are in memory at a time, and a single value may exceed this size.
 pub const PIECE_BYTES: usize = 256 << 10;
-/// A txn, deletion or put with a larger response is refused before it is proposed.
+/// The response size limit of a txn, deletion or put. A request that would exceed it is refused before it is proposed.
 pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
 
 /// The current size limit for a response that is built at once.

@@ -89,7 +89,7 @@ struct Observer<'a, 'm> {
     last_sent: i64,
 }
 
-/// The reason why following a leader has ended.
+/// Why the observer stopped following a leader.
 enum End {
     /// The leader's key was deleted in this revision.
     Deleted(i64),

@@ -15,7 +15,8 @@ use store::check;
 use store::keys::KeyRange;
 use store::{RangeReply, ReadError, Refusal};
 
-/// A range that may return more keys is read on the blocking pool, so that it does not stall the edge thread.
+/// A range that may return more than this many keys is read on the blocking pool, so that it does not stall the edge
+/// thread.
 pub(super) const KEYS_INLINE_MAX: usize = 1000;
 
 /// The fast path for a small serializable range. Returns `None` for any other range.

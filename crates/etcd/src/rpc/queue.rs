@@ -39,7 +39,7 @@ use tokio::time::timeout;
 
 /// The TTL of the lease that the server grants if the client specifies none (etcd's default).
 const SESSION_TTL_SECONDS: i64 = 60;
-/// How often removing an entry is retried. It fails if there is no leader for a long time.
+/// The maximum number of retries for removing an entry. Removal fails if there is no leader for a long time.
 const LEAVE_RETRIES_MAX: usize = 10;
 /// The pause between these retries. It ends early if the key is deleted.
 const LEAVE_PAUSE: Duration = Duration::from_millis(500);
@@ -134,7 +134,7 @@ async fn run_candidate(handle: Handle, candidate: Candidate, mut sender: oneshot
 }
 
 impl Queue {
-    /// The queue of this name: keys that begin with it and a slash.
+    /// The queue for `name`: the keys with the prefix `name/`.
     pub(super) fn new(name: &[u8]) -> Queue {
         const AFTER_SLASH: u8 = b'/' + 1;
         Queue { from: [name, b"/"].concat().into(), end: [name, &[AFTER_SLASH]].concat().into() }

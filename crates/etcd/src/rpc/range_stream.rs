@@ -138,7 +138,7 @@ mod tests {
     use store::Header;
 
     #[test]
-    fn bytes_are_what_protobuf_writes() {
+    fn encoding_matches_protobuf() {
         let kv = |key: &'static str| KeyValue { key: key.into(), mod_revision: 5, ..Default::default() };
         let kvs: Vec<Bytes> = ["a", "", "c"].into_iter().map(|key| kv(key).encode_to_vec().into()).collect();
         let response = RangeResponse { kvs: vec![kv("a"), kv(""), kv("c")], ..Default::default() };

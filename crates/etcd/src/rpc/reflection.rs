@@ -176,7 +176,7 @@ mod tests {
 
     /// A tool that starts from a service and follows imports finds everything.
     #[test]
-    fn every_method_can_be_followed() {
+    fn every_method_is_discoverable() {
         let services: BTreeSet<&str> = METHODS.iter().map(|method| method.service).collect();
         assert_eq!(FILES.services.iter().map(String::as_str).collect::<BTreeSet<_>>(), services);
         let file_of = |answer| match answer {

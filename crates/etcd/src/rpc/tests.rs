@@ -20,7 +20,7 @@ fn unknown_paths_are_unimplemented() {
 }
 
 #[test]
-fn methods_that_are_missing_are_named() {
+fn unimplemented_methods_are_named_in_the_error() {
     let status = not_implemented(path::USER_ADD);
     assert_eq!(status.code(), Code::Unimplemented);
     assert_eq!(status.message(), "etcdserver: UserAdd is not implemented yet");
@@ -28,7 +28,7 @@ fn methods_that_are_missing_are_named() {
 
 /// Each call's future is moved into its connection's set of calls, so its size is a cost of every call.
 #[test]
-fn a_call_is_small() {
+fn the_future_of_a_call_is_small() {
     fn size<'a, F>(_: impl FnOnce(&'a Router, Metadata, Bytes) -> F) -> usize {
         size_of::<F>()
     }

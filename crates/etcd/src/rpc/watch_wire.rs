@@ -110,7 +110,7 @@ mod tests {
     use proto::mvccpb::{Event, KeyValue};
 
     #[test]
-    fn bytes_are_what_protobuf_writes() {
+    fn encoding_matches_protobuf() {
         let header = Header { cluster_id: 7, member_id: 8, revision: 900, raft_term: 2 };
         let kv = |key: &'static str| KeyValue { key: key.into(), mod_revision: 5, version: 300, ..Default::default() };
         let bytes = |key| Bytes::from(kv(key).encode_to_vec());

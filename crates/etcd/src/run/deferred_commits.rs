@@ -9,7 +9,7 @@ const COMMIT_DELAY: Duration = Duration::from_micros(500);
 /// it.
 const POLL_WINDOW_US: u64 = 5_000;
 
-/// Records since when a commit has been deferred. Each round of Core updates it, and the store thread polls it.
+/// Records when a commit was first deferred. Each round of Core updates it, and the store thread polls it.
 pub struct DeferredCommits {
     epoch: Instant,
     /// Microseconds since `epoch`, or 0 if no commit is deferred.

@@ -264,13 +264,13 @@ mod tests {
         assert!(fatal.data_dir.is_absolute());
         fatal.wait(LogKind::WriteAhead, None);
         fatal.wait(LogKind::Revisions, None);
-        let since = fatal.waiting(LogKind::WriteAhead).expect("it waits").since;
+        let since = fatal.waiting(LogKind::WriteAhead).expect("the log is waiting").since;
         fatal.wait(LogKind::WriteAhead, None);
-        assert_eq!(fatal.waiting(LogKind::WriteAhead).expect("it waits").since, since);
+        assert_eq!(fatal.waiting(LogKind::WriteAhead).expect("the log is waiting").since, since);
         fatal.written(LogKind::WriteAhead);
         assert!(fatal.is_full() && fatal.waiting(LogKind::WriteAhead).is_none());
         fatal.wait(LogKind::WriteAhead, None);
-        assert!(fatal.waiting(LogKind::WriteAhead).expect("it waits").since > since);
+        assert!(fatal.waiting(LogKind::WriteAhead).expect("the log is waiting").since > since);
         fatal.written(LogKind::WriteAhead);
         fatal.written(LogKind::Revisions);
         assert!(!fatal.is_full());

@@ -16,7 +16,7 @@ type View = store::View<disk::OsDisk>;
 
 /// An input for the lease driver.
 pub enum KeeperInput {
-    /// The term in which this member leads, if it does.
+    /// The term in which this member is the leader, or `None` if it is not the leader.
     Leads(Option<Term>),
     /// Lease changes that Store has applied.
     Leases(Vec<LeaseChange>),

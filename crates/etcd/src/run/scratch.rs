@@ -15,7 +15,7 @@ impl Scratch {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
         let path = std::env::temp_dir().join(format!("quorate-{title}-{}-{count}", std::process::id()));
-        let disk = OsDisk::new(&path).expect("a temporary directory can be made");
+        let disk = OsDisk::new(&path).expect("a temporary directory can be created");
         Scratch { path, disk }
     }
 }

@@ -44,7 +44,7 @@ pub struct Context {
     pub roster_changed: tokio::sync::watch::Sender<u64>,
     pub fatal: Fatal,
     pub syncs: Sender<Sync<OsFile>>,
-    /// An apply that takes longer is logged (`--warning-apply-duration`).
+    /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
 }
 
@@ -277,7 +277,7 @@ mod tests {
             worker.sweep();
         }
         let after = worker.context.view.load_full();
-        assert!(after.size_in_use_bytes() < before.size_in_use_bytes() / 10, "one of forty values is alive");
+        assert!(after.size_in_use_bytes() < before.size_in_use_bytes() / 10, "one of forty values is live");
         assert!(after.size_bytes() < before.size_bytes() / 2, "segments are gone");
         assert_eq!(after.size_bytes(), worker.driver.store().stats().size_bytes);
         assert_eq!(after.applied(), before.applied());

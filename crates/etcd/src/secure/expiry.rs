@@ -1,4 +1,4 @@
-//! Reports the expiry of certificates in the metrics, and warns in the log weeks before.
+//! Exports certificate expiry times as metrics, and logs warnings weeks in advance.
 
 use super::TlsContext;
 use crate::logging::timestamp::rfc3339;

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 /// The length of the request prefix that is kept for logging until the call ends.
 const HEAD_BYTES: usize = 256;
 
-/// Stands for the address of a client on a unix socket, as in etcd.
+/// The placeholder address of a client on a unix socket, as in etcd.
 const NO_ADDRESS: &str = "@";
 
 tokio::task_local! {

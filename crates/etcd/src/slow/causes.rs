@@ -6,9 +6,9 @@ use crate::logging::{Level, Note};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A sync that takes longer explains a slow write.
+/// The threshold above which a sync is reported as the cause of a slow write.
 const SLOW_SYNC: Duration = Duration::from_millis(50);
-/// A sync that takes longer is logged, as etcd does it.
+/// The threshold for logging a slow sync, as in etcd.
 const LOGGED_SYNC: Duration = Duration::from_secs(1);
 
 /// The length of the entry prefix that is logged.

@@ -1,4 +1,4 @@
-//! The last slow calls of each method that were logged, for `/debug/requests`.
+//! The most recently logged slow calls of each method, for `/debug/requests`.
 
 use super::warnings::format_duration;
 use crate::logging::timestamp;
@@ -15,7 +15,7 @@ pub(super) struct SlowCall {
     pub ended: SystemTime,
     pub took: Duration,
     pub remote: String,
-    /// Without values.
+    /// The formatted request, without values.
     pub request: String,
     pub outcome: String,
     /// Known causes of the delay.

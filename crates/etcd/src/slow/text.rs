@@ -124,7 +124,7 @@ struct Field<'a> {
     bytes: &'a [u8],
 }
 
-/// The fields of a message up to its end, or to where it cannot be read.
+/// Iterates over the fields of a message, stopping at the first malformed one.
 fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
     std::iter::from_fn(move || {
         let (number, wire_type) = decode_key(&mut rest).ok()?;
@@ -183,7 +183,7 @@ pub fn count(message: &[u8], number: u32) -> usize {
     fields(message).filter(|field| field.number == number).count()
 }
 
-/// The number in a field; 0 if it is not there.
+/// The value of a numeric field, or 0 if it is absent.
 pub fn number(message: &[u8], number: u32) -> u64 {
     fields(message).filter(|field| field.number == number).last().map_or(0, |field| field.value)
 }
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_read_as_in_etcds_log() {
+    fn requests_are_formatted_as_in_etcds_log() {
         let range = RangeRequest {
             key: "a".into(),
             range_end: "b".into(),
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_counted() {
+    fn response_fields_are_counted() {
         let answer = RangeResponse { kvs: vec![Default::default(); 3], count: 40, ..RangeResponse::default() };
         let message = answer.encode_to_vec();
         assert_eq!((count(&message, 2), number(&message, 4), number(&message, 3)), (3, 40, 0));

@@ -49,7 +49,7 @@ pub(super) fn emit(note: Note, suppressed: u64) {
     logging::emit(&if suppressed > 0 { note.with("suppressed-lines", suppressed) } else { note });
 }
 
-/// A duration as Go writes it.
+/// Formats a duration as Go does.
 pub(super) fn format_duration(duration: Duration) -> String {
     Value::Duration(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)).to_string()
 }

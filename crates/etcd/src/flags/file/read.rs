@@ -41,7 +41,7 @@ fn explain(error: &Error) -> String {
 /// The text of a file in UTF-8 or UTF-16, without a byte-order mark.
 ///
 /// # Errors
-/// The line that is in another encoding.
+/// The number of the line that cannot be decoded, and a message.
 pub(super) fn decode(content: &[u8]) -> Result<String, (usize, String)> {
     let text = match content {
         [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes),

@@ -27,7 +27,7 @@ fn config(text: &str) -> Config {
     read(text).unwrap_or_else(|reason| panic!("{text}: {reason}")).0
 }
 
-/// The log records after the two that every start from a file has, as `message: fields`.
+/// The log records as `message: fields`, without the first two, which every start with a file logs.
 fn warnings(text: &str) -> Vec<String> {
     let (_, notes) = read(format!("name: m1\ndata-dir: d\n{text}")).unwrap_or_else(|reason| panic!("{text}: {reason}"));
     let messages = notes[2..].iter().map(|note| {
@@ -259,7 +259,7 @@ fn a_file_overrides_flags_and_variables() {
     assert_eq!(run("--config-file=other.yml").0.name, "other.yml", "the flag overrides the variable");
 }
 
-/// A file, and the message after its path.
+/// Invalid file contents, each with the error message that follows the path.
 const INVALID: [(&str, &str); 39] = [
     // Not YAML.
     ("name: m1\n\tdata-dir: d", ":2: the line is indented with a tab; YAML takes only spaces"),
@@ -281,8 +281,8 @@ const INVALID: [(&str, &str); 39] = [
         "ETCD_NAME=m1\nETCD_DATA_DIR=d",
         ":1: this file sets environment variables, not keys; load it with EnvironmentFile=",
     ),
-    ("name:m1", ":1: no keys are found; write each setting as \"key: value\""),
-    ("- name: m1", ":1: no keys are found; write each setting as \"key: value\""),
+    ("name:m1", ":1: no keys found; write each setting as \"key: value\""),
+    ("- name: m1", ":1: no keys found; write each setting as \"key: value\""),
     // The wrong kind of value.
     ("name: [m1]", ":1: name: it takes one value, not a list. Human-readable name for this member."),
     ("name: {first: m1}", ":1: name: it takes one value, not keys with values. Human-readable name"),

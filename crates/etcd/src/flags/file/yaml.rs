@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// A value, and the line that it begins on, from 1.
+/// A value and the 1-based number of its first line.
 #[derive(Debug)]
 pub(super) struct Node {
     pub line: usize,
@@ -36,9 +36,9 @@ pub(super) struct Entry {
 
 /// A parsed document.
 pub(super) struct Document {
-    /// None: nothing but comments.
+    /// `None` if the document contains only comments.
     pub root: Option<Rc<Node>>,
-    /// Where a second document begins, which is not read.
+    /// The line on which a second document begins. That document is not read.
     pub next: Option<usize>,
 }
 
@@ -77,7 +77,7 @@ impl<'a> Events<'a> {
         }
     }
 
-    /// The value that begins with this event. The parser limits how deep values may be nested.
+    /// Parses the value that begins with this event. The parser limits the nesting depth.
     fn node(&mut self, event: Event<'a>, span: Span) -> Result<Rc<Node>, Problem> {
         let line = span.start.line();
         let (anchor, value) = match event {

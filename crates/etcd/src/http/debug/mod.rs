@@ -27,7 +27,7 @@ const INDEX: &str = "<html>
 <body>
 /debug/pprof/
 <ul>
-<li><a href=\"profile?seconds=30\">profile</a>: CPU profile, over the time that the parameter seconds names. Open it with \
+<li><a href=\"profile?seconds=30\">profile</a>: CPU profile. The seconds parameter sets its duration. Open it with \
 go tool pprof.</li>
 <li><a href=\"cmdline\">cmdline</a>: the command line of this process</li>
 </ul>

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The default duration, as in Go.
 const SECONDS_DEFAULT: u64 = 30;
-/// The longest profile.
+/// The maximum duration.
 const SECONDS_MAX: u64 = 300;
 
 /// Samples for the given time and returns the profile. Stops early if the client disconnects.

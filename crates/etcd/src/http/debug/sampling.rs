@@ -90,7 +90,7 @@ fn take(duration: Duration, client: &Receiver<()>) -> Result<Samples, String> {
         // point after their call.
         let mut is_interrupted = false;
         while let Some(address) = frames.next() {
-            // The end of some stacks.
+            // Some stacks end with a null address.
             if address == 0 {
                 continue;
             }
@@ -119,7 +119,7 @@ fn look_up(address: usize) -> Vec<Symbol> {
     let mut symbols = Vec::new();
     backtrace::resolve(std::ptr::without_provenance_mut(address), |symbol| {
         let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
-        // Without the hash at its end.
+        // Omit the name's hash suffix.
         let name = symbol.name().map_or_else(|| "unknown".to_owned(), |name| format!("{name:#}"));
         symbols.push(Symbol { function: with_file(name, &file), file, line: symbol.lineno().unwrap_or(0) });
     });

@@ -1,4 +1,4 @@
-//! `/debug/vars`: what Go's `expvar` publishes in etcd, as far as this process has it.
+//! `/debug/vars`: the variables that etcd publishes through Go's `expvar`, where this process has an equivalent.
 
 use crate::handle::Handle;
 use crate::http::page::{error, json};
@@ -33,7 +33,7 @@ pub(super) async fn answer(handle: &Handle) -> Response<Bytes> {
     response
 }
 
-/// The arguments of this process. A password among them is not shown.
+/// The arguments of this process, with passwords hidden.
 pub(super) fn command_line() -> Vec<String> {
     without_passwords(std::env::args_os().map(|argument| argument.to_string_lossy().into_owned()))
 }

@@ -113,7 +113,7 @@ fn link_heartbeats_are_not_raft_messages() {
         let bytes = collect(out);
         assert_eq!(decode_all(kind, &bytes, 1).unwrap(), [Received::Heartbeat]);
     }
-    // As members up to 3.6 write it: every scalar, and an empty snapshot.
+    // Members up to 3.6 encode every scalar field and an empty snapshot.
     let old = [8, 8, 16, 0, 24, 0, 32, 0, 40, 0, 48, 0, 64, 0, 0x4a, 6, 0x12, 4, 0x0a, 0, 16, 0, 80, 0, 88, 0, 104, 0];
     let mut bytes = (old.len() as u64).to_be_bytes().to_vec();
     bytes.extend(old);

@@ -37,7 +37,7 @@ async fn two_members_exchange_messages() {
 #[tokio::test]
 async fn without_a_stream_a_message_uses_the_pipeline() {
     let (one, mut two) = (node(1).await, node(2).await);
-    // The second does not know the first, so it dials no streams.
+    // The first member is not in the second's member list, so the second dials no streams.
     one.set_peers(&[&two]);
     for index in 0..20 {
         one.send(append(1, 2, index, 70_000));
