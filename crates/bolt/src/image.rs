@@ -87,7 +87,7 @@ pub struct Entries<'a, S> {
 }
 
 impl<S: ReadAt> Image<S> {
-    /// Opens the image: takes the valid meta page with the highest transaction id.
+    /// Opens the image, using the valid meta page with the highest transaction id.
     pub fn open(source: S) -> Result<Image<S>, Error> {
         let first = read_meta(&source, 0);
         // Without the first meta page the page size is unknown. Try every size, as bbolt does.
@@ -227,7 +227,7 @@ struct Walk<'a, S> {
     image: &'a Image<S>,
     /// The starting point. `None` once the walk has started.
     root: Option<Root>,
-    /// From the root down: a page, and the element to take next.
+    /// From the root down: each page and the index of its next element.
     path: Vec<(Page, usize)>,
     pages_left: u64,
     last_key: Option<Bytes>,

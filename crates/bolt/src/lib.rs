@@ -26,7 +26,7 @@ pub use writer::{Plan, Planner, Writer};
 
 use std::io;
 
-/// The page size that etcd uses on nearly every machine (it takes the operating system's).
+/// The page size that etcd uses on nearly every machine, which is the operating system's page size.
 pub const PAGE_BYTES: usize = 4096;
 
 /// The longest key, in bytes (bbolt's `MaxKeySize`). No key is empty.
@@ -47,7 +47,7 @@ pub enum Error {
     /// A page is invalid.
     #[error("malformed bbolt database: page {page}: {what}")]
     Malformed {
-        /// Number of the page; its first byte is at this times the page size.
+        /// The page number. Multiply it by the page size to get the file offset.
         page: u64,
         /// What is wrong with it.
         what: String,

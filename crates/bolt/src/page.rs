@@ -40,7 +40,7 @@ pub(crate) struct Meta {
     pub root: u64,
     pub sequence: u64,
     pub freelist: u64,
-    /// The first page number that was never used: all pages are below.
+    /// The first page number that was never used. All pages have lower numbers.
     pub high_water: u64,
     pub transaction: u64,
 }
@@ -106,7 +106,7 @@ pub(crate) fn overflow(header: &[u8]) -> u32 {
 /// A branch or leaf page whose header was checked. Elements are checked on access.
 #[derive(Debug, Clone)]
 pub(crate) struct Page {
-    /// The page number for errors; an inline page has that of the page it is in.
+    /// The page number to report in errors. For an inline page, the number of the page that contains it.
     number: u64,
     bytes: Bytes,
     is_leaf: bool,
@@ -138,7 +138,7 @@ impl Page {
         };
         let count = usize::from(u16_at(&bytes, 10));
         if PAGE_HEADER_BYTES + count * ELEMENT_BYTES > bytes.len() {
-            return Err(malformed("more elements than there is space"));
+            return Err(malformed("more elements than fit in the page"));
         }
         if !is_leaf && count == 0 {
             return Err(malformed("a branch without children"));

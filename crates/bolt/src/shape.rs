@@ -59,8 +59,8 @@ impl Shape {
         self.put(0, size, key_bytes);
     }
 
-    /// Closes all open pages, children first, and returns the number of the root: the last one. `None` for a tree
-    /// without a pair.
+    /// Closes all open pages, children first, and returns the page number of the root, which is closed last. Returns
+    /// `None` for an empty tree.
     pub fn finish(&mut self, closed: &mut Vec<Closed>) -> Option<u64> {
         for level in 0.. {
             if level + 1 >= self.levels.len() {

@@ -82,7 +82,7 @@ impl Planner {
         Ok(())
     }
 
-    /// Announces the next pair of the bucket, in key order, by the sizes of its key and value in bytes.
+    /// Adds the bucket's next pair to the plan, given its key and value sizes in bytes. Pairs must come in key order.
     pub fn entry(&mut self, key_bytes: usize, value_bytes: usize) -> Result<(), Error> {
         check_sizes(key_bytes, value_bytes)?;
         let (_, shape) = self.open.as_mut().ok_or_else(no_bucket)?;
@@ -92,7 +92,7 @@ impl Planner {
         Ok(())
     }
 
-    /// The plan, after the last pair.
+    /// Returns the plan. Call it after the last pair.
     pub fn finish(mut self) -> Plan {
         self.end_bucket();
         let mut root = Shape::new(self.page_bytes, self.next_page);

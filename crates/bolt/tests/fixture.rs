@@ -19,7 +19,7 @@ fn a_database_of_etcd_is_read() {
         let bucket = image.bucket(name.as_bytes()).unwrap().unwrap();
         bucket.entries().map(|pair| pair.unwrap()).collect::<Vec<_>>()
     };
-    // Revision 4 is the deletion; of the deleted key only the name is left.
+    // Revision 4 is the deletion. Its row holds only the key.
     let keys = bucket("key");
     let revision = |main: u8, mark: &str| [&[0, 0, 0, 0, 0, 0, 0, main, b'_'][..], &[0; 8], mark.as_bytes()].concat();
     assert_eq!(keys.len(), 3);

@@ -15,7 +15,7 @@ use bolt::{Image, Planner};
 use child::wait_for_exit;
 use sha2::{Digest, Sha256};
 
-/// The buckets of etcd 3.5, all made at its start.
+/// The buckets of etcd 3.5, which creates all of them at startup.
 const BUCKETS: [&str; 10] =
     ["alarm", "auth", "authRoles", "authUsers", "cluster", "key", "lease", "members", "members_removed", "meta"];
 
@@ -152,7 +152,7 @@ fn read(image: &[u8]) -> Buckets {
     names.into_iter().map(|name| (name.to_vec(), read_bucket(&name))).collect()
 }
 
-/// Writes a snapshot file as the Snapshot call gives it: the database and its SHA-256.
+/// Writes a snapshot file in the format of the Snapshot RPC: the database followed by its SHA-256.
 fn write(buckets: &Buckets, path: &Path) {
     let mut planner = Planner::new();
     for (name, pairs) in buckets {
@@ -252,7 +252,7 @@ fn a_copy_of_an_etcd_database_is_equivalent_for_etcd() {
     assert_eq!(keys[0], (revision_key(2, 0), key_value(b"key/00000", b"v", 2)));
     assert_eq!(keys[1999], (revision_key(3, 999), key_value(b"key/01999", "v".repeat(100).as_bytes(), 3)));
     assert_eq!(keys[4000], (revision_key(6, 0), key_value(b"large", &[b'x'; 100_000], 6)));
-    assert_eq!(keys[4001].0, [&revision_key(7, 0)[..], b"t"].concat(), "the mark of a deletion");
+    assert_eq!(keys[4001].0, [&revision_key(7, 0)[..], b"t"].concat(), "the tombstone mark");
     assert_eq!(found[&b"lease"[..]].len(), 1);
     assert_eq!(found[&b"authRoles"[..]][0].0, b"reader");
     let meta: BTreeMap<_, _> = found[&b"meta"[..]].iter().cloned().collect();

@@ -1,4 +1,4 @@
-//! Errors that name the file they are about, once.
+//! I/O errors that include the file's path exactly once.
 //!
 //! The operating system reports only "No space left on device". A disk adds the file or directory. Callers know a path
 //! too, but sometimes only the directory. [`path_and_reason`] shows the more precise one.

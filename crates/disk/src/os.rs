@@ -1,4 +1,4 @@
-//! A directory of the operating system.
+//! A disk backed by a directory in the operating system's file system.
 //!
 //! Directories are created with mode 0700 and files with 0600, even if the umask allows more, so that only the owner
 //! can read keys. Methods are thin wrappers of system calls that add the path to errors.
@@ -39,9 +39,9 @@ pub struct DirectoryLock {
 }
 
 impl Drop for DirectoryLock {
-    /// Closing the file is not enough: a child process that is being started holds a copy of it until its program runs.
+    /// Closing the file is not enough: a forked child process holds a copy of the descriptor until it calls exec.
     fn drop(&mut self) {
-        // The lock also ends with the last copy of the file.
+        // If this fails, the lock is released when the last descriptor is closed.
         let _ = self.directory.unlock();
     }
 }
@@ -255,7 +255,7 @@ impl DiskFile for OsFile {
     }
 }
 
-/// Whether two paths lead to one existing directory, whatever links and mounts are on the way.
+/// Whether two paths resolve to the same existing directory, through any links and mounts.
 pub fn is_same_directory(one: &Path, other: &Path) -> bool {
     let inode = |path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
     matches!((inode(one), inode(other)), (Ok(one), Ok(other)) if one == other)

@@ -70,7 +70,7 @@ impl Log {
     }
 }
 
-/// The body with this number: sizes from nothing to several sectors, some of them all zeros, all different.
+/// Returns the body with this number. Bodies are distinct and range from empty to several sectors. Some are all zeros.
 fn body(number: u64) -> Vec<u8> {
     let len = [3, 0, 700, 40, 1500, 512, 24, 2100][number as usize % 8];
     let mut body = vec![if number.is_multiple_of(3) { 0 } else { number as u8 }; len];

@@ -23,7 +23,7 @@ impl Drop for Scratch {
     }
 }
 
-/// A tiny generator: the same calls for both disks.
+/// A deterministic generator, so that both disks get the same calls.
 struct Rng(u64);
 
 impl Rng {

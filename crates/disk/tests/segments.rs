@@ -148,7 +148,7 @@ fn lost_sectors_of_the_last_batch_are_a_torn_tail_even_if_later_ones_survived() 
     let (frames, ending, tail) = read(&disk, SegmentPosition::Last).unwrap();
     assert_eq!(bodies(&frames), [b"kept".to_vec()]);
     assert_eq!((ending, tail.offset), (Ending::Torn { at: end }, end));
-    // In a segment with a successor the same is damage.
+    // In a segment with a successor, the same loss is corruption.
     let error = read(&disk, SegmentPosition::Sealed).unwrap_err();
     assert!(matches!(error, SegmentError::Corrupt { offset, .. } if offset == end));
 }

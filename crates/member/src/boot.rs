@@ -75,7 +75,7 @@ pub fn open<D: Disk>(
     open_sized(disk, identity, start, core, store, limits::LOG_SEGMENT_BYTES)
 }
 
-/// [`open`] with a write-ahead log in segments of another size.
+/// Like [`open`], with a custom segment size for the write-ahead log.
 ///
 /// # Errors
 /// As [`open`].
@@ -220,7 +220,7 @@ fn restored<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Restored {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     let mut hard_state = recovered.hard_state;
-    // A change of only the commit index is not always synced, but every applied entry was committed.
+    // An update that changes only the commit index is not always synced, but every applied entry was committed.
     hard_state.commit = hard_state.commit.max(applied);
     let conf_state = raft_conf_state(&store.view().conf_state());
     Restored {

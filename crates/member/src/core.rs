@@ -42,9 +42,9 @@ const STALL_DIVISOR: u64 = 5;
 pub enum Input {
     /// A heartbeat interval has passed.
     Tick,
-    /// From another member.
+    /// A message from another member.
     Message(Message),
-    /// From a client, or from Keeper.
+    /// A proposal from a client or from Keeper.
     Propose(Proposal),
     /// A configuration change, encoded as raftpb.
     ProposeChange(RequestId, raft::EntryKind, Bytes),
@@ -56,7 +56,7 @@ pub enum Input {
     ReadAsLeader(ReadId),
     /// Log is durable up to this mark.
     Appended(AppendMark),
-    /// Store has applied up to here.
+    /// Store has applied a batch.
     Applied(Applied),
     /// The revision log is durable up to this index, so the write-ahead log may release these entries.
     Synced(Index),
@@ -79,7 +79,7 @@ pub struct Promotion {
     pub request: RequestId,
     /// The learner.
     pub member: MemberId,
-    /// The change, encoded as raftpb; none if too few voters have started for it.
+    /// The change, encoded as raftpb. `None` if too few voters have started to allow it.
     pub change: Option<Bytes>,
 }
 
@@ -88,8 +88,8 @@ pub struct Promotion {
 pub struct Applied {
     /// The last index of the batch.
     pub index: Index,
-    /// Configuration changes in it, in order: every conf-change entry has one,
-    /// a refused one is the empty change.
+    /// The configuration changes of the batch, in order, one per configuration entry. A refused entry yields the empty
+    /// change.
     pub changes: Vec<ConfChange>,
 }
 
@@ -98,7 +98,7 @@ pub struct Applied {
 pub enum Apply {
     /// Committed entries.
     Entries(Vec<store::Entry>),
-    /// Replace everything by the snapshot file of this position.
+    /// Replace all state with the snapshot at this position.
     Restore(SnapshotMeta),
 }
 
@@ -118,9 +118,9 @@ pub struct InvalidMessage {
 pub struct Outputs {
     /// Messages to peers, which may be sent immediately.
     pub messages: Vec<Message>,
-    /// To Log, in order.
+    /// Writes for Log, in order.
     pub appends: Vec<raft::Append>,
-    /// To Store, in order.
+    /// Jobs for Store, in order.
     pub applies: Vec<Apply>,
     /// Reads that may be answered from the current View.
     pub reads: Vec<ReadId>,
@@ -310,7 +310,7 @@ impl Core {
             Input::Appended(mark) => self.raft.appended(mark),
             Input::Applied(applied) => self.applied(applied),
             Input::Synced(index) => {
-                assert!(index >= self.synced, "Store's durable position went back: {} then {index}", self.synced);
+                assert!(index >= self.synced, "Store's durable position decreased: {} then {index}", self.synced);
                 self.synced = index;
             }
             Input::Unreachable(id) => self.raft.report_unreachable(id),
@@ -428,7 +428,7 @@ impl Core {
         self.raft.has_deferred_commits()
     }
 
-    /// raft's own, longer status.
+    /// Returns raft's own, more detailed status.
     pub fn raft_status(&self) -> raft::Status {
         self.raft.status()
     }
@@ -472,8 +472,8 @@ impl Core {
         if self.ticks - self.stalled.1.max(self.last_transfer) < u64::from(self.config.raft.election_ticks) {
             return;
         }
-        // Raft resets `recent_active` once per election timeout. If no peer is active, the next tick tries again: after
-        // another timeout it would be reset again.
+        // Raft resets `recent_active` once per election timeout. If no peer is active, retry at the next tick, because
+        // waiting a full timeout would coincide with the next reset.
         let target = status.peers.iter().filter(|(id, peer)| **id != status.id && !peer.learner && peer.recent_active);
         if let Some((&target, _)) = target.max_by_key(|(_, peer)| peer.matched) {
             self.raft.transfer_leader(target);
@@ -587,7 +587,7 @@ impl Core {
         // Split the proposals into messages within the peers' size limit.
         while self.proposals.take_batch(leads, self.config.raft.message_bytes_max, &mut self.batch) {
             if self.raft.propose(std::mem::take(&mut self.batch)).is_err() {
-                // Too much is uncommitted.
+                // There is too much uncommitted data.
                 outputs.rejected.append(&mut self.proposals.dropped());
                 self.proposals.reject_all(Rejection::TooMany);
                 return;

@@ -12,7 +12,7 @@
 //! | missing reports could complete a quorum | wait for a limited time |
 //! | otherwise | an unidentified member (id 0) is corrupt |
 //!
-//! Members that do not respond, have no chain (etcd) or have another base are left out. See
+//! Members that do not respond, have no chain (etcd) or have a different base are skipped. See
 //! `docs/decisions/005-hash-chain.md`.
 
 use crate::ids::{Index, MemberId};
@@ -44,7 +44,7 @@ pub struct Comparison<'a> {
     pub members: usize,
     /// The reports of the members that responded, including this one.
     pub reports: &'a BTreeMap<MemberId, Report>,
-    /// How many comparisons before this one, in a row, were [`Verdict::undecided`].
+    /// The number of consecutive [`Verdict::undecided`] comparisons before this one.
     pub undecided: u32,
 }
 
@@ -74,7 +74,7 @@ pub struct Verdict {
     pub adopt: Option<Adoption>,
 }
 
-/// Compares the chains of this member's base.
+/// Compares the chains that have the same base as this member's.
 pub fn evaluate(input: Comparison<'_>) -> Verdict {
     let Some(mine) = input.reports.get(&input.me) else { return Verdict::default() };
     let same_base = || input.reports.iter().filter(|(_, report)| report.base == mine.base);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_with_another_base_or_no_common_index_are_ignored() {
+    fn reports_with_a_different_base_or_no_common_index_are_ignored() {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(7, &[(9, 6)])), (3, report(0, &[(900, 7)]))];
         assert_eq!(verdict(1, 1, 3, &reports), Verdict::default());
     }

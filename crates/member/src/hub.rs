@@ -76,7 +76,7 @@ impl Settings {
 pub struct Stats {
     /// Open streams.
     pub streams: usize,
-    /// Watchers on them.
+    /// Watchers on all streams.
     pub watchers: usize,
     /// Watchers that read history.
     pub behind: usize,
@@ -114,8 +114,8 @@ pub struct Hub<D: Disk> {
 #[derive(Debug, Default)]
 struct Stream {
     next_id: WatchId,
-    /// Watches that a compaction has ended and the client has not cancelled:
-    /// as in etcd, their ids stay taken until then.
+    /// Watches that a compaction has ended but the client has not cancelled yet. As in etcd, their ids stay in use
+    /// until it does.
     ended: BTreeSet<WatchId>,
     in_flight: usize,
     in_flight_bytes: usize,
@@ -451,7 +451,7 @@ impl<D: Disk> Hub<D> {
         self.out.push((to, response));
     }
 
-    /// Removes a watcher everywhere; false if there was none.
+    /// Removes all state of a watcher. Returns false if it does not exist.
     fn remove_watcher(&mut self, id: WatcherId) -> bool {
         let Some(watcher) = self.watchers.remove(&id) else { return false };
         if !self.behind.remove(&id) {
@@ -483,7 +483,7 @@ fn range_of(request: &WatchCreateRequest) -> Option<(Bytes, End)> {
     }
 }
 
-/// An event as a watcher gets it.
+/// Converts an event for delivery to a watcher.
 fn delivered<D: Disk>(view: &View<D>, revision: i64, event: &store::Event, previous: bool) -> Result<Delivered, Fault> {
     let before = if previous && !event.created { view.kv_at(&event.key, revision - 1)? } else { None };
     let kind = match event.kind {

@@ -6,12 +6,12 @@ pub type Index = u64;
 pub type Term = u64;
 /// A member of the cluster.
 pub type MemberId = u64;
-/// One proposal of one member; the reply finds its waiter by it.
+/// Identifies a proposal of one member, and matches the response to its waiter.
 pub type RequestId = u64;
 /// One linearizable read that waits for a read round.
 pub type ReadId = u64;
 
-/// Generates ids that are unique for this member, also across restarts.
+/// Generates ids that are unique for this member, even across restarts.
 ///
 /// The upper 16 bits come from the member id and the next 40 from the incarnation number. The lowest 8 are a counter
 /// that overflows into the incarnation. etcd uses the wall clock in milliseconds as the incarnation. Equal clock

@@ -34,11 +34,11 @@ pub type Millis = u64;
 pub struct Keeper {
     leads: Option<Leadership>,
     leases: BTreeMap<LeaseId, Lease>,
-    /// (deadline, lease) of leases that are counted down.
+    /// The (deadline, lease) pairs of the leases that are counting down.
     deadlines: BTreeSet<(Millis, LeaseId)>,
-    /// Proposed for revocation and not yet revoked.
+    /// Leases whose revocation is proposed but not applied yet.
     revoking: BTreeSet<LeaseId>,
-    /// Time between two checkpoints of a lease; none: no checkpoints are made.
+    /// The time between two checkpoints of a lease. `None` disables checkpoints.
     checkpoint_interval: Option<Millis>,
     /// (due, lease) of leases that will be checkpointed.
     checkpoints: BTreeSet<(Millis, LeaseId)>,
@@ -61,20 +61,20 @@ pub struct Stats {
     pub expired: u64,
     /// Renewals answered.
     pub renewed: u64,
-    /// Checkpoints proposed, one for each lease in them.
+    /// Checkpoints proposed, counted per lease.
     pub checkpointed: u64,
     /// Proposals to clear a checkpoint.
     pub cleared: u64,
 }
 
-/// A lease as Store has it.
+/// The replicated state of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Granted {
     /// The lease id.
     pub id: LeaseId,
-    /// Granted seconds.
+    /// The granted TTL.
     pub ttl_seconds: i64,
-    /// Seconds left at the last checkpoint; 0: there is none.
+    /// The seconds left at the last checkpoint, or 0 if there is none.
     pub remaining_seconds: i64,
 }
 
@@ -105,7 +105,7 @@ impl Lease {
 /// The remaining time of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Remaining {
-    /// Granted seconds.
+    /// The granted TTL.
     pub granted_seconds: i64,
     /// Whole seconds left.
     pub left_seconds: i64,
@@ -159,7 +159,7 @@ impl Keeper {
         }
     }
 
-    /// This member no longer leads.
+    /// Stops tracking deadlines, because this member is no longer the leader.
     pub fn follow(&mut self) {
         self.leads = None;
         self.clear_term_state();
@@ -210,7 +210,7 @@ impl Keeper {
     /// Renews a lease for its full TTL.
     ///
     /// # Errors
-    /// If this member does not lead.
+    /// If this member is not the leader.
     pub fn keep_alive(&mut self, id: LeaseId, now: Millis) -> Result<Renewal, NotLeading> {
         let Some(leadership) = self.leads else { return Err(NotLeading) };
         if self.revoking.contains(&id) {
@@ -235,7 +235,7 @@ impl Keeper {
     /// Completes a renewal whose checkpoint of 0 was applied. A lease does not expire while such a renewal waits.
     ///
     /// # Errors
-    /// If this member does not lead any more.
+    /// If this member is no longer the leader.
     pub fn cleared(&mut self, id: LeaseId, now: Millis) -> Result<Renewal, NotLeading> {
         if self.leads.is_none() {
             return Err(NotLeading);
@@ -245,7 +245,7 @@ impl Keeper {
         Ok(Renewal::Renewed(self.renew(id, now)))
     }
 
-    /// The checkpoint of 0 that renewals wait for did not get into the log.
+    /// Handles a failed proposal of the checkpoint of 0 that renewals are waiting for.
     pub fn not_cleared(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&id) {
             lease.clearing = false;
@@ -254,7 +254,7 @@ impl Keeper {
 
     fn renew(&mut self, id: LeaseId, now: Millis) -> i64 {
         let Lease { ttl_seconds, checkpoint_due, .. } = *self.leases.get(&id).expect("the lease exists");
-        // Never shorter than promised: a new leader's extension may lie later.
+        // Never shorten the lease: a new leader's extension may already have set a later deadline.
         self.prolong(id, now.saturating_add(millis(ttl_seconds)));
         // A lease in its last interval has no checkpoint scheduled.
         if checkpoint_due.is_none() {
@@ -278,7 +278,7 @@ impl Keeper {
     /// Returns the remaining time of a lease, or `Ok(None)` if it is unknown or has expired.
     ///
     /// # Errors
-    /// If this member does not lead.
+    /// If this member is not the leader.
     pub fn remaining(&self, id: LeaseId, now: Millis) -> Result<Option<Remaining>, NotLeading> {
         if self.leads.is_none() {
             return Err(NotLeading);
@@ -319,7 +319,7 @@ impl Keeper {
         (!ended.is_empty()).then_some((term, ended))
     }
 
-    /// A revocation did not get into the log; it is proposed again later.
+    /// Handles a revocation that was not appended to the log. It is proposed again later.
     pub fn retry(&mut self, id: LeaseId) {
         self.revoking.remove(&id);
     }
@@ -337,7 +337,7 @@ impl Keeper {
             let lease = self.leases.get_mut(&id).expect("a scheduled lease exists");
             lease.checkpoint_due = None;
             let left = lease.deadline.expect("every lease has a deadline on the leader").saturating_sub(now);
-            // Rounded up: a lease may live longer, never shorter.
+            // Round up, because a lease may expire late but never early.
             let left_seconds = i64::try_from(left.div_ceil(1_000)).unwrap_or(i64::MAX);
             if left > 0 && left_seconds < lease.ttl_seconds && !lease.clearing && !self.revoking.contains(&id) {
                 lease.in_flight += 1;
@@ -349,7 +349,7 @@ impl Keeper {
         (!due.is_empty()).then_some((term, due))
     }
 
-    /// A checkpoint did not get into the log.
+    /// Handles a checkpoint that was not appended to the log.
     pub fn not_checkpointed(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&id) {
             lease.in_flight = lease.in_flight.saturating_sub(1);

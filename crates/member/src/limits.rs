@@ -25,14 +25,14 @@ pub const HELD_PROPOSAL_BYTES_MAX: usize = 64 << 20;
 /// Bytes of in-flight proposals that are kept for a retry in case the leader fails.
 pub const KEPT_PROPOSAL_BYTES_MAX: usize = 64 << 20;
 
-/// Changes of the configuration that wait for the one in progress.
+/// Configuration changes that are queued behind the one in progress.
 pub const WAITING_CHANGES_MAX: usize = 64;
 
 /// Invalid messages that are reported per round. Further ones are dropped silently.
 pub const INVALID_REPORTS_MAX: usize = 16;
 
-/// Peer messages that wait in Core's inbox; beyond it appends are dropped
-/// (raft repeats them) while votes and heartbeats are still taken.
+/// Peer messages that wait in Core's inbox. Beyond this limit appends are dropped (raft resends them), but votes and
+/// heartbeats are still accepted.
 pub const MESSAGES_MAX: usize = 8_192;
 
 /// Bytes of entries in the messages in Core's inbox. A single message may exceed this.

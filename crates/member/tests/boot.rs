@@ -137,7 +137,7 @@ fn a_member_that_joins_starts_with_nothing_and_waits() {
 #[test]
 fn a_blank_log_is_initialized_like_a_new_one() {
     let disk = disk();
-    // The process ended after the log was created and before its first entry.
+    // The process exited after creating the log and before writing its first entry.
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
     Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let mut opened = open(&disk);
@@ -349,7 +349,7 @@ fn remove_all(disk: &SimDisk, dir: &str) {
     }
 }
 
-/// A member that has written and stopped.
+/// Returns the disk of a stopped member that has data.
 fn with_data() -> SimDisk {
     let disk = disk();
     let mut opened = open(&disk);
@@ -379,7 +379,7 @@ fn a_log_whose_store_is_gone_is_refused() {
 }
 
 #[test]
-fn two_logs_of_different_times_are_refused() {
+fn logs_from_different_points_in_time_are_refused() {
     // The revision log is newer than the write-ahead log.
     let disk = with_data();
     remove_all(&disk, dirs::LOG);

@@ -19,7 +19,7 @@ fn single_leader() -> Node {
 }
 
 #[test]
-fn proposals_wait_for_a_leader_and_go_in_order_when_one_appears() {
+fn proposals_are_proposed_in_order_once_there_is_a_leader() {
     let mut node = Node::new(1, &[1]);
     for id in 1..=5 {
         node.propose(id);
@@ -71,7 +71,7 @@ fn the_newest_proposals_beyond_the_limit_are_rejected() {
     assert_eq!(node.core.status().held as u64, bound);
 }
 
-/// A snapshot as leader 2 sends it in its term 5.
+/// A snapshot message from leader 2 in term 5.
 fn snapshot(index: u64, voters: &[u64]) -> Message {
     let conf_state = ConfState { voters: voters.to_vec(), ..ConfState::default() };
     let meta = SnapshotMeta { index, term: 5, conf_state };
@@ -196,7 +196,7 @@ fn a_follower_whose_store_is_behind_takes_no_more_entries_until_it_has_caught_up
     cluster.at(3).settle();
     cluster.ticks(20);
     let expected = cluster.at(1).applied.clone();
-    assert_eq!(cluster.at(3).applied, expected, "and it catches up");
+    assert_eq!(cluster.at(3).applied, expected, "the follower catches up");
 }
 
 #[test]
@@ -376,7 +376,7 @@ fn concurrent_reads_share_one_round() {
     cluster.deliver();
     assert_eq!(cluster.at(1).reads, (1..=50).collect::<Vec<u64>>());
     let beats = cluster.delivered.iter().filter(|message| message.kind == MessageKind::Heartbeat).count();
-    assert_eq!(beats, 2, "one to each");
+    assert_eq!(beats, 2, "one heartbeat per follower");
 }
 
 #[test]
@@ -446,7 +446,7 @@ fn an_unconfirmed_round_is_retried_under_another_number() {
     let mut unique = numbers.clone();
     unique.sort();
     unique.dedup();
-    assert_eq!(unique.len(), numbers.len(), "no number twice: {numbers:?}");
+    assert_eq!(unique.len(), numbers.len(), "no round number is reused: {numbers:?}");
 }
 
 #[test]
@@ -719,7 +719,7 @@ fn a_learner_is_promoted_when_it_has_nearly_everything() {
     cluster.heal();
     cluster.ticks(3);
     cluster.at(1).step(promote(105, 3, change));
-    assert_eq!(cluster.at(1).rejected.len(), 3, "it goes into the log");
+    assert_eq!(cluster.at(1).rejected.len(), 3, "the change is appended");
     let entries = cluster.at(1).sent.iter().flat_map(|message| &message.entries);
     assert!(entries.into_iter().any(|entry| entry.kind.is_change() && entry.data == "a change"));
 }

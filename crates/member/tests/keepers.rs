@@ -54,9 +54,9 @@ struct Cluster {
     leader: usize,
     term: u64,
     now: u64,
-    /// When the leader changed last.
+    /// The time of the last leader change.
     changed: u64,
-    /// Lease → until when it was promised to live, and the seconds it was granted.
+    /// For each lease, the deadline promised to its client and its TTL in seconds.
     promised: BTreeMap<LeaseId, (u64, i64)>,
     waiting: Vec<LeaseId>,
     counts: Counts,
@@ -126,7 +126,11 @@ impl Cluster {
         match entry {
             Entry::Revoke(id) if self.promised.contains_key(&id) => {
                 let (until, ttl) = self.promised[&id];
-                assert!(self.now >= until, "lease {id} ends at {}, and was promised to live until {until}", self.now);
+                assert!(
+                    self.now >= until,
+                    "lease {id} expires at {}, but was promised to live until {until}",
+                    self.now
+                );
                 self.counts.ended += 1;
                 // Count leases from before the last leader change that expire less than a full TTL after it. Only a
                 // checkpoint allows that.
@@ -180,7 +184,7 @@ impl Cluster {
     }
 
     fn keep_alive(&mut self, id: LeaseId) {
-        // After a read round: all that is in the log has been applied here.
+        // A renewal follows a read round, so the leader has applied the whole log.
         self.apply(self.leader, self.log.len());
         match self.keepers[self.leader].keep_alive(id, self.now).expect("it leads") {
             Renewal::Waits(term) => {
@@ -259,7 +263,7 @@ fn run(seeds: std::ops::Range<u64>, interval: Option<u64>) -> Counts {
 }
 
 #[test]
-fn no_lease_ends_early_with_checkpoints() {
+fn no_lease_expires_early_with_checkpoints() {
     let counts = run(0..60, Some(1_000));
     assert!(counts.renewed > 1_000 && counts.ended > 1_000 && counts.leaders > 100, "too few cases are covered");
     assert!(counts.waited > 500, "renewals cleared checkpoints: {}", counts.waited);
@@ -267,7 +271,7 @@ fn no_lease_ends_early_with_checkpoints() {
 }
 
 #[test]
-fn no_lease_ends_early_without_checkpoints() {
+fn no_lease_expires_early_without_checkpoints() {
     let counts = run(100..140, None);
     assert!(counts.renewed > 1_000 && counts.ended > 500 && counts.leaders > 100, "too few cases are covered");
     assert_eq!((counts.waited, counts.shortened), (0, 0));

@@ -101,7 +101,7 @@ fn released_segments_are_removed_and_the_base_is_recovered() {
     drop(log);
     let (_, recovered) = reopen(&disk);
     let (base, term) = recovered.base;
-    assert!(base <= 300 && base > 0, "nothing above 300 is gone, something below is: {base}");
+    assert!(base <= 300 && base > 0, "some entries are released, but none above 300: {base}");
     assert_eq!(term, 1 + base / 100, "the term before the first entry is known");
     assert_eq!(recovered.entries.first().map(|entry| entry.index), Some(base + 1));
     assert_eq!(recovered.entries.last().map(|entry| entry.index), Some(400));
@@ -152,7 +152,7 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
         let (mut log, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES)
             .unwrap_or_else(|fault| panic!("died at {dies_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
-        assert!(last >= acknowledged, "died at {dies_at}: {acknowledged} were acknowledged, {last} are there");
+        assert!(last >= acknowledged, "died at {dies_at}: {acknowledged} were acknowledged, {last} were recovered");
         assert!(last <= acknowledged + 1, "died at {dies_at}: {last} entries, {acknowledged} acknowledged");
         log.append(&[run(last + 1, last + 1, 1)]).unwrap();
         drop(log);
@@ -200,7 +200,7 @@ fn an_append_to_a_full_disk_fails_and_can_be_retried() {
 
 /// If the next segment cannot be created, the open one keeps growing until there is free space.
 #[test]
-fn a_segment_that_cannot_be_created_is_made_later() {
+fn failed_segment_creation_is_retried_later() {
     let disk = healthy_disk();
     let mut log = create(&disk);
     disk.set_faults(SimFaults { files_max: Some(1), ..SimFaults::default() });
@@ -242,7 +242,7 @@ fn a_missing_segment_between_others_is_corruption() {
 }
 
 #[test]
-fn a_loss_of_power_while_segments_are_released_leaves_no_hole() {
+fn a_power_loss_while_segments_are_released_leaves_no_gap() {
     for seed in 1..=60 {
         let disk = SimDisk::new(seed, SimFaults::default());
         let mut log = create(&disk);
@@ -275,7 +275,7 @@ fn a_decreasing_term_is_reported_with_file_and_offset() {
     disk.remove(&path).unwrap();
     let mut writer = SegmentWriter::create(&disk, &path, header).unwrap();
     for (kind, mut body) in frames {
-        // An entry's index, then its term: that of entry 2 becomes 4.
+        // An entry frame starts with its index and term. Change the term of entry 2 to 4.
         if kind == 3 && body[..16] == *[2u64, 5].map(u64::to_le_bytes).as_flattened() {
             body[8] = 4;
         }

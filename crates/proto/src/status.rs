@@ -1,6 +1,6 @@
 //! gRPC's status codes by name.
 
-/// The name of each code, at its number, as Go prints it in errors and metrics.
+/// The names that Go prints in errors and metrics, indexed by code.
 pub const CODE_NAMES: [&str; 17] = [
     "OK",
     "Canceled",

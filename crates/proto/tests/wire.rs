@@ -69,7 +69,7 @@ fn unknown_fields_are_skipped() {
 
 #[test]
 fn broken_bytes_are_an_error() {
-    assert!(PutRequest::decode(&b"\x0a\x05foo"[..]).is_err(), "shorter than its length says");
+    assert!(PutRequest::decode(&b"\x0a\x05foo"[..]).is_err(), "shorter than its length prefix");
     assert!(PutRequest::decode(&b"\x0a"[..]).is_err(), "no length");
     assert!(PutRequest::decode(&b"\x08\x01"[..]).is_err(), "wrong wire type");
 }
@@ -167,7 +167,7 @@ fn excessive_nesting_is_an_error() {
 
 #[test]
 fn a_message_with_explicit_zeros_decodes() {
-    // An older member's heartbeat: all scalars and an empty snapshot are there.
+    // An older member's heartbeat includes all scalars and an empty snapshot.
     let state = block(1, &number(5, 0));
     let metadata = [state, number(2, 0), number(3, 0)].concat();
     let bytes = [
@@ -248,7 +248,7 @@ fn health_is_the_standard_one() {
     let response = health::HealthCheckResponse { status: ServingStatus::Serving.into() };
     assert_eq!(response.encode_to_vec(), number(1, 1));
     let list = health::HealthListResponse { statuses: [(String::new(), response)].into() };
-    // A key and a value, as fields 1 and 2 of an entry; the empty key is left out.
+    // A key and a value, as fields 1 and 2 of an entry; the empty key is omitted.
     assert_eq!(list.encode_to_vec(), block(1, &block(2, &number(1, 1))));
 }
 

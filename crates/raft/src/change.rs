@@ -13,11 +13,11 @@ use crate::{ChangeError, ConfChange, ConfState, Entry, EntryKind, Index, MemberI
 const EMPTY_CHANGE: &[u8] = &[0x08, 0x00];
 
 impl Raft {
-    /// Proposes a membership change. While another one is not applied yet (or a joint configuration not left), an empty
-    /// normal entry takes its place in the log, as in etcd.
+    /// Proposes a membership change. If another one is not applied yet, or a joint configuration has not been left, an
+    /// empty normal entry takes its place in the log, as in etcd.
     ///
     /// # Errors
-    /// See [`ProposeError`]; nothing was proposed then.
+    /// See [`ProposeError`]. After an error, nothing has been proposed.
     pub fn propose_change(&mut self, kind: EntryKind, data: Bytes) -> Result<(), ProposeError> {
         assert!(kind.is_change(), "a normal entry is proposed by `propose`");
         self.route_proposal(NO_MEMBER, vec![Entry { kind, data, ..Entry::default() }], None)
@@ -85,14 +85,14 @@ impl Raft {
         }
     }
 
-    /// Whether this member leads and a change proposed now would go into the log as it is: no other one is in progress.
+    /// Whether this member is the leader and no change is in progress, so that a new one would be appended unaltered.
     pub fn takes_change(&self) -> bool {
         let State::Leader(leader) = &self.state else { return false };
         leader.pending_change <= self.applied && !self.voters.is_joint() && self.voters.is_voter(self.config.id)
     }
 
-    /// Replaces changes that may not be made now by empty entries. Returns what [`Leader::pending_change`] will be when the
-    /// entries are appended.
+    /// Replaces changes that are not allowed now with empty entries. Returns the value of [`Leader::pending_change`]
+    /// after the entries are appended.
     pub(crate) fn filter_changes(&self, mut pending_change: Index, entries: &mut [Entry]) -> Index {
         for (entry, index) in entries.iter_mut().zip(self.tail.last_index() + 1..) {
             if !entry.kind.is_change() {
@@ -117,7 +117,7 @@ impl Raft {
         let Leader { pending_change, .. } = **leader;
         if self.voters.auto_leave() && self.applied >= pending_change {
             let leave = Entry { kind: EntryKind::ConfChangeV2, ..Entry::default() };
-            // Refused while leadership is being handed over; then the next leader does it.
+            // This is refused during a leadership transfer. The next leader then leaves the joint configuration.
             let _ = self.append_proposed(vec![leave]);
         }
     }

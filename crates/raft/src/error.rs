@@ -48,9 +48,9 @@ pub enum ProposeError {
 /// Why a request was dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropReason {
-    /// Too many bytes wait to be committed and applied.
+    /// Too much data is waiting to be committed and applied.
     TooMuchUncommitted,
-    /// Leadership is being handed to another member.
+    /// A leadership transfer is in progress.
     Transferring,
     /// This member still leads but is no longer a voter.
     Removed,
@@ -99,7 +99,7 @@ pub enum Contradiction {
         /// The local commit index.
         commit: Index,
     },
-    /// An acknowledgement of more than this leader has.
+    /// An acknowledgement beyond the end of this leader's log.
     AckBeyondLog {
         /// The acknowledged index.
         index: Index,
@@ -125,12 +125,12 @@ impl std::fmt::Display for Contradiction {
                  If it was, this member must be removed and added again"
             ),
             Contradiction::CommittedReplaced { index, commit } => {
-                write!(f, "it has another entry at {index}, but everything up to {commit} is committed here")
+                write!(f, "it has a different entry at {index}, but everything up to {commit} is committed here")
             }
             Contradiction::AckBeyondLog { index, last } => {
                 write!(f, "it acknowledges {index}, but this leader's log ends at {last}")
             }
-            Contradiction::NotTheLeader { known } => write!(f, "it answers a read, but {known:x} leads"),
+            Contradiction::NotTheLeader { known } => write!(f, "it answers a read, but the leader is {known:x}"),
         }
     }
 }

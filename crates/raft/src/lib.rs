@@ -77,7 +77,7 @@ use writes::Writes;
 pub struct Config {
     /// This member. Not zero, and not one of the two highest ids, which etcd reserves.
     pub id: MemberId,
-    /// Ticks without a leader before an election is considered; the real limit is drawn from `election_ticks..2 * election_ticks`.
+    /// The minimum election timeout, in ticks. The actual timeout is drawn from `election_ticks..2 * election_ticks`.
     pub election_ticks: u32,
     /// Ticks between heartbeats. Less than `election_ticks`.
     pub heartbeat_ticks: u32,
@@ -102,7 +102,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// etcd's limits and switches for member `id`: 10 election ticks to 1 heartbeat tick, 1 MiB messages, 512 in flight.
+    /// etcd's defaults for member `id`: 10 election ticks, 1 heartbeat tick, 1 MiB per message and 512 messages in
+    /// flight.
     pub fn new(id: MemberId, seed: u64) -> Config {
         Config {
             id,
@@ -132,13 +133,13 @@ impl Config {
 /// The state read from disk at startup. The caller has validated it; inconsistencies fail an assertion.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Restored {
-    /// As last written; the commit may lag behind `applied`.
+    /// The last hard state written. Its commit index may lag behind `applied`.
     pub hard_state: HardState,
     /// The position just before the first entry, and the configuration **at `applied`**.
     pub snapshot: SnapshotMeta,
-    /// Every entry after that position, durable.
+    /// All entries after that position. They are durable.
     pub entries: Vec<Entry>,
-    /// What the Store holds: at least the snapshot's index, at most the last entry's.
+    /// The Store's applied index: at least the snapshot's index, at most the last entry's.
     pub applied: Index,
 }
 
@@ -157,13 +158,13 @@ pub struct Raft {
     /// The last entry given to the Store.
     emitted: Index,
     applied: Index,
-    /// A snapshot on its way through the Log, with the append that carries it, once taken.
+    /// A snapshot whose position is not durable in the Log yet, and the append that carries it, once that is emitted.
     snapshot: Option<(Snapshot, Option<u64>)>,
-    /// While the Store has not installed everything up to here, this member does not campaign. Zero: nothing is awaited.
+    /// This member does not campaign until the Store has installed the snapshot at this index. Zero if none is pending.
     restoring: Index,
     /// Change entries given to the Store whose outcome has not come back through `apply_change`.
     unapplied_changes: VecDeque<Index>,
-    /// Where the current configuration comes from: the last change applied, or a snapshot.
+    /// The index of the applied change or the snapshot that set the current configuration.
     configured_at: Index,
     /// The highest commit index that a leader has sent beyond the local log; see `contradiction`.
     suspected_loss: Index,
@@ -188,7 +189,7 @@ impl Raft {
         let tail = Tail::new((snapshot.index, snapshot.term), entries);
         let commit = hard_state.commit.max(snapshot.index).max(applied);
         assert!(commit <= tail.last_index(), "committed up to {commit}, but the log ends at {}", tail.last_index());
-        assert!(applied >= snapshot.index, "applied {applied} lies before the log's beginning {}", snapshot.index);
+        assert!(applied >= snapshot.index, "applied {applied} is before the start of the log at {}", snapshot.index);
         let lost_term = hard_state.term < tail.last_term();
         let mut raft = Raft {
             config,
@@ -223,7 +224,7 @@ impl Raft {
     /// confirmation.
     ///
     /// # Errors
-    /// See [`ProposeError`]; nothing was proposed then.
+    /// See [`ProposeError`]. After an error, nothing has been proposed.
     pub fn propose(&mut self, data: Vec<Bytes>) -> Result<(), ProposeError> {
         let entries = data.into_iter().map(|data| Entry { data, ..Entry::default() }).collect();
         self.route_proposal(NO_MEMBER, entries, None)
@@ -261,7 +262,7 @@ impl Raft {
         self.route_read(ReadRequest { from: self.config.id, context })
     }
 
-    /// The Log has this append and all before it. Marks may be skipped, repeated and late.
+    /// Records that this append and all earlier ones are durable. Marks may be skipped, repeated or delayed.
     pub fn appended(&mut self, mark: AppendMark) {
         let done = self.writes.done(mark.sequence);
         self.tail.durable_to(done.durable);
@@ -272,8 +273,8 @@ impl Raft {
         }
     }
 
-    /// The Store has applied everything up to `index`. Changes among it must have come through
-    /// [`Raft::apply_change`] before. Lower numbers than before change nothing.
+    /// Records that the Store has applied all entries up to `index`. Configuration changes among them must already have
+    /// been passed to [`Raft::apply_change`]. An index below the previous one has no effect.
     pub fn applied(&mut self, index: Index) {
         assert!(index <= self.emitted, "the Store has applied {index}, but was given entries up to {}", self.emitted);
         if index <= self.applied {
@@ -304,7 +305,7 @@ impl Raft {
         self.tail.compact(index);
     }
 
-    /// Adds all pending work to `out`, which the driver has emptied since the last time.
+    /// Adds all pending work to `out`. The driver must empty `out` between calls.
     pub fn take(&mut self, out: &mut Output) {
         self.flush();
         self.take_append(out);
@@ -333,7 +334,7 @@ impl Raft {
             || self.soft_state() != self.reported_soft
     }
 
-    /// The configuration as it is now.
+    /// The current configuration.
     pub fn conf_state(&self) -> ConfState {
         self.voters.state()
     }
@@ -360,7 +361,7 @@ impl Raft {
         self.tail.has_untaken() || snapshot_waits || self.hard_state() != self.writes.submitted
     }
 
-    /// Everything new since the last append, as one write.
+    /// Combines all changes since the last append into one write.
     fn take_append(&mut self, out: &mut Output) {
         if !self.wants_append() {
             return;
@@ -371,7 +372,7 @@ impl Raft {
             now.term >= submitted.term && now.commit >= submitted.commit,
             "term and commit never decrease: {submitted:?} to {now:?}"
         );
-        assert!(now.commit <= self.tail.last_index(), "no entry is committed that does not exist");
+        assert!(now.commit <= self.tail.last_index(), "the commit index is within the log");
         let entries = self.tail.take();
         let new_snapshot = matches!(self.snapshot, Some((_, None)));
         let must_sync = !entries.is_empty() || new_snapshot || (now.term, now.vote) != (submitted.term, submitted.vote);
@@ -411,7 +412,7 @@ impl Raft {
         out.committed.extend(entries);
     }
 
-    /// Notes that everything up to `index` is committed. Lower numbers change nothing.
+    /// Advances the commit index to `index`. A lower index has no effect.
     fn commit_to(&mut self, index: Index) {
         if index <= self.commit {
             return;

@@ -18,7 +18,7 @@ pub const NO_MEMBER: MemberId = 0;
 /// The context of vote requests in a leadership transfer. They override the leader's lease.
 pub const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
-/// A number that names no variant of the enum it was turned into.
+/// A number that matches no variant of the target enum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct UnknownNumber(
     /// The number that was given.
@@ -33,7 +33,7 @@ impl std::fmt::Display for UnknownNumber {
 
 impl std::error::Error for UnknownNumber {}
 
-/// What an entry's data is. Numbers as in `raftpb.EntryType`.
+/// The type of an entry's data. Numbers as in `raftpb.EntryType`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[repr(u8)]
 pub enum EntryKind {
@@ -69,9 +69,9 @@ impl TryFrom<i32> for EntryKind {
 /// One position of the replicated log. Cloning is cheap: `data` is shared.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Entry {
-    /// What `data` is.
+    /// The type of `data`.
     pub kind: EntryKind,
-    /// The term of the leader that made the entry; it never changes afterwards.
+    /// The term of the leader that created the entry. It never changes.
     pub term: Term,
     /// Its position.
     pub index: Index,
@@ -141,7 +141,7 @@ pub struct Snapshot {
     pub data: Bytes,
 }
 
-/// What a message is. Numbers as in `raftpb.MessageType`.
+/// The type of a message. Numbers as in `raftpb.MessageType`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[repr(u8)]
 pub enum MessageKind {
@@ -149,7 +149,7 @@ pub enum MessageKind {
     Hup = 0,
     /// Local: send heartbeats.
     Beat = 1,
-    /// A proposal forwarded to the leader; carries entries of which only kind and data count, and no term.
+    /// A proposal forwarded to the leader. It has no term, and only the kind and data of its entries are used.
     Prop = 2,
     /// Entries after `(index, log_term)`, and the leader's commit.
     App = 3,
@@ -167,7 +167,7 @@ pub enum MessageKind {
     HeartbeatResp = 9,
     /// Local: messages to a member are being lost.
     Unreachable = 10,
-    /// Local: how sending a snapshot ended.
+    /// Local: the result of sending a snapshot.
     SnapStatus = 11,
     /// Local: check that a quorum is still active.
     CheckQuorum = 12,
@@ -284,7 +284,7 @@ pub struct Message {
     /// The term of the entry at `index` (`App`, votes), or at `reject_hint` (rejecting `AppResp`). `Prop`: the term to which it
     /// is bound, or zero. `Heartbeat`: the leader's term if it supports bound proposals.
     pub log_term: Term,
-    /// See the kind.
+    /// The meaning depends on [`MessageKind`].
     pub index: Index,
     /// `App`: contiguous from `index + 1`. `Prop`, `ReadIndex`, `ReadIndexResp`: see the kind.
     pub entries: Vec<Entry>,
@@ -296,7 +296,7 @@ pub struct Message {
     pub snapshot: Option<Snapshot>,
     /// The request is rejected.
     pub reject: bool,
-    /// Where the logs may agree.
+    /// In a rejection, the index at which the logs may match.
     pub reject_hint: Index,
     /// A read round, or the kind of campaign.
     pub context: Bytes,

@@ -8,16 +8,17 @@ use bytes::Bytes;
 
 use crate::{Entry, HardState, Index, MemberId, Message, Role, Snapshot, SnapshotMeta, Term};
 
-/// Work for the driver. See the module.
+/// Work for the driver. See the module documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Output {
     /// To be sent to peers, at once, in order for each peer. They may be lost.
     pub messages: Vec<Message>,
     /// For the Log, in order.
     pub appends: Vec<Append>,
-    /// For the Store: committed and durable here; each exactly once, in order, without gaps except after `restore`.
+    /// Entries for the Store that are committed and locally durable. Each appears exactly once, in order, without gaps
+    /// except after `restore`.
     pub committed: Vec<Entry>,
-    /// For the Store, before `committed`: replace the whole state by this snapshot, which is durable in the log.
+    /// A snapshot that replaces the Store's whole state before `committed` is applied. It is durable in the log.
     pub restore: Option<Snapshot>,
     /// Confirmed read rounds.
     pub reads: Vec<ReadReady>,
@@ -36,7 +37,7 @@ impl Output {
             && self.soft.is_none()
     }
 
-    /// Empties it and keeps its memory.
+    /// Clears the output and keeps its allocations.
     pub fn clear(&mut self) {
         self.messages.clear();
         self.appends.clear();
@@ -50,7 +51,7 @@ impl Output {
 /// Identifies an append. The Log returns it when this append and all before it are durable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct AppendMark {
-    /// Counts appends from 1 since this value was made.
+    /// Numbers the appends of one `Raft` instance, starting at 1.
     pub sequence: u64,
     /// The last index of the log once this append is written.
     pub index: Index,
@@ -61,15 +62,16 @@ pub struct AppendMark {
 /// One write to the Log: the snapshot position first, then entries, then the hard state.
 #[derive(Clone, Debug)]
 pub struct Append {
-    /// To be given back through [`Raft::appended`](crate::Raft::appended).
+    /// Pass this to [`Raft::appended`](crate::Raft::appended) when the write is complete.
     pub mark: AppendMark,
-    /// Contiguous. The first one's index may lie at or below what was written before: it and all after it are replaced.
+    /// Contiguous entries. If the log already has the first one's index, they replace that entry and all later ones.
     pub entries: Vec<Entry>,
     /// The new hard state, when it has changed.
     pub hard_state: Option<HardState>,
     /// The log restarts after this position. Everything written earlier is discarded.
     pub snapshot: Option<SnapshotMeta>,
-    /// Whether `appended` must wait until the disk has it. When false only the commit has moved, and losing that is harmless.
+    /// Whether the write must be synced before `appended` is called. If false, only the commit index has changed, and
+    /// losing it is harmless.
     pub must_sync: bool,
 }
 
@@ -78,7 +80,7 @@ pub struct Append {
 pub struct ReadReady {
     /// A commit index that was current at some point after the read was requested.
     pub index: Index,
-    /// What was given to [`Raft::read`](crate::Raft::read).
+    /// The context that was passed to [`Raft::read`](crate::Raft::read).
     pub context: Bytes,
 }
 

@@ -10,9 +10,9 @@
 //!      └───────── sent or failed ──┴─ ack ─ └──────────┘
 //! ```
 //!
-//! Probe: one message at a time until the logs are known to agree somewhere. Replicate: a stream of messages, bounded by
-//! count and by bytes, `next` moving ahead of acknowledgements. Snapshot: nothing until the snapshot has ended.
-//! This module only keeps count. `replication` decides what to send.
+//! Probe sends one message at a time until it finds an index at which the logs match. Replicate pipelines messages,
+//! bounded by count and by bytes, and advances `next` without waiting for acknowledgements. Snapshot sends nothing
+//! until the transfer has finished. This module only tracks state. `replication` decides what to send.
 
 use std::collections::VecDeque;
 
@@ -21,11 +21,11 @@ use crate::Index;
 /// How entries are sent to a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stream {
-    /// One message, then wait.
+    /// Send one message and wait for the response.
     Probe,
-    /// Ahead of acknowledgements, within the limits.
+    /// Send without waiting for acknowledgements, within the in-flight limits.
     Replicate,
-    /// Nothing, until the snapshot at this index has arrived or failed.
+    /// Send nothing until the snapshot at this index has arrived or failed.
     Snapshot {
         /// The snapshot's position.
         pending: Index,
@@ -70,7 +70,7 @@ impl InFlight {
 /// One member as the leader sees it.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
-    /// The highest index known to be durable there and equal to ours.
+    /// The highest index up to which the member's log is known to be durable and to match the leader's.
     pub(crate) matched: Index,
     /// The next entry to send. Always above `matched`.
     pub(crate) next: Index,
@@ -78,9 +78,9 @@ pub(crate) struct Progress {
     /// Has responded since the last quorum check.
     pub(crate) recent_active: bool,
     pub(crate) learner: bool,
-    /// Wait for an acknowledgement or a heartbeat answer before sending more.
+    /// Wait for an acknowledgement or a heartbeat response before sending more.
     paused: bool,
-    /// The commit index last sent to the member, as far as it can use it.
+    /// The commit index last sent to the member, capped at the index that it can commit.
     sent_commit: Index,
     /// The last entry that this member proposed. Its clients are waiting for the commit.
     pub(crate) last_proposed: Index,
@@ -155,7 +155,7 @@ impl Progress {
         self.paused = false;
     }
 
-    /// Notes an append message with `count` entries of `bytes` payload, and the commit it carries.
+    /// Records a sent append message with `count` entries, `bytes` of payload and its commit index.
     pub(crate) fn sent(&mut self, count: usize, bytes: usize, commit: Index) {
         match self.stream {
             Stream::Replicate => {
@@ -184,7 +184,7 @@ impl Progress {
         self.last_proposed > self.sent_commit
     }
 
-    /// Whether sending `commit` would let the member commit more than it can so far.
+    /// Whether sending `commit` would advance the member's commit index.
     pub(crate) fn can_bump_commit(&self, commit: Index) -> bool {
         commit > self.sent_commit && self.sent_commit < self.next - 1
     }
@@ -204,7 +204,7 @@ impl Progress {
         self.in_flight.free(index);
     }
 
-    /// A rejection of the message before `rejected + 1`; `hint` is where the logs may agree.
+    /// Handles the rejection of the entries after index `rejected`. `hint` is the index at which the logs may match.
     /// Returns false if the rejection is stale.
     pub(crate) fn step_back(&mut self, rejected: Index, hint: Index) -> bool {
         if self.stream == Stream::Replicate {

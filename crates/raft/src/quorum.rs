@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn index_is_what_more_than_half_hold() {
+    fn majority_index_is_the_highest_that_a_majority_holds() {
         let held = |id| id * 10;
         assert_eq!(majority_index(&[], held), None);
         assert_eq!(majority_index(&[4], held), Some(40));

@@ -28,7 +28,7 @@ pub(crate) struct ReadRequest {
     pub(crate) context: Bytes,
 }
 
-/// The reads of one leadership.
+/// The pending reads of a leader in one term.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     /// Requested before the first commit of the term.
@@ -61,7 +61,7 @@ impl Reads {
         self.confirmed + self.waiting.len() as u64
     }
 
-    /// What heartbeats carry now: eight bytes, little-endian as in etcd, or nothing when no read waits.
+    /// The context for heartbeats: eight bytes, little-endian as in etcd, or empty if no read is waiting.
     pub(crate) fn heartbeat_context(&self) -> Bytes {
         if self.waiting.is_empty() {
             return Bytes::new();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn remembering_contexts_is_bounded() {
+    fn the_number_of_remembered_contexts_is_bounded() {
         let mut contexts = Contexts::default();
         for number in 0..10 * CONTEXTS_REMEMBERED {
             contexts.record(&Bytes::from(number.to_le_bytes().to_vec()));

@@ -18,7 +18,8 @@ impl Raft {
             unreachable!("only a leader appends proposals");
         };
         if !self.voters.is_voter(self.config.id) {
-            // It only finishes pending entries. A longer log than the voters have could block their election.
+            // A leader that is no longer a voter only finishes pending entries. If its log grew longer than those of
+            // the voters, it could block their election.
             return Err(DropReason::Removed);
         }
         if leader.transferee != NO_MEMBER {
@@ -27,7 +28,8 @@ impl Raft {
         let pending_change = self.filter_changes(leader.pending_change, &mut entries);
         let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
         let waiting = leader.uncommitted_bytes;
-        // Empty entries always pass: a leader's first one, and the end of a joint configuration.
+        // Empty entries are exempt from the limit: a leader's first entry, and the one that leaves a joint
+        // configuration.
         if waiting > 0 && bytes > 0 && waiting.saturating_add(bytes) > self.config.uncommitted_bytes_max {
             return Err(DropReason::TooMuchUncommitted);
         }
@@ -45,7 +47,7 @@ impl Raft {
         Ok(())
     }
 
-    /// The Store has applied entries after `after` up to `to`.
+    /// Subtracts the applied entries in `(after, to]` from the uncommitted bytes.
     pub(crate) fn free_uncommitted(&mut self, after: Index, to: Index) {
         if let State::Leader(leader) = &mut self.state
             && leader.uncommitted_bytes > 0
@@ -259,7 +261,7 @@ impl Raft {
         }
     }
 
-    /// The leader's own copy counts as far as it is durable.
+    /// Counts the durable part of the leader's own log towards the quorum.
     pub(crate) fn count_own_copy(&mut self) {
         let durable = self.tail.durable();
         if let State::Leader(leader) = &mut self.state
@@ -270,7 +272,8 @@ impl Raft {
         }
     }
 
-    /// Commits what a quorum holds, if it is of this term: older entries are only committed along with it.
+    /// Commits the highest entry that a quorum holds, if it is from this term. Older entries are committed only
+    /// indirectly.
     pub(crate) fn advance_commit(&mut self) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
@@ -291,7 +294,7 @@ impl Raft {
         true
     }
 
-    /// A read arrives at the leader.
+    /// Handles a read on the leader.
     pub(crate) fn lead_read(&mut self, request: ReadRequest) -> Result<(), DropReason> {
         let knows_commit = self.tail.matches(self.commit, self.term);
         let State::Leader(leader) = &mut self.state else {
@@ -384,7 +387,7 @@ impl Raft {
         }
     }
 
-    /// Sending a snapshot to a peer has ended.
+    /// Records the result of sending a snapshot to a peer.
     pub fn report_snapshot(&mut self, id: MemberId, ok: bool) {
         if let State::Leader(leader) = &mut self.state
             && let Some(peer) = leader.progress.get_mut(&id)

@@ -42,7 +42,7 @@ pub(crate) type Votes = BTreeMap<MemberId, bool>;
 /// The state of a leader.
 #[derive(Debug)]
 pub(crate) struct Leader {
-    /// Every member of the configuration, this one too (while it belongs to it).
+    /// The progress of every member of the configuration, including this one while it is a member.
     pub(crate) progress: BTreeMap<MemberId, Progress>,
     pub(crate) reads: Reads,
     /// The target of a leadership transfer, or [`NO_MEMBER`].
@@ -52,13 +52,13 @@ pub(crate) struct Leader {
     /// Payload bytes appended in this term and not yet applied here.
     pub(crate) uncommitted_bytes: usize,
     pub(crate) heartbeat_elapsed: u32,
-    /// Entries or a commit wait to be sent with the next output.
+    /// The next output must send entries or the commit index.
     pub(crate) broadcast: bool,
     /// Deferred commit notifications are sent with the next output.
     pub(crate) flush_commits: bool,
     /// The commit notification for some peer is deferred.
     pub(crate) has_deferred_commits: bool,
-    /// Heartbeats wait to be sent with the next output.
+    /// The next output must send heartbeats.
     pub(crate) heartbeat: bool,
 }
 
@@ -72,7 +72,7 @@ impl State {
         }
     }
 
-    /// The leader of the term as far as known, where `id` is this member.
+    /// The known leader of the term. `id` is this member's id.
     pub(crate) fn leader(&self, id: MemberId) -> MemberId {
         match self {
             State::Follower { leader } => *leader,

@@ -14,7 +14,7 @@ pub struct Status {
     pub term: Term,
     /// The candidate that it voted for in that term, or [`NO_MEMBER`].
     pub vote: MemberId,
-    /// The leader as far as known, or [`NO_MEMBER`].
+    /// The known leader, or [`NO_MEMBER`].
     pub leader: MemberId,
     /// Its role.
     pub role: Role,
@@ -22,9 +22,9 @@ pub struct Status {
     pub first: Index,
     /// The last index.
     pub last: Index,
-    /// Everything up to here is on disk and stays.
+    /// Entries up to this index are on disk, and no write in flight can change them.
     pub durable: Index,
-    /// Everything up to here is committed, as far as known.
+    /// The highest index known to be committed.
     pub commit: Index,
     /// The last index passed to the Store.
     pub emitted: Index,
@@ -42,14 +42,14 @@ pub struct Status {
     pub pending_change: Index,
     /// Leader only: the target of a leadership transfer, or [`NO_MEMBER`].
     pub transferee: MemberId,
-    /// Leader only: every member, this one too.
+    /// Leader only: every member, including this one.
     pub peers: BTreeMap<MemberId, PeerStatus>,
 }
 
 /// One peer as the leader sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PeerStatus {
-    /// Durable there and equal to ours up to here.
+    /// The peer's log is durable and matches the leader's up to this index.
     pub matched: Index,
     /// The next entry to be sent.
     pub next: Index,

@@ -190,7 +190,7 @@ impl Raft {
         }
     }
 
-    /// A read, answered here when leading, otherwise forwarded.
+    /// Handles a read on the leader, and forwards it otherwise.
     pub(crate) fn route_read(&mut self, request: ReadRequest) -> Result<(), ProposeError> {
         match &self.state {
             State::Leader(_) => self.lead_read(request).map_err(ProposeError::Dropped),

@@ -15,7 +15,7 @@ use std::ops::RangeInclusive;
 
 use crate::{Entry, Index, Term};
 
-/// See the module.
+/// The in-memory entries. See the module documentation.
 #[derive(Clone, Debug)]
 pub(crate) struct Tail {
     /// Position (and term) just before the first entry.
@@ -182,14 +182,14 @@ impl Tail {
         entries
     }
 
-    /// The Log holds everything up to `index`.
+    /// Records that the Log is durable up to `index`.
     pub(crate) fn durable_to(&mut self, index: Index) {
         assert!(index <= self.taken, "the Log cannot hold entry {index}: it was given entries up to {}", self.taken);
         self.durable = self.durable.max(index);
     }
 
-    /// The highest position at or below `index` whose term is at most `term`, and its term: the best guess where another
-    /// log, in which `index` has `term`, may agree with this one. A zero term means "not known here".
+    /// The highest index at or below `index` whose term is at most `term`, and its term. This is the best guess for
+    /// where this log matches another that has `term` at `index`. A term of zero means that it is unknown.
     pub(crate) fn conflict_hint(&self, index: Index, term: Term) -> (Index, Term) {
         if index > self.last_index() || index < self.before.0 {
             return (index, 0);
@@ -208,7 +208,7 @@ impl Tail {
         self.changes.get(next).is_some_and(|change| *change <= to)
     }
 
-    /// The payload bytes of entries after `after` and up to `to` that were made in `term`.
+    /// The payload bytes of the entries of `term` in `(after, to]`.
     pub(crate) fn payload(&self, after: Index, to: Index, term: Term) -> usize {
         let start = after.max(self.before.0) - self.before.0;
         let end = to.clamp(self.before.0 + start, self.last_index()) - self.before.0;

@@ -20,7 +20,7 @@ use crate::{ConfState, Index, MemberId};
 pub enum ChangeKind {
     /// Becomes a voter; a learner is promoted.
     AddVoter = 0,
-    /// Leaves.
+    /// Is removed.
     Remove = 1,
     /// Changes its attributes. The configuration stays the same.
     Update = 2,
@@ -73,22 +73,22 @@ impl TryFrom<i32> for Transition {
 pub struct ConfChange {
     /// How it takes effect.
     pub transition: Transition,
-    /// The single changes, in order. Those for member 0 are skipped.
+    /// The individual changes, in order. Those for member 0 are skipped.
     pub changes: Vec<(ChangeKind, MemberId)>,
 }
 
 impl ConfChange {
-    /// One member changes.
+    /// A change that affects one member.
     pub fn simple(kind: ChangeKind, id: MemberId) -> ConfChange {
         ConfChange { transition: Transition::Auto, changes: vec![(kind, id)] }
     }
 
-    /// The joint configuration ends.
+    /// The change that leaves a joint configuration.
     pub fn leave_joint() -> ConfChange {
         ConfChange::default()
     }
 
-    /// The entry is applied but the state machine refused it: the configuration stays as it is, also a joint one.
+    /// The change for an entry that the state machine refused. It keeps the configuration unchanged, even a joint one.
     pub fn refused() -> ConfChange {
         ConfChange::simple(ChangeKind::Update, crate::NO_MEMBER)
     }
@@ -195,7 +195,7 @@ impl Voters {
         self.is_voter(id) || self.is_learner(id)
     }
 
-    /// Whether `id` alone decides everything.
+    /// Whether `id` is the only voter.
     pub(crate) fn is_only_voter(&self, id: MemberId) -> bool {
         self.incoming == [id] && !self.is_joint()
     }
@@ -380,7 +380,7 @@ mod tests {
         let change = ConfChange { transition: Transition::JointExplicit, changes: vec![(AddVoter, 4), (AddVoter, 5)] };
         let joint = voters(&[1, 2, 3]).changed(&change).unwrap();
         assert!(!joint.auto_leave());
-        // Outgoing 1,2,3 holds 7 by two of three; incoming 1..5 needs three.
+        // Two of the outgoing voters 1, 2, 3 hold index 7, but the incoming voters 1 to 5 need three.
         let held = |id| if id <= 2 { 7 } else { 3 };
         assert_eq!(joint.quorum_index(held), Some(3));
         assert_eq!(joint.tally(|id| (id <= 2).then_some(true)), Tally::Pending);

@@ -37,7 +37,7 @@ impl Held {
 #[derive(Debug)]
 struct InFlight {
     sequence: u64,
-    /// How far the log is durable after it, as far as nothing written later changes that.
+    /// The durable index after this write, excluding entries that later writes replace.
     claim: Index,
     must_sync: bool,
     held: Held,
@@ -50,7 +50,7 @@ pub(crate) struct Done {
     pub(crate) held: Held,
 }
 
-/// See the module.
+/// The writes in flight. See the module documentation.
 #[derive(Debug)]
 pub(crate) struct Writes {
     in_flight: VecDeque<InFlight>,
@@ -67,7 +67,7 @@ impl Writes {
         Writes { in_flight: VecDeque::new(), sequence: 0, acknowledged: 0, submitted, held: Held::default() }
     }
 
-    /// Begins an append after which the log ends at `(index, term)`; all that is held waits for it.
+    /// Begins an append after which the log ends at `(index, term)`. All held output waits for this append.
     pub(crate) fn begin(&mut self, index: Index, term: Term, must_sync: bool) -> AppendMark {
         self.sequence += 1;
         let held = match must_sync {
@@ -102,7 +102,7 @@ impl Writes {
         }
     }
 
-    /// The Log has done everything up to the append with this sequence. An older or repeated mark changes nothing.
+    /// Completes all appends up to this sequence number. An older or repeated mark has no effect.
     pub(crate) fn done(&mut self, sequence: u64) -> Done {
         assert!(sequence <= self.sequence, "the Log acknowledges append {sequence}, which was never given to it");
         let mut done = Done::default();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_alone_holds_nothing_back() {
+    fn a_commit_only_write_delays_no_messages() {
         let mut writes = Writes::new(HardState::default());
         writes.begin(5, 1, false);
         hold(&mut writes, 5);

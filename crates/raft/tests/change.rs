@@ -75,7 +75,7 @@ fn a_second_change_waits_for_the_first_to_be_applied() {
 }
 
 #[test]
-fn a_new_leader_first_applies_what_it_has() {
+fn a_new_leader_applies_its_log_before_it_accepts_a_change() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let status = cluster.status(1);
@@ -216,7 +216,7 @@ fn the_next_leader_leaves_a_joint_configuration() {
 }
 
 #[test]
-fn refused_and_impossible_changes_leave_everything_as_it_is() {
+fn refused_and_invalid_changes_have_no_effect() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);
     let remove = simple(Remove, 1);

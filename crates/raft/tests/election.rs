@@ -33,7 +33,7 @@ fn a_single_member_leads_alone() {
 }
 
 #[test]
-fn the_election_limit_is_between_one_and_two_timeouts() {
+fn the_randomized_timeout_is_between_one_and_two_election_timeouts() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
         let conf_state = ConfState { voters: vec![1, 2], ..ConfState::default() };
@@ -47,7 +47,7 @@ fn the_election_limit_is_between_one_and_two_timeouts() {
         seen.insert(ticks.unwrap());
     }
     assert_eq!((seen.first(), seen.last()), (Some(&10), Some(&19)));
-    assert_eq!(seen.len(), 10, "every limit is drawn");
+    assert_eq!(seen.len(), 10, "every possible timeout occurs");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_non_voter_detects_a_silent_leader() {
         let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
         let mut raft = Raft::new(config(1), Restored { snapshot, ..Restored::default() });
         (0..30).for_each(|_| raft.tick());
-        assert!(!raft.leader_is_silent(), "there is none");
+        assert!(!raft.leader_is_silent(), "there is no leader");
         for _ in 0..2 {
             raft.step(heartbeat.clone()).unwrap();
             (0..19).for_each(|_| raft.tick());
@@ -86,7 +86,7 @@ fn with_pre_vote_an_isolated_member_causes_no_election() {
 }
 
 #[test]
-fn without_pre_vote_a_stuck_member_frees_itself() {
+fn without_pre_vote_a_stuck_member_recovers() {
     let mut cluster = Cluster::with(3, |config| config.pre_vote = false);
     cluster.elect(1);
     cluster.isolate(3);
@@ -95,7 +95,7 @@ fn without_pre_vote_a_stuck_member_frees_itself() {
     assert!(term > cluster.status(1).term);
     cluster.heal();
     cluster.run(60);
-    // Its answer to the old leader's heartbeat carries the higher term; then the cluster elects again.
+    // Its response to the old leader's heartbeat carries the higher term, which causes a new election.
     let leader = cluster.leader().unwrap();
     assert!(cluster.status(leader).term > term);
     assert!(cluster.ids().iter().all(|id| cluster.status(*id).leader == leader));
@@ -114,7 +114,7 @@ fn a_leader_without_a_quorum_steps_down() {
 }
 
 #[test]
-fn without_check_quorum_an_isolated_leader_stays() {
+fn without_check_quorum_an_isolated_leader_does_not_step_down() {
     let mut cluster = Cluster::with(3, |config| config.check_quorum = false);
     cluster.elect(1);
     cluster.isolate(1);
@@ -156,7 +156,7 @@ fn the_leader_lease_blocks_votes_except_for_a_transfer() {
 #[test]
 fn responses_carry_the_right_term() {
     let mut raft = standalone(1, 3, at_term(5), &[1, 5]);
-    // An old pre-vote is rejected with our term, so that the other may catch up.
+    // A stale pre-vote is rejected with our term, so that the sender can catch up.
     raft.step(message(PreVote, 2, 1, 3)).unwrap();
     let response = take_all(&mut raft).remove(0);
     assert_eq!((response.kind, response.term, response.reject), (PreVoteResp, 5, true));
@@ -181,7 +181,7 @@ fn responses_carry_the_right_term() {
 }
 
 #[test]
-fn one_vote_a_term_and_only_for_a_complete_log() {
+fn one_vote_per_term_and_only_for_an_up_to_date_log() {
     let request = |from, log_term, index| Message { log_term, index, ..message(Vote, from, 1, 6) };
     let mut raft = standalone(1, 3, at_term(5), &[1, 5]);
     let mut is_granted = |from, log_term, index| {
@@ -193,7 +193,7 @@ fn one_vote_a_term_and_only_for_a_complete_log() {
     assert!(!is_granted(2, 4, 100), "an older last term");
     assert!(!is_granted(2, 5, 1), "a shorter log");
     assert!(is_granted(2, 5, 2));
-    assert!(!is_granted(3, 9, 9), "the vote is given");
+    assert!(!is_granted(3, 9, 9), "the vote is already cast");
     assert!(is_granted(2, 5, 2), "the same answer to the same member");
 }
 
@@ -221,7 +221,7 @@ fn a_vote_is_sent_when_it_is_durable() {
 }
 
 #[test]
-fn a_crash_before_the_own_vote_is_durable_sends_no_vote_requests() {
+fn a_crash_before_the_self_vote_is_durable_sends_no_vote_requests() {
     let mut cluster = Cluster::new(3);
     cluster.member(1).hold_log = true;
     cluster.on(1, Raft::campaign);
@@ -233,7 +233,7 @@ fn a_crash_before_the_own_vote_is_durable_sends_no_vote_requests() {
 }
 
 #[test]
-fn a_late_own_vote_counts_for_its_own_term_only() {
+fn a_late_self_vote_counts_only_in_its_term() {
     let mut cluster = Cluster::new(1);
     cluster.member(1).hold_log = true;
     cluster.on(1, Raft::campaign);
@@ -270,7 +270,7 @@ fn only_responses_to_the_current_campaign_count() {
     for from in [4, 5] {
         raft.step(message(PreVoteResp, from, 1, 2)).unwrap();
     }
-    assert_eq!(raft.status().role, Role::Candidate, "late pre-votes are no votes");
+    assert_eq!(raft.status().role, Role::Candidate, "late pre-votes do not count as votes");
     raft.step(message(VoteResp, 4, 1, 2)).unwrap();
     raft.step(message(VoteResp, 4, 1, 2)).unwrap();
     assert_eq!(raft.status().role, Role::Candidate, "no member votes twice");

@@ -147,7 +147,7 @@ impl Driver {
                 raft.appended(append.mark);
             }
             if let Some(snapshot) = out.restore {
-                assert!(snapshot.meta.index > self.applied, "a snapshot takes the state back");
+                assert!(snapshot.meta.index > self.applied, "a snapshot rolls the state back");
                 self.applied = snapshot.meta.index;
                 raft.applied(self.applied);
             }
@@ -217,9 +217,12 @@ fn a_member_survives_random_messages() {
                 }
             }
             let after = raft.status();
-            assert!(after.term >= before.term && after.commit >= before.commit, "seed {seed}: term or commit fell");
+            assert!(
+                after.term >= before.term && after.commit >= before.commit,
+                "seed {seed}: term or commit decreased"
+            );
             *roles.entry(after.role).or_default() += 1;
-            // Also while writes are in flight.
+            // Some messages arrive while writes are still in flight.
             if prompt || rng.u32(0..5) == 0 {
                 driver.settle(&mut raft);
             }
@@ -240,13 +243,13 @@ fn a_member_survives_random_messages() {
     {
         let count =
             accepted.iter().find(|(accepted, _)| format!("{accepted:?}") == kind).map_or(0, |(_, count)| *count);
-        assert!(count > 50, "{kind} was taken {count} times: {accepted:?}");
+        assert!(count > 50, "{kind} was accepted {count} times: {accepted:?}");
     }
     assert!(contradictions > 1_000, "{contradictions} contradictions");
     assert!(roles.len() == 4 && roles.values().all(|count| *count > 500), "{roles:?}");
 }
 
-/// A message that contradicts what `id` knows.
+/// A message that contradicts the state of member `id`.
 fn contradiction(rng: &mut Rng, cluster: &Cluster, id: MemberId) -> Message {
     let status = cluster.status(id);
     let (unknown, term, last) = (9, status.term, status.last);
@@ -283,7 +286,7 @@ fn contradictions_do_not_disrupt_a_cluster() {
             for id in cluster.ids() {
                 let input = contradiction(&mut rng, &cluster, id);
                 let refused = cluster.on(id, |raft| raft.step(input.clone()));
-                assert!(refused.is_err(), "seed {seed}: {id} has taken {input:?}");
+                assert!(refused.is_err(), "seed {seed}: {id} accepted {input:?}");
             }
             cluster.propose(1, &format!("{round}")).unwrap();
             cluster.settle();

@@ -64,13 +64,13 @@ fn a_deposed_leader_answers_nothing() {
     assert_eq!(answered(&cluster, 1, &context), None, "the read is lost with the leadership");
 }
 
-/// etcd issue 20418: an answer to an earlier heartbeat arrives late, when another has become leader in between.
+/// etcd issue 20418: a response to an earlier heartbeat arrives after another member has become the leader.
 #[test]
 fn a_late_answer_never_confirms_a_newer_read() {
     let mut cluster = Cluster::with(3, |config| config.check_quorum = false);
     cluster.elect(1);
     let first = cluster.read(1).unwrap();
-    // The heartbeats arrive, the answers are delayed.
+    // The heartbeats arrive, but the responses are delayed.
     let beats = cluster.network.len();
     for _ in 0..beats {
         cluster.deliver(0);
@@ -83,13 +83,13 @@ fn a_late_answer_never_confirms_a_newer_read() {
     let leader = cluster.leader().unwrap();
     cluster.propose(leader, "new").unwrap();
     cluster.settle();
-    // The old leader is asked again, then the late answers come (twice).
+    // The old leader gets a second read. Then the delayed responses arrive, twice.
     let second = cluster.read(1).unwrap();
     cluster.network.clear();
     for response in late.iter().chain(&late) {
         cluster.on(1, |raft| raft.step(response.clone())).unwrap();
     }
-    assert!(answered(&cluster, 1, &first).is_some(), "the first read was asked before the change of leader");
+    assert!(answered(&cluster, 1, &first).is_some(), "the first read was requested before the leader changed");
     assert_eq!(answered(&cluster, 1, &second), None);
 }
 
@@ -196,7 +196,7 @@ fn reads_that_wait_for_a_removed_member_are_answered() {
     let mut cluster = Cluster::new(2);
     cluster.elect(1);
     cluster.change(1, &ConfChange::simple(ChangeKind::Remove, 2));
-    // The change is committed by both; before it is applied, a read is asked for and its heartbeat is lost.
+    // Both members commit the change. Before it is applied, a read is requested and its heartbeat is lost.
     cluster.member(1).hold_store = true;
     cluster.settle();
     let context = cluster.read(1).unwrap();

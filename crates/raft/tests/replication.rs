@@ -57,7 +57,7 @@ fn without_a_leader_nothing_is_proposed() {
 }
 
 #[test]
-fn a_replication_round_in_messages() {
+fn the_messages_of_one_replication_round() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     take_transcript(&mut cluster);
@@ -130,11 +130,11 @@ fn in_flight_bytes_are_bounded() {
     take_all(&mut raft);
     raft.propose((0..20).map(|_| Bytes::from_static(b"0123456789")).collect()).unwrap();
     let sent = take_all(&mut raft).iter().filter(|m| m.to == 2).count();
-    assert_eq!(sent, 3, "the message that reaches the limit still goes");
+    assert_eq!(sent, 3, "the message that reaches the limit is still sent");
 }
 
 #[test]
-fn a_probe_is_sent_once_a_heartbeat() {
+fn a_probe_is_sent_once_per_heartbeat() {
     let mut raft = leading(3, &[1], |_| {});
     let sent = take_all(&mut raft);
     assert_eq!(sent.iter().filter(|m| m.kind == App).count(), 2);
@@ -176,7 +176,7 @@ fn rounds_to_agree(leader: &[Term], follower: &[Term]) -> usize {
 fn diverging_logs_converge_in_few_probes() {
     assert_eq!(rounds_to_agree(&[1, 3, 3, 3, 3, 3, 3, 3, 7], &[1, 3, 3, 4, 4, 5, 5, 5, 6]), 3, "the follower skips");
     assert_eq!(rounds_to_agree(&[1, 3, 3, 3, 5, 5, 5, 5, 5], &[1, 1, 1, 1, 2, 2]), 2, "the leader skips");
-    assert_eq!(rounds_to_agree(&[1, 1, 1, 1, 1, 1, 1, 1], &[1, 1]), 2, "a log that is only short");
+    assert_eq!(rounds_to_agree(&[1, 1, 1, 1, 1, 1, 1, 1], &[1, 1]), 2, "a shorter log without conflicts");
     assert_eq!(rounds_to_agree(&[1, 1, 1], &[1, 1, 1]), 1);
 }
 
@@ -219,7 +219,7 @@ fn only_entries_of_the_leaders_own_term_are_counted() {
     take_all(&mut raft);
     assert_eq!(raft.status().commit, 0, "entry 2 is on a majority, but of term 2");
     raft.step(ack(2, 3, 3)).unwrap();
-    assert_eq!(raft.status().commit, 3, "with the leader's first entry all before it are committed");
+    assert_eq!(raft.status().commit, 3, "the leader's first entry commits all earlier ones");
 }
 
 #[test]
@@ -254,10 +254,10 @@ fn uncommitted_bytes_are_bounded() {
     raft.propose(data("more than the limit passes when nothing waits")).unwrap();
     let full = Err(ProposeError::Dropped(DropReason::TooMuchUncommitted));
     assert_eq!(raft.propose(data("a")), full);
-    assert_eq!(raft.propose(data("")), Ok(()), "empty entries always pass");
+    assert_eq!(raft.propose(data("")), Ok(()), "empty entries are always accepted");
     take_all(&mut raft);
     raft.step(ack(2, 2, 4)).unwrap();
-    assert_eq!(raft.propose(data("a")), full, "committed is not applied");
+    assert_eq!(raft.propose(data("a")), full, "committed entries count until they are applied");
     take_all(&mut raft);
     assert_eq!(raft.propose(data("a")), Ok(()));
 }
@@ -322,5 +322,5 @@ fn learners_receive_entries_but_do_not_count_towards_the_quorum() {
     assert_eq!(cluster.commands(4), ["a"]);
     let status = cluster.status(1);
     assert_eq!(status.peers[&4].matched, status.last);
-    assert!(status.commit < status.last, "one voter and one learner are no quorum");
+    assert!(status.commit < status.last, "one voter and one learner are not a quorum");
 }

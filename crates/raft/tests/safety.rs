@@ -153,7 +153,7 @@ fn report(cluster: &mut Cluster, rng: &mut Rng, id: MemberId) {
     cluster.on(id, |raft| raft.report_unreachable(to));
 }
 
-/// The Log writes a few appends and acknowledges all of them, or only the last, and an old one again.
+/// Writes a few appends and acknowledges either all of them or only the last. Also repeats an old acknowledgement.
 fn write_some(cluster: &mut Cluster, rng: &mut Rng, id: MemberId) {
     let mut marks = Vec::new();
     for _ in 0..rng.u32(1..4) {
@@ -245,6 +245,6 @@ fn five_members() {
 fn membership_changes() {
     let seen = run(&Chaos { seeds: 2000..2150, steps: 5000, voters: 3, spares: 2 });
     assert!(seen.changes > 150 * 5, "the configuration changes: {} times", seen.changes);
-    assert!(seen.joint > 100, "some of it in joint steps: {}", seen.joint);
+    assert!(seen.joint > 100, "some changes are joint: {}", seen.joint);
     assert!(seen.deadlocks < 5, "deadlocks are rare: {}", seen.deadlocks);
 }

@@ -6,7 +6,7 @@ use cluster::*;
 use raft::MessageKind::*;
 use raft::*;
 
-/// Member 3 misses `count` entries, and member 1, leading, has compacted them away.
+/// Member 3 lacks `count` entries that the leader, member 1, has compacted.
 fn left_behind(count: usize) -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
@@ -134,7 +134,7 @@ fn a_snapshot_is_installed_when_its_position_is_durable() {
 }
 
 #[test]
-fn entries_that_match_make_a_snapshot_needless() {
+fn matching_entries_make_a_snapshot_redundant() {
     let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1, 1]);
     raft.step(snap(1, snapshot(2, 1, &[1, 2, 3]))).unwrap();
     let response = take_all(&mut raft).remove(0);
@@ -158,7 +158,7 @@ fn a_snapshot_replaces_a_diverged_log() {
     let mut raft = standalone(1, 3, HardState { term: 2, vote: 0, commit: 1 }, &[1, 2, 2, 2]);
     take_all(&mut raft);
     raft.step(snap(3, snapshot(3, 3, &[1, 2, 4]))).unwrap();
-    assert_eq!(raft.conf_state().voters, [1, 2, 4], "the configuration counts at once");
+    assert_eq!(raft.conf_state().voters, [1, 2, 4], "the configuration takes effect immediately");
     let mut out = Output::default();
     raft.take(&mut out);
     raft.appended(out.appends[0].mark);
@@ -170,7 +170,7 @@ fn a_snapshot_replaces_a_diverged_log() {
     assert_eq!((status.first, status.last, status.durable, status.applied), (4, 3, 3, 3));
 }
 
-/// etcd issue 18055: two snapshots shortly after each other.
+/// etcd issue 18055: two snapshots in quick succession.
 #[test]
 fn a_second_snapshot_overtakes_the_first() {
     let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);

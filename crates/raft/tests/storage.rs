@@ -18,7 +18,7 @@ fn append(from: MemberId, term: Term, index: Index, log_term: Term, entries: Vec
 }
 
 #[test]
-fn the_leader_sends_and_writes_at_once() {
+fn the_leader_sends_and_writes_in_parallel() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.member(1).hold_log = true;
@@ -52,7 +52,7 @@ fn the_leaders_own_copy_counts_when_it_is_durable() {
     cluster.member(1).hold_log = true;
     cluster.propose(1, "a").unwrap();
     cluster.settle();
-    assert_eq!(cluster.status(1).commit, cluster.status(1).last - 1, "one follower and no own copy");
+    assert_eq!(cluster.status(1).commit, cluster.status(1).last - 1, "durable on one follower, but not on the leader");
     cluster.member(1).hold_log = false;
     cluster.settle();
     assert_eq!(cluster.commands(2), ["a"]);
@@ -75,7 +75,7 @@ fn acknowledgements_wait_for_the_write_that_holds_their_entries() {
     raft.appended(second.appends[0].mark);
     let messages = take(&mut raft).messages;
     assert_eq!(messages.iter().map(|m| m.index).collect::<Vec<_>>(), [3, 3]);
-    // With no write in flight an answer leaves at once.
+    // With no write in flight, the response is sent immediately.
     raft.step(append(2, 1, 2, 1, vec![])).unwrap();
     assert_eq!(take(&mut raft).messages.len(), 1);
 }
@@ -133,7 +133,7 @@ fn entries_replaced_and_brought_back_are_durable_only_after_the_last_write() {
 }
 
 #[test]
-fn a_commit_alone_is_written_without_sync_and_holds_nothing_back() {
+fn a_commit_only_write_is_not_synced_and_delays_no_messages() {
     let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1]);
     let beat = Message { commit: 2, ..message(Heartbeat, 2, 1, 1) };
     raft.step(beat).unwrap();
@@ -177,7 +177,7 @@ fn a_crash_keeps_what_was_acknowledged() {
 
 #[test]
 fn a_restart_uses_the_highest_commit_and_term_on_disk() {
-    // The commit was not synced, but the Store has applied: it was committed.
+    // The commit index was not synced, but the Store has applied the entries, so they were committed.
     let hard_state = HardState { term: 2, vote: 3, commit: 1 };
     let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
     let entries = vec![entry(5, 1, "a"), entry(6, 2, "b"), entry(7, 2, "c")];
@@ -205,7 +205,7 @@ fn a_lost_log_is_noticed_at_startup() {
 /// A commit index beyond the log suggests that the disk has lost entries. The message is refused, and the member
 /// neither votes nor campaigns until it has them again.
 #[test]
-fn a_lost_log_is_noticed_by_the_leaders_commit() {
+fn the_leaders_commit_index_reveals_a_lost_log() {
     let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
     let lost = Contradiction::CommitBeyondLog { commit: 3, last: 1 };
     let heartbeat = Message { commit: 3, ..message(Heartbeat, 2, 1, 1) };
@@ -269,7 +269,7 @@ fn a_committed_entry_is_never_replaced() {
     assert_eq!(
         (response.kind, response.index, response.reject),
         (AppResp, 3, false),
-        "the answer is what is committed"
+        "the response has the commit index"
     );
 }
 

@@ -33,7 +33,7 @@ fn a_follower_forwards_the_request() {
 }
 
 #[test]
-fn a_member_that_lags_gets_the_rest_first() {
+fn a_lagging_transferee_catches_up_first() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.isolate(3);

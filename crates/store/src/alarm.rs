@@ -24,7 +24,7 @@ impl AlarmKind {
     pub const CORRUPT: AlarmKind = AlarmKind(2);
 }
 
-/// One active alarm. Orders as etcd's alarm bucket lists them: by member, then kind.
+/// One active alarm. Sorted by member and then by kind, as in etcd's alarm bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Alarm {
     /// The affected member; 0 if it is unknown.
@@ -40,14 +40,13 @@ pub struct Alarms {
 }
 
 impl Alarms {
-    /// Turns an alarm on. `None` when nothing changes: it was on already or is
-    /// of kind [`AlarmKind::NONE`].
+    /// Activates an alarm. Returns `None` if it is already active or its kind is [`AlarmKind::NONE`].
     pub fn activate(&mut self, member: MemberId, kind: AlarmKind) -> Option<Alarm> {
         let alarm = Alarm { member, kind };
         (kind != AlarmKind::NONE && self.active.insert(alarm)).then_some(alarm)
     }
 
-    /// Turns an alarm off. `None` (an empty response) when it was not on.
+    /// Deactivates an alarm. Returns `None` (an empty response) if it was not active.
     pub fn deactivate(&mut self, member: MemberId, kind: AlarmKind) -> Option<Alarm> {
         let alarm = Alarm { member, kind };
         self.active.remove(&alarm).then_some(alarm)
@@ -69,7 +68,7 @@ impl Alarms {
         self.active.iter().copied()
     }
 
-    /// Whether no alarm is on.
+    /// Whether no alarm is active.
     pub fn is_empty(&self) -> bool {
         self.active.is_empty()
     }

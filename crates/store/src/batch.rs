@@ -18,7 +18,7 @@ use crate::revision::Revision;
 use crate::revlog::item::{ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item};
 use crate::revlog::log::{Record, location_of, offset_of};
 
-/// A change of a key that is in the body already.
+/// A key change that has been encoded into a body.
 #[derive(Clone, Copy, Debug)]
 struct Written {
     tombstone: bool,
@@ -29,7 +29,7 @@ struct Written {
     body: u32,
     /// Where the item begins in the body.
     start: usize,
-    /// Where its KeyValue begins, and where that ends.
+    /// The start and end offsets of its KeyValue.
     kv_start: usize,
     end: usize,
     key_bytes: usize,
@@ -137,7 +137,7 @@ impl Batch {
         self.full.get(number).unwrap_or(&self.last)
     }
 
-    /// The record at `location`, if it is in this batch: a copy, since the buffer still grows.
+    /// The record at `location`, if it is in this batch. It is copied, because the buffer is still growing.
     pub(crate) fn record(&self, location: Location) -> Option<Record> {
         if location.segment != self.segment {
             return None;
@@ -205,7 +205,7 @@ impl Batch {
         (Bodies { full, last }, rest)
     }
 
-    /// The events of the batch, out of its sealed bodies.
+    /// Builds the events of the batch from its sealed bodies.
     pub(crate) fn events(&self, bodies: &Bodies) -> Vec<Events> {
         self.changes
             .chunk_by(|left, right| left.revision.main == right.revision.main)

@@ -70,7 +70,7 @@ pub(crate) struct Chain {
 /// The samples of its chain that a member sends to its peers.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Report {
-    /// Reports are comparable between equal bases.
+    /// Only reports with the same base are comparable.
     pub base: u64,
     /// Entries and the links after them, the newest first.
     pub links: Vec<(Index, Link)>,

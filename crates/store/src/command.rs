@@ -31,8 +31,8 @@ pub(crate) enum Command {
     Attributes(mb::ClusterMemberAttrSetRequest),
     Downgrade(mb::DowngradeInfoSetRequest),
     Legacy(LegacyChange),
-    /// Has no effect: etcd's own test of unknown requests, reads of users and roles, and changes of them that every member
-    /// refuses as long as there are none.
+    /// A request without effect: etcd's own test of unknown requests, a read of users or roles, or a change to them
+    /// that every member refuses while none exist.
     Nothing,
 }
 
@@ -40,7 +40,7 @@ pub(crate) enum Command {
 const LEGACY_ID: u32 = 1;
 const LEGACY_V2: u32 = 2;
 const HEADER: u32 = 100;
-/// The field number of a put. Within a put: that of the key, and the highest one that does not need the previous value.
+/// The field numbers of a put, of its key, and of its last field that does not need the previous value.
 const PUT: u32 = 4;
 const PUT_KEY: u32 = 1;
 const PUT_LEASE: u32 = 3;

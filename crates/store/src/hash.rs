@@ -1,13 +1,11 @@
 //! HashKV: a hash of the content of the key bucket, equal on every member.
 //!
-//! etcd hashes rows of its database: CRC32C (Castagnoli) over the bucket's name and
-//! then, in the order of revisions, key and value of every row. The rows of our log
-//! are the same rows: a revision as 17 bytes, 18 for a delete, and the encoded
-//! `mvccpb.KeyValue`. So those bytes are part of the hash and must be what gogo-
-//! protobuf writes (see [`crate::reply::key_value`]); a delete's value has the key only.
+//! etcd hashes the rows of its database: CRC32C (Castagnoli) over the bucket's name and then the key and value of every
+//! row, in revision order. Our log has the same rows: a revision as 17 bytes (18 for a delete) and the encoded
+//! `mvccpb.KeyValue`. The encoding is therefore part of the hash and must match that of gogo-protobuf (see
+//! [`crate::reply::key_value`]). The value of a delete has only the key.
 //!
-//! Which rows count does not depend on how far a compaction has got with deleting
-//! (etcd `server/storage/mvcc/hash.go`):
+//! The set of hashed rows does not depend on the progress of physical compaction (etcd `server/storage/mvcc/hash.go`):
 //!
 //! ```text
 //!            compacted             revision
@@ -59,7 +57,7 @@ pub struct KvHash {
     compacted: i64,
     /// The hash if some key is live at `revision`.
     filtered: u32,
-    /// The hash if no key is. Dropped at the first live key.
+    /// The hash if no key is live. Dropped at the first live key.
     unfiltered: Option<u32>,
     /// Whether a deletion at `revision` counts as a live key.
     keeps_deletions: bool,

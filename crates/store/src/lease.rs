@@ -41,7 +41,7 @@ impl Lease {
         chain::lease(id, self.ttl_seconds, self.remaining_seconds)
     }
 
-    /// Seconds granted, at least the minimum in force at the grant.
+    /// The granted TTL, which is at least the minimum that applied at the time.
     pub fn ttl_seconds(&self) -> i64 {
         self.ttl_seconds
     }
@@ -74,9 +74,8 @@ pub struct Leases {
 impl Leases {
     /// Checks a grant and returns its effective TTL in seconds. Changes nothing.
     ///
-    /// Times below `ttl_seconds_min`, zero and negative ones too, are raised to it.
-    /// Id 0 must have been replaced before the command was proposed; here it is
-    /// refused as etcd does, with LeaseNotFound.
+    /// A TTL below `ttl_seconds_min`, including a zero or negative one, is raised to that minimum. Id 0 must be
+    /// replaced before the command is proposed. Here it is refused with LeaseNotFound, as in etcd.
     pub fn check_grant(&self, id: LeaseId, ttl_seconds: i64, ttl_seconds_min: i64) -> Result<i64, Refusal> {
         if id == NO_LEASE {
             return Err(Refusal::LeaseNotFound);
@@ -90,7 +89,7 @@ impl Leases {
         Ok(ttl_seconds.max(ttl_seconds_min))
     }
 
-    /// Grants a lease. Returns the effective seconds; see [`Leases::check_grant`].
+    /// Grants a lease. Returns the effective TTL; see [`Leases::check_grant`].
     pub fn grant(&mut self, id: LeaseId, ttl_seconds: i64, ttl_seconds_min: i64) -> Result<i64, Refusal> {
         let ttl_seconds = self.check_grant(id, ttl_seconds, ttl_seconds_min)?;
         self.restore(id, ttl_seconds, 0);
@@ -177,7 +176,7 @@ impl Leases {
         self.granted.len()
     }
 
-    /// Whether none is granted.
+    /// Whether there are no leases.
     pub fn is_empty(&self) -> bool {
         self.granted.is_empty()
     }

@@ -19,7 +19,7 @@ const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 const NESTED: u32 = 4;
 
-/// Reads a txn.
+/// Decodes a txn.
 ///
 /// # Errors
 /// Those of the protobuf library, except that the depth limit is [`DEPTH_MAX`].
@@ -185,7 +185,7 @@ mod tests {
         for _ in 0..rng.below(5) {
             let inner = if depth == 0 { Vec::new() } else { unusual(rng, !is_txn, depth - 1) };
             let key = [b'a' + rng.below(26) as u8];
-            // A compare, or a range, a put or a deletion: its first field is a key or a result, its second may be bytes.
+            // A compare, range, put or delete. Its first field is a key or a result, and its second may hold bytes.
             let leaf = if is_txn { field(0x1a, &key) } else { [field(0x0a, &key), field(0x12, b"v")].concat() };
             out.extend(match (rng.below(24), is_txn) {
                 (0, _) => vec![0x78, 1],

@@ -239,7 +239,7 @@ fn collect<F: DiskFile>(
     let mut hits = Vec::new();
     let mut bytes = 0;
     let walked = walk(context, request, options, |key, version| {
-        // A key without its value and lease is all in memory: nothing has to be read, as in etcd 3.7.
+        // All fields except the value and the lease are in memory, so no read is needed, as in etcd 3.7.
         let kv = bare.then(|| self::bare(key, &version).encode());
         bytes += size_of::<Hit>() + kv.as_ref().map_or(version.size_bytes(), Bytes::len);
         hits.push(Hit { version, kv });

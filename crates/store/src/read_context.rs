@@ -147,7 +147,7 @@ impl<F: DiskFile> ReadContext<'_, F> {
         Ok(None)
     }
 
-    /// Whether the key existed at main revision `at`. As [`ReadContext::version_at`], but mostly without reading.
+    /// Whether the key existed at main revision `at`. Like [`ReadContext::version_at`], but usually needs no read.
     pub(crate) fn existed_at(&self, head: &Head, at: i64) -> Result<bool, Fault> {
         if head.modified.main <= at || (!head.is_tombstone() && head.created <= at) {
             return Ok(!head.is_tombstone());

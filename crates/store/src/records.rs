@@ -1,4 +1,4 @@
-//! The rows that etcd's key bucket would hold: every change that no compaction has dropped, in the order of revisions.
+//! The rows that etcd's key bucket would hold: every change that no compaction has dropped, in revision order.
 //!
 //! Compacted records are skipped whether or not a sweep has removed them from the log yet. At or below the compacted
 //! revision only the newest change of each key is kept. A deletion is kept only if it is exactly at that revision,
@@ -47,7 +47,7 @@ pub struct Record {
 #[derive(Debug)]
 pub(crate) struct CompactionFilter {
     compacted: i64,
-    /// The newest change as of `compacted` of keys that have changed often since.
+    /// For keys that have changed often since `compacted`, their newest change as of that revision.
     cache: BTreeMap<Vec<u8>, Option<Revision>>,
     /// The lookup that ran out of budget, if any.
     suspended: Option<HistoryLookup>,

@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-/// gRPC's numbers of the codes a refusal can have.
+/// The gRPC status codes of refusals.
 pub mod code {
     /// An error without a specific code.
     pub const UNKNOWN: u8 = 2;
@@ -17,9 +17,9 @@ pub mod code {
     pub const NOT_FOUND: u8 = 5;
     /// The caller lacks the permission.
     pub const PERMISSION_DENIED: u8 = 7;
-    /// Quota.
+    /// The quota is exhausted.
     pub const RESOURCE_EXHAUSTED: u8 = 8;
-    /// The state does not allow it now.
+    /// The current state does not allow the request.
     pub const FAILED_PRECONDITION: u8 = 9;
     /// A revision or duration is out of range.
     pub const OUT_OF_RANGE: u8 = 11;
@@ -38,7 +38,7 @@ macro_rules! refusals {
         }
 
         impl Refusal {
-            /// All of them, in the order of their declaration.
+            /// All refusals, in declaration order.
             pub const ALL: &'static [Refusal] = &[$(Refusal::$name,)*];
 
             /// The gRPC code that a client sees on the wire.
@@ -77,7 +77,7 @@ refusals! {
     Compacted = OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted";
     /// The revision does not exist yet.
     FutureRev = OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision";
-    /// The quota is used up, or a member's NOSPACE alarm is on.
+    /// The quota is exhausted, or a member's NOSPACE alarm is active.
     NoSpace = RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded";
     /// A put or revoke names a lease that does not exist.
     LeaseNotFound = NOT_FOUND, "etcdserver: requested lease not found";
@@ -93,7 +93,7 @@ refusals! {
     /// FAILED_PRECONDITION, but its server answers without a code ([`Refusal::is_quirk`]).
     MemberNotEnoughStarted = UNKNOWN,
         "etcdserver: re-configuration failed due to not enough started members";
-    /// The peer URLs of a new or updated member cannot be read.
+    /// The peer URLs of a new or updated member cannot be parsed.
     MemberBadUrls = INVALID_ARGUMENT, "etcdserver: given member URLs are invalid";
     /// No member has the id, or the member was removed.
     MemberNotFound = NOT_FOUND, "etcdserver: member not found";
@@ -103,7 +103,7 @@ refusals! {
     TooManyLearners = FAILED_PRECONDITION, "etcdserver: too many learner members in cluster";
     /// The encoded command is larger than `--max-request-bytes`.
     RequestTooLarge = INVALID_ARGUMENT, "etcdserver: request is too large";
-    /// A CORRUPT alarm is on.
+    /// A CORRUPT alarm is active.
     Corrupt = DATA_LOSS, "etcdserver: corrupt cluster";
     /// Auth cannot be enabled without the user `root`.
     RootUserNotExist = FAILED_PRECONDITION, "etcdserver: root user does not exist";
@@ -133,13 +133,13 @@ refusals! {
     /// The role does not hold the permission to revoke.
     PermissionNotGranted = FAILED_PRECONDITION,
         "etcdserver: permission is not granted to the role";
-    /// A token is asked for while auth is off.
+    /// A token is requested while auth is disabled.
     AuthNotEnabled = FAILED_PRECONDITION, "etcdserver: authentication is not enabled";
     /// The token is not known.
     InvalidAuthToken = UNAUTHENTICATED, "etcdserver: invalid auth token";
     /// The change would lock `root` out, or the permission's range is empty.
     InvalidAuthMgmt = INVALID_ARGUMENT, "etcdserver: invalid auth management";
-    /// Users or roles changed between the check and the log.
+    /// Users or roles changed after the permissions were checked.
     AuthOldRevision = INVALID_ARGUMENT, "etcdserver: revision of auth store is old";
     /// The target of a downgrade is not a version.
     WrongDowngradeVersionFormat = INVALID_ARGUMENT,
@@ -158,7 +158,7 @@ refusals! {
 }
 
 impl Refusal {
-    /// Whether the code on the wire differs from the one of etcd's own table.
+    /// Whether the code on the wire differs from the one in etcd's own table.
     ///
     /// etcd's server hands these to gRPC as plain text, which gRPC sends as
     /// UNKNOWN; etcd's Go client recovers the table's code from the message.

@@ -59,7 +59,7 @@ pub struct Change {
     pub id: MemberId,
 }
 
-/// A change of the configuration as its log entry carries it.
+/// A configuration change, decoded from its log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     /// The id of the request that gets the response.
@@ -68,7 +68,7 @@ pub struct Command {
     pub kind: ChangeKind,
     /// The affected member.
     pub id: MemberId,
-    /// The member in the entry's JSON; nothing but the id for a removal.
+    /// The member in the entry's JSON. For a removal, only the id is set.
     pub member: Member,
     /// Whether this promotes a learner rather than adding a member.
     pub promote: bool,
@@ -83,8 +83,8 @@ impl Command {
 
     /// Reads the data of an entry of type ConfChangeV2.
     ///
-    /// etcd never writes one and stops when it meets one. Here one with a single
-    /// change is the same as its older form; anything joint is malformed.
+    /// etcd never writes such an entry, and exits if it encounters one. Here an entry with a single change is treated
+    /// like a ConfChange, and a joint change is malformed.
     pub fn decode_v2(data: &[u8]) -> Result<Command, Malformed> {
         let change =
             raftpb::ConfChangeV2::decode(data).map_err(|error| Malformed::new("configuration change", error))?;
@@ -131,7 +131,7 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// A roster as a snapshot holds it.
+    /// Restores a roster from the contents of a snapshot.
     pub fn restore(
         members: impl IntoIterator<Item = Member>,
         removed: impl IntoIterator<Item = MemberId>,
@@ -173,7 +173,7 @@ impl Roster {
         self.removed.contains(&id)
     }
 
-    /// The lowest version of the members that all agreed on, as `X.Y.0`.
+    /// The agreed cluster version, which is the lowest version among the members, as `X.Y.0`.
     pub fn cluster_version(&self) -> Option<&str> {
         self.cluster_version.as_deref()
     }
@@ -195,7 +195,7 @@ impl Roster {
         started + 1 > voters.div_ceil(2)
     }
 
-    /// Whether enough voters have started to add a voter that has not. A cluster of one may always grow.
+    /// Whether enough voters have started to add one that has not started yet. A single-member cluster may always grow.
     pub fn can_add_voter(&self) -> bool {
         let (started, voters) = self.started_voters(None);
         (started == 1 && voters == 1) || started > voters.div_ceil(2)
@@ -207,7 +207,7 @@ impl Roster {
         started > voters / 2
     }
 
-    /// How many voters have started, and how many there are, without this one.
+    /// The numbers of started voters and of all voters, excluding the member `without`.
     fn started_voters(&self, without: Option<MemberId>) -> (usize, usize) {
         let voters = || self.members().filter(|member| !member.is_learner && Some(member.id) != without);
         (voters().filter(|member| !member.name.is_empty()).count(), voters().count())

@@ -19,7 +19,7 @@ pub struct Settings {
     pub resident_bytes: usize,
     /// The free disk space that sweeps leave for client writes.
     pub sweep_reserve_bytes: u64,
-    /// Leases are granted for no less than this (etcd: one and a half election timeouts, rounded up).
+    /// The minimum TTL of a lease (etcd: one and a half election timeouts, rounded up).
     pub lease_seconds_min: i64,
     /// `--max-learners`.
     pub learners_max: usize,

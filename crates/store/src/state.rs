@@ -1,4 +1,4 @@
-//! Everything replicated but the records themselves, as one value that is cheap to copy.
+//! All replicated state except the records, as one value that is cheap to clone.
 
 use std::sync::Arc;
 

@@ -9,13 +9,13 @@ pub struct Stats {
     pub put_bytes: u64,
     /// Delete ranges, alone and in txns, and keys deleted with their lease.
     pub deletes: u64,
-    /// Ranges that went through the log, alone and in txns, if they were executed; and compares.
+    /// Executed ranges that went through the log, alone or in txns. Compares count as ranges too.
     pub ranges: u64,
     /// Txns that went through the log, without nested ones.
     pub txns: u64,
     /// Compactions.
     pub compactions: u64,
-    /// Key changes dropped by compactions, as far as they have been counted.
+    /// Key changes dropped by compactions and counted so far.
     pub dropped: u64,
     /// Changes of keys (events).
     pub changes: u64,
@@ -43,6 +43,6 @@ pub struct Stats {
     pub size_bytes: u64,
     /// Live bytes of the revision log.
     pub size_in_use_bytes: u64,
-    /// About how much memory the tree of keys takes.
+    /// The estimated memory use of the key tree.
     pub keys_memory_bytes: u64,
 }

@@ -41,7 +41,7 @@ impl<D: Disk> Store<D> {
         revlog::exists(disk, dir)
     }
 
-    /// Makes a new, empty store, durable when this returns: revision 1, nothing applied.
+    /// Creates an empty store at revision 1, with no entry applied. It is durable when this returns.
     pub fn create(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
         let mut state = State::new();
         state.chain = Chain::of(&state.roster, &state.alarms, chain::GENESIS, 0, 0);
@@ -123,8 +123,8 @@ impl<D: Disk> Store<D> {
         )
     }
 
-    /// Replaces everything by an image (a bbolt database, as etcd sends it) of a snapshot taken at `index` and `term`; durable
-    /// when this returns. A [`Fault::Image`] leaves the store as it was.
+    /// Replaces all state with the image of a snapshot taken at `index` and `term` (a bbolt database, as etcd sends
+    /// it). Durable when this returns. A [`Fault::Image`] leaves the store unchanged.
     pub fn install<S: bolt::ReadAt>(
         &mut self,
         image: S,

@@ -188,7 +188,7 @@ fn holds_for<F: DiskFile>(context: &ReadContext<'_, F>, compare: &Compare, head:
     Ok(satisfies(compare, number.cmp(&operand(compare))))
 }
 
-/// The number to compare with; 0 when none is given, or one for another target.
+/// The number to compare with. It is 0 if the operand is missing or belongs to a different target.
 fn operand(compare: &Compare) -> i64 {
     match (CompareTarget::try_from(compare.target), &compare.target_union) {
         (Ok(CompareTarget::Version), Some(TargetUnion::Version(number)))

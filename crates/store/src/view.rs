@@ -297,8 +297,8 @@ impl<D: Disk> View<D> {
         &self.inner.state.alarms
     }
 
-    /// Whether a txn must not get into the log now: while there is a NOSPACE alarm, older members of a mixed cluster apply a
-    /// put that only a nested txn makes, and newer ones refuse it.
+    /// Whether a txn must be kept out of the log for now. During a NOSPACE alarm, older members of a mixed cluster
+    /// apply a txn whose puts are all nested, and newer ones refuse it.
     pub fn would_diverge(&self, request: &TxnRequest) -> bool {
         admit::would_diverge(&self.inner.state.alarms, request)
     }

@@ -74,7 +74,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
         revision
     }
 
-    /// Takes the next revision for a change.
+    /// Allocates the revision of the next change.
     fn next(&mut self) -> Revision {
         let sub = self.changes;
         self.changes += 1;
@@ -165,7 +165,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
         Ok((keys.len() as i64, prev_kvs))
     }
 
-    /// Deletes one key, if it is there.
+    /// Deletes one key, if it exists.
     pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
         match self.state.keys.get(key) {
             Some(head) if !head.is_tombstone() => self.delete_head(key, &head),

@@ -27,7 +27,7 @@ use store::roster::Member;
 use store::snapshot::{Metadata, Plan, Reader, hash};
 use store::{Entry, EntryKind, Record, Settings, Store};
 
-/// Where the binaries are.
+/// The path of an etcd binary.
 fn binary(name: &str) -> PathBuf {
     let directory = std::env::var_os("QUORATE_ETCD_BIN")
         .expect("set QUORATE_ETCD_BIN to the directory with the real etcd, etcdctl and etcdutl");
@@ -58,7 +58,7 @@ impl Drop for Directory {
     }
 }
 
-/// A running etcd of one member.
+/// A running single-member etcd cluster.
 struct Etcd {
     child: Child,
     client: String,
@@ -113,7 +113,7 @@ impl Etcd {
         serde_json::from_str(&self.ctl(&[args, &["-w", "json"]].concat())).unwrap()
     }
 
-    /// Hash, and the compacted revision it was made with.
+    /// Returns the hash and the compacted revision at which it was computed.
     fn hash_kv(&self, revision: i64) -> (u32, i64) {
         let response = self.json(&["endpoint", "hashkv", "--rev", &revision.to_string()]);
         let hash = &response[0]["HashKV"];
@@ -161,7 +161,7 @@ fn status(file: &str) -> Value {
     serde_json::from_str(&status).unwrap()
 }
 
-/// A history with everything in it. Ends at a revision above 60, compacted at 30.
+/// Writes a history with every kind of change. It ends at a revision above 60 and is compacted at 30.
 fn write_history(etcd: &Etcd) -> String {
     let lease = etcd.json(&["lease", "grant", "3600"])["ID"].as_i64().unwrap();
     let lease = format!("{lease:x}");
@@ -329,7 +329,7 @@ fn committed(file: &str) -> Vec<Entry> {
     entries.into_values().filter(|entry| entry.index <= commit).collect()
 }
 
-/// Commands of every kind, refused ones too. Ends with an alarm on, compacted at a put.
+/// Runs commands of every kind, including refused ones. Leaves an alarm active and the store compacted at a put.
 fn write_every_command(etcd: &Etcd) {
     let b64 = ["", "a", "b", "c", "d"].map(|key| match key {
         "a" => "YQ==",

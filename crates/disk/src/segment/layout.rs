@@ -15,7 +15,7 @@ pub(super) const SEGMENT_BYTES_MAX: u64 = u32::MAX as u64;
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR_BYTES: u64 = 512;
 
-/// First byte of a frame. Not zero, so that a frame is never taken for space that was not written.
+/// The first byte of a frame. It is nonzero, so that a frame is never mistaken for unwritten space.
 pub(super) const FRAME_MARK: u8 = 0xA7;
 
 /// The kind of the writer's internal frames, which readers skip.
@@ -100,7 +100,7 @@ pub(super) struct FrameHeader {
     /// Bytes of the segment known durable when the frame was written.
     pub synced: u32,
     pub body_check: u32,
-    /// The chain value of the frame before.
+    /// The chain value of the previous frame.
     pub previous: u32,
 }
 

@@ -71,7 +71,7 @@ pub struct SegmentReader<F: DiskFile> {
     tail: Tail,
     /// Set once the last frame has been returned.
     ending: Option<Ending>,
-    /// Bytes of the file from `tail.offset` on, as far as they were read ahead.
+    /// The read-ahead buffer: bytes of the file, starting at `tail.offset`.
     ahead: BytesMut,
 }
 
@@ -141,7 +141,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Err(self.corrupt(0, what))
     }
 
-    /// The next frame, or `None` at the end, after which [`SegmentReader::ending`] says how it ended.
+    /// The next frame, or `None` at the end. [`SegmentReader::ending`] then reports how the segment ended.
     #[allow(clippy::should_implement_trait)] // An iterator of results invites continuing after an error.
     pub fn next(&mut self) -> Result<Option<Frame>, SegmentError> {
         while self.ending.is_none() {
@@ -153,7 +153,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(None)
     }
 
-    /// How the segment ended; `None` as long as [`SegmentReader::next`] has not returned `None`.
+    /// How the segment ended. `None` until [`SegmentReader::next`] has returned `None`.
     pub fn ending(&self) -> Option<Ending> {
         self.ending
     }

@@ -23,7 +23,7 @@ const BUFFER_BYTES_KEPT: usize = 4 << 20;
 /// How much of an unsynced tail is copied at once when it is written again.
 const REWRITE_BYTES: usize = 1 << 20;
 
-/// The end of a segment that is being written. One owner.
+/// Appends to one segment. It has a single owner.
 #[derive(Debug)]
 pub struct SegmentWriter<F: DiskFile> {
     file: Arc<F>,
@@ -96,7 +96,8 @@ impl<F: DiskFile> SegmentWriter<F> {
     /// error, all further writes and syncs fail.
     ///
     /// # Panics
-    /// When a body is longer than [`BODY_BYTES_MAX`], a kind is 0, or the segment would pass 4 GiB: start a new one in time.
+    /// If a body is longer than [`BODY_BYTES_MAX`], a kind is 0, or the segment would exceed 4 GiB. The caller must
+    /// start a new segment before that.
     pub fn append(&mut self, frames: &[(u8, &[&[u8]])]) -> io::Result<Vec<u64>> {
         for (kind, _) in frames {
             assert!(*kind != MARK_KIND, "frame kind 0 is reserved");
@@ -270,9 +271,9 @@ impl<F: DiskFile> SegmentWriter<F> {
             body_check,
             previous,
         };
-        // The number of zero sectors depends on the header's own bytes where a sector ends inside the header, and the
-        // header on the number. So the sectors that the header touches count as "not zero" (their first byte, the
-        // mark or the check, is not), and only whole sectors of the body are counted.
+        // If a sector ends inside the header, the count of zero sectors depends on the header, which itself contains
+        // the count. To break this cycle, sectors that overlap the header count as nonzero (they start with the mark or
+        // the checksum), and only whole sectors of the body are counted.
         header.zero_sectors = clamp(body_zero_sectors(at, &buffer[start..]));
         header.encode(self.salt, at as u32, &mut buffer[start..body_start])
     }

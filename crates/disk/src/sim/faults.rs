@@ -20,7 +20,7 @@ pub struct SimFaults {
     /// The total size of all files. Writes beyond it fail with `StorageFull`. With no space left, file creation
     /// sometimes fails too.
     pub capacity_bytes: Option<u64>,
-    /// There may be this many files; the creation of more fails with `StorageFull`.
+    /// The maximum number of files. Creating more fails with `StorageFull`.
     pub files_max: Option<u64>,
     /// Report `QuotaExceeded` instead of `StorageFull`.
     pub over_quota: bool,
@@ -49,7 +49,7 @@ pub struct SimStats {
     pub misdirected_reads: u64,
     /// Reads that returned a sector's previous contents.
     pub stale_reads: u64,
-    /// Losses of power.
+    /// Power losses.
     pub power_losses: u64,
     /// Sectors with unsynced bytes that a power loss kept.
     pub sectors_kept: u64,

@@ -22,7 +22,7 @@ pub(super) struct Inode {
     sync_failed: bool,
     /// The previous contents of overwritten sectors, for stale reads.
     stale: BTreeMap<u64, Vec<u8>>,
-    /// How many open files point here.
+    /// The number of open handles.
     pub handles: u64,
 }
 
@@ -215,7 +215,7 @@ fn surviving_len(before: u64, pending: &[Change], mut pick: impl FnMut(u64) -> u
     lengths[kept as usize]
 }
 
-/// For each sector the changes that touch it, by number, in order.
+/// For each sector, the indexes of the changes that touch it, in order.
 fn touched_sectors(pending: &[Change], len: u64) -> Vec<(u64, Vec<usize>)> {
     let mut touched = BTreeMap::<u64, Vec<usize>>::new();
     for (number, change) in pending.iter().enumerate() {

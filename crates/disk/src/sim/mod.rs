@@ -101,8 +101,8 @@ impl SimDisk {
         self.locked().stats
     }
 
-    /// How many operations that change something (create, write, truncate, sync, rename, remove, make directory, sync directory)
-    /// were begun.
+    /// The number of mutating operations started so far: create, write, truncate, sync, rename, remove, create
+    /// directory and sync directory.
     pub fn operations(&self) -> u64 {
         self.locked().operations
     }
@@ -456,7 +456,7 @@ impl State {
         let free = self.free_bytes();
         let full = growth > free;
         if full || self.rng.happens(faults.write_error) {
-            // A write that fails has written some sectors from the front, or none.
+            // A failed write may still have written its first sectors.
             let first = SECTOR_BYTES - offset % SECTOR_BYTES;
             let sectors = self.rng.below(1 + data.len() as u64 / SECTOR_BYTES);
             let cut = match sectors {

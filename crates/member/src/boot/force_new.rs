@@ -15,7 +15,7 @@ use store::{Store, roster};
 /// The number of entries that Store applies in one batch.
 const APPLY_BATCH: usize = 1_000;
 
-/// Makes this member the only one. Does nothing if it is.
+/// Makes this member the only one, unless it already is.
 pub(super) fn make_sole_member<D: Disk>(
     log: &mut Log<D>,
     store: &mut Store<D>,

@@ -27,11 +27,11 @@ impl Proposal {
     }
 }
 
-/// The queue in front of raft.
+/// Proposals that have not been passed to raft yet.
 #[derive(Debug, Default)]
 pub(super) struct ProposalQueue {
     queue: VecDeque<(Proposal, u64)>,
-    /// What is in the queue, in bytes.
+    /// The total size of the queued proposals.
     bytes: usize,
     /// The ids passed to raft in the current attempt.
     attempt: Vec<RequestId>,

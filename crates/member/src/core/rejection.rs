@@ -15,7 +15,7 @@ pub enum Rejection {
     NotApplied,
     /// No member has this id.
     NoSuchMember,
-    /// The learner lacks too much of the log.
+    /// The learner is too far behind the leader's log.
     LearnerNotReady,
     /// Too few voters have started to add another one.
     TooFewStarted,

@@ -7,19 +7,19 @@ use bytes::Bytes;
 pub struct Response {
     /// The watch; −1 for a response that concerns the whole stream.
     pub watch_id: i64,
-    /// For the header; 0 only when a watch ends because of a compaction.
+    /// The header revision. It is 0 only when a compaction cancels the watch.
     pub revision: i64,
     /// The response to a create request.
     pub created: bool,
-    /// The watch is gone.
+    /// The watch was cancelled.
     pub canceled: bool,
-    /// The compacted revision that made the watch impossible, else 0.
+    /// The compacted revision if a compaction cancelled the watch, otherwise 0.
     pub compact_revision: i64,
     /// Why the watch was refused; empty for a compaction, as in etcd.
     pub cancel_reason: String,
     /// More of the same batch follows.
     pub fragment: bool,
-    /// In order.
+    /// The events, in order.
     pub events: Vec<Delivered>,
 }
 
@@ -30,7 +30,7 @@ pub struct Delivered {
     pub kind: EventKind,
     /// The key-value after the event; for a deletion only key and revision.
     pub kv: Bytes,
-    /// The key-value before it, if asked for, existing and not compacted.
+    /// The previous key-value, if it was requested, exists and is not compacted.
     pub previous: Option<Bytes>,
 }
 
@@ -43,7 +43,7 @@ pub enum EventKind {
     Delete,
 }
 
-/// Bytes a message spends on an event besides its key-values, rounded up.
+/// The encoded size of an event without its key-values, rounded up.
 const EVENT_OVERHEAD_BYTES: usize = 16;
 
 impl Delivered {
@@ -53,13 +53,13 @@ impl Delivered {
 }
 
 impl Response {
-    /// Bytes of events, as the stream's credit counts them.
+    /// The size of the events, as charged to the stream's credit.
     pub fn size_bytes(&self) -> usize {
         self.events.iter().map(Delivered::size_bytes).sum()
     }
 
-    /// This response with `events`, split so that each part stays under
-    /// `limit` bytes where it has more than one event.
+    /// Splits this response with `events` into parts of less than `limit` bytes. A part with a single event may be
+    /// larger.
     pub(super) fn split(self, events: Vec<Delivered>, limit: usize) -> Vec<Response> {
         let mut parts = vec![Response { events: Vec::new(), ..self.clone() }];
         let mut size = 0;

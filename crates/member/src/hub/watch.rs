@@ -28,7 +28,7 @@ impl End {
         }
     }
 
-    /// Whether a range that starts at or before `key` and ends here holds it.
+    /// Whether `key` is in a range with this end, given that the range starts at or before it.
     pub fn is_beyond(&self, key: &[u8]) -> bool {
         match self {
             End::Single => false,

@@ -39,7 +39,7 @@ pub struct LeaseDriver<A> {
     keeper: Keeper,
     /// An election timeout.
     extend: Millis,
-    /// Time after which a proposal without an outcome is made again.
+    /// The time after which a proposal without an outcome is retried.
     retry: Millis,
     proposed: BTreeMap<RequestId, (Proposed, Millis)>,
     /// The revocations in flight, by lease.
@@ -94,7 +94,7 @@ impl<A> LeaseDriver<A> {
         self.effects.extend(waiting.map(|waiter| Effect::Answer(waiter, Err(NotLeading))));
     }
 
-    /// Store has applied a change of a lease.
+    /// Handles a lease change that Store has applied.
     pub fn changed(&mut self, change: LeaseChange, now: Millis) {
         match change {
             LeaseChange::Granted { id, ttl_seconds } => self.keeper.granted(id, ttl_seconds, now),
@@ -159,7 +159,7 @@ impl<A> LeaseDriver<A> {
         self.may_revoke_more
     }
 
-    /// A proposal is about to be made under this id.
+    /// Records the id of a proposal before it is submitted.
     pub fn proposed(&mut self, request: RequestId, what: Proposed, now: Millis) {
         if let Proposed::Revocation(lease) = what {
             self.revocations.insert(lease, request);
@@ -198,7 +198,7 @@ impl<A> LeaseDriver<A> {
     /// As [`Keeper::remaining`].
     ///
     /// # Errors
-    /// If this member does not lead.
+    /// If this member is not the leader.
     pub fn remaining(&self, id: LeaseId, now: Millis) -> Result<Option<Remaining>, NotLeading> {
         self.keeper.remaining(id, now)
     }
@@ -214,7 +214,7 @@ impl<A> LeaseDriver<A> {
     }
 }
 
-/// The leases of a store, as [`LeaseDriver::reset`] takes them.
+/// Returns the leases of a store, as input for [`LeaseDriver::reset`].
 pub fn leases_of<D: disk::Disk>(view: &View<D>) -> impl Iterator<Item = Granted> {
     view.leases().map(|(id, lease)| Granted {
         id,

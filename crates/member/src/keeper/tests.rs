@@ -71,11 +71,11 @@ fn checkpoints_are_due_once_per_interval_for_longer_leases() {
 #[test]
 fn a_renewal_waits_until_the_checkpoint_is_cleared() {
     let mut keeper = checkpointing();
-    keeper.due_checkpoints(10_000).expect("it is due");
+    keeper.due_checkpoints(10_000).expect("a checkpoint is due");
     keeper.checkpointed(7, 90, 10_100);
     assert_eq!(keeper.keep_alive(7, 15_000), Ok(Renewal::Waits(Some(1))));
-    assert_eq!(keeper.keep_alive(7, 15_001), Ok(Renewal::Waits(None)), "one is enough");
-    assert_eq!(keeper.due_checkpoints(21_000), None, "none is made meanwhile");
+    assert_eq!(keeper.keep_alive(7, 15_001), Ok(Renewal::Waits(None)), "one proposal is enough");
+    assert_eq!(keeper.due_checkpoints(21_000), None, "no checkpoint is proposed meanwhile");
     assert_eq!(keeper.expired(100_000), None, "a lease does not expire while its renewal waits");
     keeper.checkpointed(7, 0, 100_001);
     assert_eq!(keeper.cleared(7, 100_001), Ok(Renewal::Renewed(100)));
@@ -92,7 +92,7 @@ fn a_lease_that_is_renewed_late_is_checkpointed_again() {
         assert_eq!(keeper.due_checkpoints(now), Some((1, vec![(7, left as i64)])));
         keeper.checkpointed(7, left as i64, now);
     }
-    assert_eq!(keeper.due_checkpoints(99_000), None, "it ends before another one is due");
+    assert_eq!(keeper.due_checkpoints(99_000), None, "the lease expires before the next checkpoint");
     assert_eq!(keeper.keep_alive(7, 99_000), Ok(Renewal::Waits(Some(1))));
     keeper.checkpointed(7, 0, 99_100);
     assert_eq!(keeper.cleared(7, 99_200), Ok(Renewal::Renewed(100)));
@@ -104,7 +104,7 @@ fn a_lease_that_is_renewed_late_is_checkpointed_again() {
 #[test]
 fn a_renewal_waits_for_a_checkpoint_in_flight() {
     let mut keeper = checkpointing();
-    keeper.due_checkpoints(10_000).expect("it is due");
+    keeper.due_checkpoints(10_000).expect("a checkpoint is due");
     assert_eq!(keeper.keep_alive(7, 10_050), Ok(Renewal::Waits(Some(1))));
     keeper.checkpointed(7, 90, 10_100);
     keeper.checkpointed(7, 0, 10_200);
@@ -112,7 +112,7 @@ fn a_renewal_waits_for_a_checkpoint_in_flight() {
     assert_eq!(keeper.expired(110_200), None);
 
     // A rejected checkpoint does not delay renewals.
-    keeper.due_checkpoints(30_000).expect("it is due");
+    keeper.due_checkpoints(30_000).expect("a checkpoint is due");
     keeper.not_checkpointed(7);
     assert_eq!(keeper.keep_alive(7, 30_001), Ok(Renewal::Renewed(100)));
 }
@@ -120,7 +120,7 @@ fn a_renewal_waits_for_a_checkpoint_in_flight() {
 #[test]
 fn a_failed_clearing_is_proposed_again() {
     let mut keeper = checkpointing();
-    keeper.due_checkpoints(10_000).expect("it is due");
+    keeper.due_checkpoints(10_000).expect("a checkpoint is due");
     assert_eq!(keeper.keep_alive(7, 10_050), Ok(Renewal::Waits(Some(1))));
     keeper.not_cleared(7);
     assert_eq!(keeper.keep_alive(7, 10_060), Ok(Renewal::Waits(Some(1))), "proposed again");
@@ -148,7 +148,7 @@ fn a_lease_can_be_renewed_until_it_expires() {
     keeper.lead(1, 0, 0);
     keeper.granted(9, 2, 0);
     assert_eq!(keeper.keep_alive(9, 1_900), Ok(Renewal::Renewed(2)));
-    assert_eq!(keeper.expired(3_900), None, "the millisecond of its end is not over");
+    assert_eq!(keeper.expired(3_900), None, "still within the deadline's millisecond");
     assert_eq!(keeper.keep_alive(9, 3_901), Ok(Renewal::Ended), "expired, although not polled yet");
     assert_eq!(keeper.expired(3_901), Some((1, vec![9])));
     assert_eq!(keeper.keep_alive(9, 3_901), Ok(Renewal::Ended), "about to be revoked");

@@ -117,7 +117,7 @@ struct Replay {
     base: (Index, Term),
     entries: Vec<Entry>,
     terms: Option<Terms>,
-    /// What the next segment's chain must start from; unknown before the first.
+    /// The expected chain seed of the next segment. `None` before the first segment.
     chain: Option<u32>,
 }
 
@@ -150,7 +150,7 @@ impl Replay {
         Ok(End { last_index, tail, cut })
     }
 
-    /// Takes one frame; returns the entry index it holds, if any.
+    /// Replays one frame. Returns the index of its entry, if it has one.
     fn frame(&mut self, path: &str, offset: u64, frame: Read) -> Result<Index, Fault> {
         match frame {
             Read::Identity(identity) => match self.identity {

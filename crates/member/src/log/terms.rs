@@ -1,8 +1,8 @@
-//! Which term each position of the log has, kept as runs: terms change rarely.
+//! The term of each log position, run-length encoded because terms rarely change.
 
 use crate::ids::{Index, Term};
 
-/// Runs of equal terms, from the position before the first entry on.
+/// Runs of equal terms, starting at the position before the first entry.
 #[derive(Clone, Debug)]
 pub(super) struct Terms {
     /// (first index of the run, term), ascending; never empty.
@@ -11,7 +11,7 @@ pub(super) struct Terms {
 }
 
 impl Terms {
-    /// Knows only the position `index`, with `term`.
+    /// Starts with the single position `index` in `term`.
     pub fn from(index: Index, term: Term) -> Terms {
         Terms { runs: vec![(index, term)], last: index }
     }

@@ -32,9 +32,9 @@ pub fn proposal(id: u64) -> Proposal {
 /// One Core and its output queues.
 pub struct Node {
     pub core: Core,
-    /// For the log, not yet durable.
+    /// Appends that are not durable yet.
     pub appends: VecDeque<Append>,
-    /// For the store, not yet applied.
+    /// Jobs that Store has not applied yet.
     pub applies: VecDeque<Apply>,
     /// The applied entries: index and command.
     pub applied: Vec<(u64, String)>,
@@ -218,7 +218,7 @@ impl Cluster {
         Cluster { nodes, cut: Vec::new(), delivered: Vec::new() }
     }
 
-    /// With member 1 as leader.
+    /// Creates a cluster with member 1 as the leader.
     pub fn with_leader(count: u64) -> Cluster {
         let mut cluster = Cluster::new(count);
         cluster.campaign(1);

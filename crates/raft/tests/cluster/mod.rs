@@ -70,12 +70,12 @@ pub struct Member {
     pub raft: Raft,
     pub config: Config,
     pub disk: Disk,
-    /// Given to the Log and not written.
+    /// Appends that the Log has not written yet.
     pub waiting: VecDeque<Append>,
-    /// Given to the Store and not applied.
+    /// Work that the Store has not applied yet.
     pub to_apply: VecDeque<Work>,
     pub applied: Index,
-    /// The configuration after an index; survives like the Store does.
+    /// The configuration after each index. Like the Store, it survives a crash.
     pub configured: BTreeMap<Index, ConfState>,
     pub data: BTreeMap<Index, Entry>,
     pub reads: Vec<ReadReady>,
@@ -102,9 +102,9 @@ impl Member {
 pub struct Cluster {
     pub members: BTreeMap<MemberId, Member>,
     pub network: VecDeque<Message>,
-    /// Messages from the first to the second are lost.
+    /// Directed links that drop all messages.
     pub cut: BTreeSet<(MemberId, MemberId)>,
-    /// What any member has given to its Store.
+    /// The entries that any member has passed to its Store.
     pub committed: BTreeMap<Index, (Term, Bytes)>,
     written: BTreeMap<(Index, Term), (Term, Bytes)>,
     leaders: BTreeMap<Term, (MemberId, u64)>,
@@ -119,7 +119,7 @@ pub fn config(id: MemberId) -> Config {
 }
 
 impl Cluster {
-    /// Members `1..=size`, all voters, bootstrapped as etcd does: each finds its first entries committed.
+    /// Creates the voters `1..=size`, bootstrapped as in etcd: each starts with its first entries committed.
     pub fn new(size: u64) -> Cluster {
         Cluster::with(size, |_| {})
     }
@@ -212,7 +212,7 @@ impl Cluster {
         self.on(id, |raft| raft.read(context.clone())).map(|()| context)
     }
 
-    /// Takes all work out of a member and checks it.
+    /// Drains a member's output and checks it.
     pub fn pump(&mut self, id: MemberId) {
         let mut out = Output::default();
         let member = self.members.get_mut(&id).unwrap();
@@ -315,7 +315,7 @@ impl Cluster {
         true
     }
 
-    /// Delivers the message at this place in the network.
+    /// Delivers the message at this index of the network queue.
     pub fn deliver(&mut self, at: usize) {
         let message = self.network.remove(at).unwrap();
         let to = message.to;
@@ -443,7 +443,7 @@ pub fn entry(index: Index, term: Term, data: &str) -> Entry {
     Entry { kind: EntryKind::Normal, term, index, data: Bytes::copy_from_slice(data.as_bytes()) }
 }
 
-/// One member of voters `1..=size` with this log, everything before it applied and nothing else known.
+/// Creates one of the voters `1..=size`, with a log of these terms and no entry applied.
 pub fn standalone(id: MemberId, size: u64, hard_state: HardState, terms: &[Term]) -> Raft {
     let conf_state = ConfState { voters: (1..=size).collect(), ..ConfState::default() };
     let entries = terms.iter().zip(1..).map(|(term, index)| entry(index, *term, "x")).collect();
@@ -451,7 +451,7 @@ pub fn standalone(id: MemberId, size: u64, hard_state: HardState, terms: &[Term]
     Raft::new(config(id), Restored { hard_state, snapshot, entries, applied: 0 })
 }
 
-/// Takes all work, and writes and applies at once. Returns the messages that leave.
+/// Drains the output, completing writes and applies immediately. Returns the outgoing messages.
 pub fn take_all(raft: &mut Raft) -> Vec<Message> {
     let mut messages = Vec::new();
     while raft.has_work() {
@@ -505,7 +505,7 @@ fn check_durable(member: &Member, message: &Message) {
     }
 }
 
-/// A change as this test suite writes it into entries.
+/// Encodes a change in the entry format of this test suite.
 pub fn encode(change: &ConfChange) -> Bytes {
     let mut bytes = Vec::new();
     if *change != ConfChange::leave_joint() {

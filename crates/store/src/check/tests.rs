@@ -59,7 +59,7 @@ fn a_branch_writes_a_key_once() {
     branch(vec![del("a", "b"), set("b")], Ok(()));
     branch(vec![del("a", "c"), del("b", "d")], Ok(()));
     branch(vec![get("a"), set("a"), get("a")], Ok(()));
-    // An end that is not after the key deletes nothing; "\0" is one of those here.
+    // An end that is not after the key deletes nothing. In this check, that includes "\0".
     branch(vec![del("a", "\0"), set("b")], Ok(()));
     branch(vec![del("c", "a"), set("b")], Ok(()));
     branch(vec![del("c", "a"), set("c")], Ok(()));

@@ -24,7 +24,7 @@ struct Row {
     kv: Vec<u8>,
 }
 
-/// Rows of the key bucket, and how far they are compacted.
+/// The rows of the key bucket and their compacted revision.
 struct Rows {
     rows: Vec<Row>,
     compacted: i64,
@@ -133,7 +133,7 @@ fn a_history_hashes_as_in_etcd() {
 }
 
 #[test]
-fn rows_sort_as_revisions() {
+fn rows_sort_in_revision_order() {
     let of = |main, sub, tombstone| {
         let (row, length) = row_key(Revision { main, sub }, tombstone);
         row[..length].to_vec()

@@ -11,9 +11,9 @@
 //! `starts[i]` holds the first bytes of suffix `i` as a number with the same sort order. A search counts the smaller
 //! ones in one pass over contiguous memory, and rarely needs to compare more than one suffix.
 //!
-//! A block is shared, never changed: a leaf whose heads change keeps its block, so copying the leaf for a view copies
-//! no key. Adding or removing a string makes a new block of exactly the right size. Leaves keep their keys in a
-//! block, branches their separators. A block does not interpret its strings.
+//! A block is shared and immutable. A leaf whose heads change keeps its block, so copying the leaf for a view copies no
+//! key. Adding or removing a string creates a new block of exactly the right size. Blocks hold the keys of leaves and
+//! the separators of branches. A block does not interpret its strings.
 
 use std::{
     cmp::{Ordering, min},
@@ -146,7 +146,7 @@ impl Block {
         (0..self.len()).map(|at| self.get(at))
     }
 
-    /// Where `string` is (`Ok`), or where it would have to be put (`Err`).
+    /// The index of `string` (`Ok`), or the index at which to insert it (`Err`).
     pub(super) fn search(&self, string: &[u8]) -> Result<usize, usize> {
         let (head, tail) = string.split_at(min(string.len(), self.prefix_len as usize));
         match head.cmp(self.prefix()) {
@@ -185,7 +185,7 @@ impl Block {
         self.search(string).map_or_else(|at| at, |at| at + 1)
     }
 
-    /// A block with `string` put before string `at`.
+    /// A block with `string` inserted before string `at`.
     pub(super) fn inserted(&self, at: usize, string: &[u8]) -> Block {
         if let Some(suffix) = string.strip_prefix(self.prefix())
             && self.count > 0
@@ -225,7 +225,7 @@ impl Block {
         self.span(0..at).end
     }
 
-    /// The length of all strings together, the prefix counted in each.
+    /// The total length of all strings, each including the prefix.
     pub(super) fn full_bytes(&self) -> usize {
         self.prefix_len as usize * self.len() + self.suffixes().len()
     }
@@ -277,7 +277,7 @@ impl Block {
         &self.bytes[from..]
     }
 
-    /// The bytes that the strings in `range` take in the suffixes.
+    /// The byte range that the suffixes of the strings in `range` occupy.
     fn span(&self, range: Range<usize>) -> Range<usize> {
         let end_before = |at: usize| if at == 0 { 0 } else { self.end(at - 1) };
         end_before(range.start)..end_before(range.end)
@@ -293,7 +293,7 @@ impl Block {
     }
 }
 
-/// The first bytes of a suffix as a number that sorts as they do; a missing byte counts as 0.
+/// The first bytes of a suffix as a number with the same sort order. A missing byte counts as 0.
 fn start_of(suffix: &[u8]) -> u32 {
     match suffix.first_chunk() {
         Some(four) => u32::from_be_bytes(*four),

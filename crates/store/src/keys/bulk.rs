@@ -1,4 +1,4 @@
-//! Building the tree from keys that are already sorted: no search, no split, every leaf written once.
+//! Builds the tree from sorted keys, without searching or splitting. Each leaf is written once.
 
 use std::{mem, sync::Arc};
 
@@ -30,7 +30,7 @@ impl Builder {
         Builder { keys: Vec::new(), ends: Vec::new(), heads: Vec::new(), leaves: Vec::new() }
     }
 
-    /// Adds a key. It must be above the one before.
+    /// Adds a key, which must be greater than the previous one.
     pub(super) fn push(&mut self, key: &[u8], head: Head) {
         let full = self.heads.len() >= LEAF_KEYS || self.keys.len() + key.len() > LEAF_KEY_BYTES;
         let last = self.last();
@@ -74,7 +74,7 @@ impl Builder {
     }
 }
 
-/// Puts branches over children; each child comes with the separator above it. The children are spread evenly.
+/// Builds a level of branches and distributes the children evenly. Each child comes with the separator that follows it.
 fn level_above(children: Vec<(Vec<u8>, Child)>) -> Vec<(Vec<u8>, Child)> {
     let branches = children.len().div_ceil(BRANCH_CHILDREN);
     let mut above = Vec::with_capacity(branches);

@@ -1,8 +1,8 @@
 //! A leaf: some neighbouring keys and their heads.
 //!
-//! Keys and heads are stored separately. A changed head is a write into the records at a computed offset; if a view
-//! still holds the leaf, the copy made first is one memcpy of the records, while the keys stay shared. Only a new or a
-//! removed key makes a new key block.
+//! Keys and heads are stored separately. Changing a head overwrites its record at a computed offset. If a view still
+//! holds the leaf, the records are copied first with one memcpy, and the keys stay shared. Only adding or removing a
+//! key creates a new key block.
 
 use super::{
     block::Block,
@@ -48,7 +48,7 @@ impl Leaf {
         self.keys.search(key).ok().map(|at| self.heads.get(at))
     }
 
-    /// How many keys are below `key`: all, and the live ones.
+    /// The total and live counts of the keys below `key`.
     pub(super) fn below(&self, key: &[u8]) -> (usize, usize) {
         let below = self.keys.below(key);
         (below, self.heads.live_in(0..below))
@@ -102,7 +102,7 @@ impl Leaf {
             && self.keys.full_bytes() + next.keys.full_bytes() <= LEAF_KEY_BYTES_MAX / 4 * 3
     }
 
-    /// The keys of both; those of `next` come after those of `self`.
+    /// Merges two leaves. The keys of `next` follow those of `self`.
     pub(super) fn joined(&self, next: &Leaf) -> Leaf {
         Leaf {
             keys: self.keys.joined(None, &next.keys),
@@ -115,7 +115,8 @@ impl Leaf {
     fn split_point(&self, inserted: usize) -> Option<usize> {
         let count = self.keys.len();
         if count > LEAF_KEYS_MAX {
-            // Keys that arrive in ascending order (most that carry a number or a time) would leave every leaf half full.
+            // An even split would leave every leaf half full if keys arrive in ascending order, as counters and
+            // timestamps do.
             let ascending = inserted + 1 == count;
             Some(if ascending { count / 8 * 7 } else { count / 2 })
         } else if count > 1 && self.keys.suffix_bytes_before(count) > LEAF_KEY_BYTES_MAX {

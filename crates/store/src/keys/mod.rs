@@ -59,7 +59,7 @@ impl Keys {
     ///
     /// # Panics
     ///
-    /// If a key is not above the one before it. The caller has sorted them.
+    /// If a key is not greater than the previous one.
     pub fn bulk<K: AsRef<[u8]>>(sorted: impl IntoIterator<Item = (K, Head)>) -> Keys {
         let mut builder = bulk::Builder::new();
         for (key, head) in sorted {
@@ -116,7 +116,7 @@ impl Keys {
         self.root.tally().live
     }
 
-    /// How many keys in `range` are not tombstones. Takes logarithmic time, however many they are.
+    /// The number of keys in `range`, excluding tombstones. Takes logarithmic time.
     pub fn count_live(&self, range: KeyRange<'_>) -> usize {
         match range {
             KeyRange::One(key) => usize::from(self.get(key).is_some_and(|head| !head.is_tombstone())),

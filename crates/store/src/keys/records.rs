@@ -108,7 +108,7 @@ impl Records {
         Records { shape: Shape::default(), bytes: vec![0; PADDING] }
     }
 
-    /// Packs heads as narrowly as they allow.
+    /// Packs heads with the narrowest possible columns.
     pub(super) fn pack(heads: &[Head]) -> Records {
         let shape = heads.iter().fold(Shape::default(), |shape, head| shape.with(&row_of(head)));
         let mut records = Records { shape, bytes: vec![0; heads.len() * usize::from(shape.stride) + PADDING] };
@@ -122,7 +122,7 @@ impl Records {
         head_of(self.read(at))
     }
 
-    /// Overwrites the record at `at` and returns what was there.
+    /// Overwrites the record at `at` and returns the previous one.
     pub(super) fn replace(&mut self, at: usize, head: &Head, count: usize) -> Head {
         let old = self.get(at);
         let row = row_of(head);
@@ -131,7 +131,7 @@ impl Records {
         old
     }
 
-    /// Puts a record before the one at `at`. `count` is the number of records before the call.
+    /// Inserts a record before the one at `at`. `count` is the number of records before the call.
     pub(super) fn insert(&mut self, at: usize, head: &Head, count: usize) {
         let row = row_of(head);
         self.widen_for(&row, count);
@@ -144,7 +144,7 @@ impl Records {
         self.write(at, &row);
     }
 
-    /// Takes the record at `at` out.
+    /// Removes the record at `at`.
     pub(super) fn remove(&mut self, at: usize) -> Head {
         let old = self.get(at);
         let stride = self.stride();
@@ -194,7 +194,7 @@ impl Records {
         usize::from(self.shape.stride)
     }
 
-    /// Widens the columns, if they must be, so that `row` fits.
+    /// Widens the columns if necessary, so that `row` fits.
     fn widen_for(&mut self, row: &Row, count: usize) {
         if self.shape.holds(row) {
             return;

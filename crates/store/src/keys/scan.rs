@@ -12,7 +12,8 @@ use super::{
     tree::{Branch, Child},
 };
 
-/// A walk over a range of keys; made by [`Keys::scan`](super::Keys::scan) and [`Keys::scan_back`](super::Keys::scan_back).
+/// A scan over a range of keys, created by [`Keys::scan`](super::Keys::scan) or
+/// [`Keys::scan_back`](super::Keys::scan_back).
 ///
 /// This is not an `Iterator`, because each key is assembled from prefix and suffix in a buffer that the next step
 /// overwrites.

@@ -82,7 +82,7 @@ impl Child {
         }
     }
 
-    /// How many keys are below `key`: all, and the live ones.
+    /// The total and live counts of the keys below `key`.
     pub(super) fn below(&self, key: &[u8]) -> (usize, usize) {
         let mut child = self;
         let (mut keys, mut live) = (0, 0);
@@ -172,7 +172,7 @@ impl Branch {
         if self.edges[at].tally.keys == 0 {
             self.drop_edge(at);
         } else if self.edges[at].child.is_sparse() {
-            // Joining with either neighbour is enough; the lower one first.
+            // Merging with one neighbour is enough. Try the lower one first.
             let _ = (at > 0 && self.join(at - 1)) || (at + 1 < self.edges.len() && self.join(at));
         }
         old

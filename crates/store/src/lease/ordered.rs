@@ -54,7 +54,7 @@ impl<K: Ord + Clone, V: Clone> Ordered<K, V> {
         self.len
     }
 
-    /// Whether there are none.
+    /// Whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -73,7 +73,7 @@ impl<K: Ord + Clone, V: Clone> Ordered<K, V> {
         }
     }
 
-    /// The value of a key, to change. Copies the path when it is shared.
+    /// A mutable reference to the value of a key. Copies the path if it is shared.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -107,7 +107,7 @@ impl<K: Ord + Clone, V: Clone> Ordered<K, V> {
         old
     }
 
-    /// Takes a key out. Returns its value; without such a key nothing is copied.
+    /// Removes a key and returns its value. Copies nothing if the key is absent.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -128,7 +128,7 @@ impl<K: Ord + Clone, V: Clone> Ordered<K, V> {
         old
     }
 
-    /// Every pair, in the order of the keys.
+    /// All pairs, in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         let mut path: Vec<(&Page<K, V>, usize)> = Vec::new();
         path.extend(self.root.as_deref().map(|root| (root, 0)));
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    /// A fixed sequence that looks random.
+    /// A deterministic pseudo-random sequence.
     fn numbers(seed: u64) -> impl Iterator<Item = u64> {
         let mut state = seed;
         std::iter::from_fn(move || {

@@ -1,10 +1,8 @@
 //! `mvccpb.KeyValue` as it is stored: read in place, written once.
 //!
-//! The bytes are a contract. They go unchanged to clients, into snapshots and into
-//! HashKV, which must be equal on every member of a mixed cluster with etcd. So
-//! they are exactly what gogo-protobuf writes: fields in the order of their
-//! numbers, each once, zeros and empty bytes left out. [`KeyValueRef::encode`] is
-//! the only writer there should be.
+//! The bytes are a contract. They go unchanged to clients, into snapshots and into HashKV, which must be equal on every
+//! member of a mixed cluster with etcd. They therefore match gogo-protobuf exactly: each field appears once, in numeric
+//! order, and zero or empty fields are omitted. [`KeyValueRef::encode`] should be the only encoder.
 
 use bytes::{Buf, Bytes};
 use prost::encoding::{WireType, decode_key, decode_varint, skip_field};
@@ -143,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_only_leaves_the_value_out() {
+    fn keys_only_omits_the_value() {
         let bare = KeyValueRef { value: b"", ..sample() };
         assert_eq!(without_value(&sample().encode()), Ok(bare.encode()));
         assert_eq!(without_value(&bare.encode()), Ok(bare.encode()));
@@ -153,7 +151,7 @@ mod tests {
     fn malformed_input_is_an_error_not_a_panic() {
         let bytes = sample().encode();
         for cut in 1..bytes.len() {
-            // A cut between two fields reads as a shorter message.
+            // Input that is truncated between two fields decodes as a shorter message.
             let _ = KeyValueRef::decode(&bytes[..cut]);
         }
         assert_eq!(KeyValueRef::decode(&bytes[..4]), Err(Malformed));

@@ -1,8 +1,7 @@
 //! The responses of commands and reads, and their wire encoding.
 //!
-//! A reply holds KeyValues as the encoded bytes they are stored as, and copies
-//! them into the response message: nothing is decoded to be encoded again. A reply
-//! is measured first, so one allocation holds it.
+//! A reply holds KeyValues in their stored encoding and copies them into the response message without decoding them. A
+//! reply is measured first, so it needs only one allocation.
 //!
 //! The edge supplies the cluster, member and term of the header, and the reply supplies the revision. [`Reply::encode`]
 //! combines them, and uses the edge's revision if the reply's is 0. Inside a txn, the header of an operation has only
@@ -56,7 +55,7 @@ impl Header {
             + scalar_len(4, self.raft_term)
     }
 
-    /// Length of the header as field 1 of a response, where it always is.
+    /// The encoded length of the header, which is field 1 of every response.
     pub(crate) fn field_len(&self) -> usize {
         delimited_len(1, self.body_len())
     }
@@ -75,7 +74,7 @@ impl Header {
 pub struct RangeReply {
     /// The store's current revision, even for a read at a past revision.
     pub revision: i64,
-    /// Encoded KeyValues, in the order asked for.
+    /// Encoded KeyValues, in the requested order.
     pub kvs: Vec<Bytes>,
     /// Whether the limit truncated the result.
     pub more: bool,
@@ -95,27 +94,27 @@ pub struct RangePart {
 /// `PutResponse`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PutReply {
-    /// The revision the put made.
+    /// The revision of the put.
     pub revision: i64,
-    /// The encoded KeyValue it replaced, when asked for.
+    /// The previous encoded KeyValue, if requested.
     pub prev_kv: Option<Bytes>,
 }
 
 /// `DeleteRangeResponse`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeleteRangeReply {
-    /// The revision the delete made, or the current one if nothing was there.
+    /// The revision of the delete, or the current one if no key was deleted.
     pub revision: i64,
     /// How many keys were deleted.
     pub deleted: i64,
-    /// The encoded KeyValues that were deleted, when asked for.
+    /// The encoded KeyValues that were deleted, if requested.
     pub prev_kvs: Vec<Bytes>,
 }
 
 /// `TxnResponse`. The revision of a nested one is not sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TxnReply {
-    /// The revision the txn made, or the current one if it changed nothing.
+    /// The revision of the txn, or the current one if it changed nothing.
     pub revision: i64,
     /// All compares held.
     pub succeeded: bool,
@@ -150,7 +149,7 @@ pub struct LeaseGrantReply {
     pub revision: i64,
     /// The lease granted.
     pub id: LeaseId,
-    /// Seconds granted, which may be more than asked for.
+    /// The granted TTL, which may be longer than requested.
     pub ttl_seconds: i64,
 }
 
@@ -168,7 +167,7 @@ pub struct AlarmReply {
 pub struct MemberAddReply {
     /// The new member.
     pub member: etcdserverpb::Member,
-    /// All members afterwards, the new one too.
+    /// All members after the change, including the new one.
     pub members: Vec<etcdserverpb::Member>,
 }
 
@@ -203,7 +202,7 @@ pub enum Reply {
     Alarm(AlarmReply),
     /// A member added.
     MemberAdd(MemberAddReply),
-    /// Members otherwise changed.
+    /// Any other membership change.
     Members(MembersReply),
     /// A command without a client response, such as setting the cluster version.
     Done,

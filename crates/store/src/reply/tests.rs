@@ -1,4 +1,4 @@
-//! Replies against the messages prost generates: equal bytes, equal lengths.
+//! Checks that replies have the same bytes and lengths as the messages that prost generates.
 
 use prost::Message;
 use proto::etcdserverpb as pb;

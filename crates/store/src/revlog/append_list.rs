@@ -12,7 +12,7 @@ const CHUNK: usize = 64;
 pub(crate) struct AppendList<T> {
     full: Arc<Vec<Arc<Vec<T>>>>,
     tail: Arc<Vec<T>>,
-    /// Elements taken off the front, in whole chunks.
+    /// The number of elements removed from the front, in whole chunks.
     dropped: usize,
 }
 
@@ -32,7 +32,7 @@ impl<T: Clone> AppendList<T> {
         self.full.len() * CHUNK + self.tail.len()
     }
 
-    /// The element at `at`, counted from the oldest that is still there.
+    /// The element at `at`, counted from the oldest remaining one.
     pub(crate) fn get(&self, at: usize) -> &T {
         match self.full.get(at / CHUNK) {
             Some(chunk) => &chunk[at % CHUNK],

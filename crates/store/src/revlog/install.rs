@@ -1,4 +1,4 @@
-//! Replacing a log by a snapshot.
+//! Replaces a log with a snapshot.
 //!
 //! The new log is written after the old one: first durable parts with all rows, then a segment whose checkpoint names
 //! the first part as the start of the log. The switch is atomic. Until that checkpoint is durable, opening the log
@@ -54,7 +54,7 @@ impl<D: Disk> Installer<D> {
         })
     }
 
-    /// Adds a row; they come in the order of revisions.
+    /// Adds a row. Rows must come in revision order.
     pub(crate) fn row(&mut self, row: &Record) -> Result<(), Fault> {
         if self.part.size_bytes() >= self.layout.segment_bytes {
             self.next_part()?;

@@ -83,7 +83,7 @@ pub(crate) struct Prelude {
 pub(crate) const PRELUDE_BYTES: usize = 36;
 
 impl Prelude {
-    /// The prelude of a body of `body_bytes`, itself included.
+    /// Encodes the prelude. `body_bytes` is the size of the body, including the prelude.
     pub(crate) fn encode(&self, body_bytes: usize) -> [u8; PRELUDE_BYTES] {
         let mut out = [0; PRELUDE_BYTES];
         let numbers = [self.applied, self.term, self.revision as u64, self.compacted as u64];
@@ -94,7 +94,7 @@ impl Prelude {
         out
     }
 
-    /// The prelude at the beginning of `bytes` and the size of the body it begins.
+    /// Decodes the prelude at the start of `bytes`, and the size of its body.
     pub(crate) fn decode(bytes: &[u8]) -> Option<(Prelude, usize)> {
         let bytes: &[u8; PRELUDE_BYTES] = bytes.first_chunk()?;
         let size = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
@@ -156,7 +156,7 @@ impl<'a> Item<'a> {
         (checksum == crc32c::crc32c(&bytes[4..item.size])).then_some(item)
     }
 
-    /// The same for bytes that were verified already or never left this process.
+    /// Like `decode`, without verification. For bytes that are already verified or never left this process.
     pub(crate) fn decode_unchecked(bytes: &'a [u8]) -> Option<Item<'a>> {
         let size = item_size(bytes)?;
         let word = u32::from_le_bytes(*bytes.get(4..)?.first_chunk()?);
@@ -164,7 +164,7 @@ impl<'a> Item<'a> {
         Some(Item { kind, size, body: bytes.get(ITEM_HEADER_BYTES..size)? })
     }
 
-    /// The item as a change of a key.
+    /// Decodes the item as a key change.
     pub(crate) fn change(&self) -> Option<Change<'a>> {
         if !self.kind.is_key_change() {
             return None;
@@ -187,7 +187,7 @@ impl<'a> Item<'a> {
     }
 }
 
-/// The most bytes before the KeyValue of a change: the header and three varints.
+/// The maximum offset of the KeyValue in a change: the header and three varints.
 pub(crate) const CHANGE_START_BYTES_MAX: usize = ITEM_HEADER_BYTES + 5 + 10 + 5;
 
 /// The offset of the KeyValue in a key change. Needs only the start of the item.
@@ -240,12 +240,12 @@ pub(crate) fn key_only(kv: &[u8]) -> &[u8] {
     if take_varint(&mut rest) == Some(0x0a) && take_bytes(&mut rest).is_some() {
         return &kv[..kv.len() - rest.len()];
     }
-    // An empty key leaves no field.
+    // An empty key is omitted from the encoding.
     &[]
 }
 
-/// The bytes of a put's KeyValue that etcd's key bucket holds: all of them, or none in the row without a key that `etcdutl
-/// snapshot restore --bump-revision` writes. (In this log, even that row stores its revision.)
+/// The bytes of a put's KeyValue as etcd's key bucket stores them. They are unchanged, except that the keyless row from
+/// `etcdutl snapshot restore --bump-revision` is empty. (In this log, even that row stores its revision.)
 pub(crate) fn stored(kv: &[u8]) -> &[u8] {
     if kv.first() == Some(&0x0a) { kv } else { &[] }
 }
@@ -264,7 +264,7 @@ pub(crate) fn encode_item(out: &mut BytesMut, kind: ItemKind, body: impl FnOnce(
     (start, size)
 }
 
-/// Appends the item of a change of a key. Returns where it begins in `out`, its size, and where the KeyValue begins.
+/// Appends a key change. Returns the item's offset in `out`, its size, and the offset of the KeyValue.
 pub(crate) fn encode_change(
     out: &mut BytesMut,
     tombstone: bool,

@@ -1,4 +1,4 @@
-//! The revision log as a view reads it: segments, and the newest bodies in memory.
+//! The read side of the revision log: its segments, and the newest bodies in memory.
 
 use std::sync::Arc;
 
@@ -31,14 +31,14 @@ pub(crate) fn offset_of(location: Location) -> u64 {
     location.offset & !LEASED
 }
 
-/// The verified item of a change of a key.
+/// A verified item that holds a key change.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     item: Bytes,
 }
 
 impl Record {
-    /// `item` has been verified and is a change of a key.
+    /// `item` must be a verified key change.
     pub(crate) fn new(item: Bytes) -> Option<Record> {
         let record = Record { item };
         record.decode().is_some().then_some(record)

@@ -49,8 +49,8 @@ impl<F: DiskFile> Log<F> {
         }
     }
 
-    /// Length of the encoded KeyValue in the record of `revision`, which was written at `location`. Of a record on disk
-    /// only the start is read, unverified. Corruption is detected when the whole record is read.
+    /// The length of the encoded KeyValue in the record of `revision`, which was written at `location`. If the record
+    /// is on disk, only its start is read, without verification. Corruption is detected when the whole record is read.
     pub(crate) fn kv_size(&self, location: Location, revision: Revision) -> Result<usize, Fault> {
         let (offset, size) = (offset_of(location), location.size_bytes as usize);
         if self.resident.from(location.segment, offset).is_none()
@@ -67,7 +67,7 @@ impl<F: DiskFile> Log<F> {
         Ok(self.record(location, revision)?.kv().len())
     }
 
-    /// The record of `revision`; `None` when the log does not hold it (any more).
+    /// The record of `revision`, or `None` if it is not in the log.
     pub(crate) fn find(&self, revision: Revision) -> Result<Option<Record>, Fault> {
         Ok(self.locate(revision)?.map(|(record, _)| record))
     }

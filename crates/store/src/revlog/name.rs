@@ -24,7 +24,7 @@ pub(crate) const TEMPORARY: &str = ".tmp";
 const EXTENSION: &str = ".rev";
 
 impl Name {
-    /// The segment of this sequence number, as written.
+    /// The name of the original segment with this sequence number.
     pub(crate) fn of(sequence: u64) -> Name {
         Name { first: sequence, last: sequence, generation: 0 }
     }

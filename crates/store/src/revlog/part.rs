@@ -97,7 +97,7 @@ impl<D: Disk> Part<D> {
         self.segment.len() + self.body.len() as u64
     }
 
-    /// Adds a change of a key. Returns its location.
+    /// Adds a key change. Returns its location.
     pub(super) fn change(
         &mut self,
         tombstone: bool,
@@ -172,7 +172,7 @@ impl<D: Disk> Part<D> {
         })
     }
 
-    /// The path it is written at.
+    /// The path of the file being written.
     pub(super) fn path(&self) -> &str {
         &self.path
     }

@@ -34,7 +34,7 @@ pub(crate) struct Segment<F> {
     pub(crate) len: u64,
     /// The bytes written to the file. Later frames are entirely among the resident bodies.
     pub(crate) written: u64,
-    /// The first and the last change of a key in it.
+    /// The revisions of its first and last key change.
     pub(crate) span: Option<(Revision, Revision)>,
     pub(crate) marks: AppendList<Mark>,
     /// The bytes of its key changes, live or dead. The rest is framing and items that a later checkpoint supersedes.
@@ -43,7 +43,7 @@ pub(crate) struct Segment<F> {
     pub(crate) sum: u64,
     /// The checksum that it starts from.
     pub(crate) chain_seed: u32,
-    /// The checksum that its successor starts from; 0 until it has one.
+    /// The checksum that its successor starts from; 0 until there is a successor.
     pub(crate) chain: u32,
     /// A sweep has removed all records that a compaction to this revision drops; -1 if the segment was never rewritten.
     pub(crate) cleaned: i64,

@@ -57,7 +57,7 @@ const JOINED_SHARE: u64 = 8;
 /// Neighbouring segments that are worth rewriting.
 #[derive(Clone, Copy, Debug)]
 struct Run {
-    /// Positions of the first and the last in the log.
+    /// The positions of the first and last segment in the log.
     first: usize,
     last: usize,
     /// Whether all of them count as dead.
@@ -69,7 +69,7 @@ struct Run {
 pub struct BlockedSweep {
     /// The bytes of dead data.
     pub dead_bytes: u64,
-    /// The free space needed to reclaim the first of it.
+    /// The free space needed to start reclaiming it.
     pub required_bytes: u64,
     /// The current free space, if known.
     pub free_bytes: Option<u64>,

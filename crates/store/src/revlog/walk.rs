@@ -1,4 +1,4 @@
-//! Walking over the records of the revision log in order.
+//! Iterates over the records of the revision log in order.
 //!
 //! A walk owns a clone of the log, so later appends and sweeps do not affect it. It reads one chunk at a time, and
 //! holds at most that chunk and the longest record.
@@ -12,7 +12,7 @@ use super::log::{Log, Record};
 use crate::fault::Fault;
 use crate::revision::Revision;
 
-/// A change of a key and where it was found.
+/// A key change and its position in the log.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub(crate) record: Record,
@@ -47,7 +47,7 @@ impl<F: DiskFile> Walk<F> {
         Walk { log, segment, at, frame_end, ahead: Bytes::new(), trusted: false, read_bytes }
     }
 
-    /// The next change of a key, in the order of revisions.
+    /// The next key change, in revision order.
     pub(crate) fn next_change(&mut self) -> Result<Option<Found>, Fault> {
         self.next_from(Revision::default())
     }

@@ -83,7 +83,7 @@ impl std::fmt::Debug for FullDiskPolicy {
 }
 
 impl<D: Disk> Writer<D> {
-    /// A new log, durable when this returns.
+    /// Creates a log, which is durable when this returns.
     pub(crate) fn create(layout: Layout<D>, state: &State) -> Result<Writer<D>, Fault> {
         layout.disk.create_dir(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
         clear(&layout)?;
@@ -129,7 +129,7 @@ impl<D: Disk> Writer<D> {
         Ok(())
     }
 
-    /// The log for readers, as it is now.
+    /// The current read side of the log.
     pub(crate) fn log(&self) -> &Log<D::File> {
         &self.log
     }
@@ -310,7 +310,7 @@ pub(super) fn prelude_of(state: &State) -> Prelude {
 /// The write side and the read side of a new segment.
 type NewSegment<F> = (SegmentWriter<F>, Segment<F>);
 
-/// Makes a segment that begins with a checkpoint, durable when this returns.
+/// Creates a segment that begins with a checkpoint. It is durable when this returns.
 fn begin_segment<D: Disk>(
     layout: &Layout<D>,
     name: Name,

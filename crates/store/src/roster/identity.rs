@@ -7,8 +7,8 @@ use sha1::{Digest, Sha1};
 
 use crate::ids::MemberId;
 
-/// The id of a member: from its peer URLs, the cluster token and, for a member
-/// added to a running cluster, the time in seconds since 1970.
+/// Derives a member's id from its peer URLs, the cluster token and, for a member added to a running cluster, the Unix
+/// time in seconds.
 ///
 /// The order of the URLs does not matter.
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> MemberId {
@@ -25,7 +25,7 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
     first_eight(hash)
 }
 
-/// The id of a cluster: from the ids of its first members, in any order.
+/// Derives a cluster's id from the ids of its initial members, in any order.
 pub fn cluster_id(members: &[MemberId]) -> u64 {
     let mut sorted = members.to_vec();
     sorted.sort_unstable();

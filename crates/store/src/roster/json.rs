@@ -1,7 +1,7 @@
 //! The roster's JSON, as Go writes it and etcd stores and sends it.
 //!
-//! Names of fields and which of them are left out when empty are etcd's; a missing
-//! list may come as `null`. Unknown fields are ignored.
+//! Field names and the omission of empty fields follow etcd. A missing list may be encoded as `null`. Unknown fields
+//! are ignored.
 
 use proto::raftpb::ConfState;
 use serde::{Deserialize, Serialize};
@@ -94,7 +94,7 @@ fn read<'a, T: Deserialize<'a>>(what: &'static str, json: &'a [u8]) -> Result<T,
     serde_json::from_slice(json).map_err(|error| Malformed::new(what, error))
 }
 
-/// A member as in the bucket `members`.
+/// Encodes a member for the bucket `members`.
 pub fn member_to_json(member: &Member) -> Vec<u8> {
     let client_urls = (!member.client_urls.is_empty()).then(|| member.client_urls.clone());
     write(&MemberJson {
@@ -130,7 +130,7 @@ pub fn promotion_to_json(id: u64) -> Vec<u8> {
     write(&Promotion { member, is_promote: true })
 }
 
-/// A downgrade as in the bucket `cluster`.
+/// Encodes a downgrade for the bucket `cluster`.
 pub fn downgrade_to_json(downgrade: &Downgrade) -> Vec<u8> {
     let target_version = downgrade.target_version.clone();
     write(&DowngradeJson { target_version, enabled: downgrade.enabled })
@@ -142,7 +142,7 @@ pub fn downgrade_from_json(json: &[u8]) -> Result<Downgrade, Malformed> {
     Ok(Downgrade { target_version, enabled })
 }
 
-/// Raft's configuration as in `meta/confState`.
+/// Encodes raft's configuration for `meta/confState`.
 pub fn conf_state_to_json(state: &ConfState) -> Vec<u8> {
     write(&ConfStateJson {
         voters: Some(state.voters.clone()),

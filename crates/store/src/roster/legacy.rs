@@ -1,11 +1,9 @@
 //! The parts of the v2 API that etcd 3.5 still uses for cluster state.
 //!
-//! A 3.5 leader still writes two things about the cluster as requests of the v2
-//! API: a member's name and client URLs, and the cluster version. Such an entry is
-//! a bare `etcdserverpb.Request`, which never decodes as an `InternalRaftRequest`
-//! (its field 5 is a number there). A member that shares a cluster with 3.5 has to
-//! understand these two; everything else of the v2 API leaves no trace in the
-//! replicated state and is ignored, as etcd 3.6 does.
+//! A 3.5 leader still writes two kinds of cluster state as v2 requests: a member's name and client URLs, and the
+//! cluster version. Such an entry is a bare `etcdserverpb.Request`, which never decodes as an `InternalRaftRequest`
+//! because its field 5 is a number. A member that shares a cluster with 3.5 must apply these two. All other v2 requests
+//! do not affect the replicated state and are ignored, as in etcd 3.6.
 
 use prost::Message;
 use serde::Deserialize;
@@ -63,7 +61,7 @@ pub fn decode(data: &[u8]) -> Result<(RequestId, LegacyChange), Malformed> {
 
 /// The member attributes that a 3.5 leader sends with its image, as the v2 store's JSON in the raft snapshot's data.
 ///
-/// 3.5 keeps names and client URLs there and not in the image. Data of another form, or none, has no attributes.
+/// 3.5 keeps names and client URLs there and not in the image. Empty or unrecognized data yields no attributes.
 pub(crate) fn attributes_in_store(data: &[u8]) -> Vec<LegacyChange> {
     let Ok(store) = serde_json::from_slice::<Value>(data) else { return Vec::new() };
     let members = store.pointer("/Root/Children/0/Children/members/Children").and_then(Value::as_object);

@@ -9,13 +9,13 @@ use crate::ids::MemberId;
 pub struct Member {
     /// See [`member_id`](super::identity::member_id); never used twice in a cluster.
     pub id: MemberId,
-    /// Where the others reach it.
+    /// The URLs that other members connect to.
     pub peer_urls: Vec<String>,
     /// Receives the log but does not vote.
     pub is_learner: bool,
     /// Empty until the member has started and published it.
     pub name: String,
-    /// Where clients reach it; empty until published.
+    /// The URLs that clients connect to. Empty until published.
     pub client_urls: Vec<String>,
 }
 

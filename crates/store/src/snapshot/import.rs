@@ -38,8 +38,8 @@ impl Published {
 }
 
 impl<D: Disk> Store<D> {
-    /// Replaces everything by the database of an etcd member that has stopped. Durable when this returns. `conf_state` is
-    /// raft's configuration as its log has it, if it has one.
+    /// Replaces all state with the database of a stopped etcd member. Durable when this returns. `conf_state` is the
+    /// raft configuration from that member's log, if any.
     ///
     /// # Errors
     /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.

@@ -75,8 +75,8 @@ impl<S: ReadAt> Reader<S> {
         Ok(Reader { image, metadata, finished, bump: 0 })
     }
 
-    /// The same image with the revision raised by `bump` above its last one, and compacted to that, as by `etcdutl snapshot
-    /// restore --bump-revision`: there is one row more, without a key.
+    /// Raises the image's revision by `bump` and compacts to the new revision, like `etcdutl snapshot restore
+    /// --bump-revision`. This adds one row without a key.
     pub(super) fn raised_by(self, bump: i64) -> Reader<S> {
         Reader { bump, ..self }
     }
@@ -93,7 +93,7 @@ impl<S: ReadAt> Reader<S> {
 
     /// Passes every row to `each`, in revision order. Returns the complete metadata.
     ///
-    /// One row may have no key: `etcdutl snapshot restore --bump-revision` leaves it to raise the revision.
+    /// One row may have no key: `etcdutl snapshot restore --bump-revision` adds it to raise the revision.
     pub fn rows(self, mut each: impl FnMut(Record) -> Result<(), Fault>) -> Result<Metadata, Fault> {
         let mut metadata = self.metadata.clone();
         let mut key_leases: BTreeMap<Bytes, LeaseId> = BTreeMap::new();
@@ -119,7 +119,7 @@ impl<S: ReadAt> Reader<S> {
             // A store without changes has no row with its revision, so etcd counts from 0.
             let from = if metadata.revision == FIRST_REVISION { 0 } else { metadata.revision };
             let raised = from.checked_add(self.bump);
-            let main = raised.ok_or_else(|| malformed(format!("its revision cannot rise by {}", self.bump)))?;
+            let main = raised.ok_or_else(|| malformed(format!("its revision cannot be increased by {}", self.bump)))?;
             each(Record {
                 revision: Revision { main, sub: 0 },
                 tombstone: false,
@@ -167,7 +167,7 @@ impl<S: ReadAt> Reader<S> {
     }
 }
 
-/// A row and the lease it names.
+/// Decodes a row and its lease id.
 pub(super) fn row(key: &[u8], value: Bytes) -> Result<(Record, LeaseId), Fault> {
     let bad = |what: &str| malformed(format!("row {key:02x?} of the key bucket {what}"));
     let (revision, rest) = revision(key).ok_or_else(|| bad("is not a revision"))?;
@@ -191,7 +191,7 @@ pub(super) fn row(key: &[u8], value: Bytes) -> Result<(Record, LeaseId), Fault> 
     Ok((Record { revision, tombstone, key: name, kv: value }, lease))
 }
 
-/// A revision at the beginning of bytes, and what follows it.
+/// Decodes the revision at the start of `bytes`. Also returns the remaining bytes.
 fn revision(bytes: &[u8]) -> Option<(Revision, &[u8])> {
     let (revision, rest) = bytes.split_at_checked(ROW_KEY_LENGTH)?;
     let main = i64::from_be_bytes(revision[..8].try_into().ok()?);
@@ -287,7 +287,7 @@ pub(super) fn number<S: ReadAt>(meta: &Bucket<'_, S>, key: &[u8]) -> Result<Opti
     Ok(Some(u64::from_be_bytes(bytes)))
 }
 
-/// A compacted revision as the meta bucket holds it.
+/// Reads a compacted revision from the meta bucket.
 pub(super) fn compaction<S: ReadAt>(meta: &Bucket<'_, S>, key: &[u8]) -> Result<i64, Fault> {
     let Some(value) = meta.get(key).map_err(fault)? else { return Ok(NEVER_COMPACTED) };
     match revision(&value) {

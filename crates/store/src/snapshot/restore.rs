@@ -31,8 +31,8 @@ pub struct RestoredCluster {
 }
 
 impl<D: Disk> Store<D> {
-    /// Replaces everything by a backup, an image of any etcd since 3.4, for the first members of a new cluster. Durable when
-    /// this returns.
+    /// Replaces all state with a backup, for an initial member of a new cluster. The backup may be an image from etcd
+    /// 3.4 or later. Durable when this returns.
     ///
     /// # Errors
     /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.

@@ -92,8 +92,8 @@ impl Plan {
     }
 }
 
-/// `Maintenance.Hash`: CRC32C over all buckets, but not the applied index and its term (etcd `backend.Hash`). Two members
-/// differ in it as soon as one of them has compacted less.
+/// `Maintenance.Hash`: CRC32C over all buckets, excluding the applied index and its term (etcd `backend.Hash`). It
+/// differs between members if one has compacted less than the other.
 pub fn hash(metadata: &Metadata, rows: impl IntoIterator<Item = Result<Record, Fault>>) -> Result<u32, Fault> {
     let mut hash = Hash { value: 0, skips_positions: false };
     match walk(metadata, rows, &mut hash) {
@@ -126,8 +126,7 @@ pub fn pairs(
     }
 }
 
-/// The version of etcd's storage format that an image made now has: the cluster version from 3.6 on; older etcd has no
-/// such field.
+/// The etcd storage version of a new image. Since 3.6 it is the cluster version; older versions have no such field.
 pub fn storage_version(cluster_version: Option<&str>) -> Option<&str> {
     let version = cluster_version?;
     let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
@@ -181,7 +180,7 @@ impl Visitor for Callback<'_> {
 
 struct Hash {
     value: u32,
-    /// In the bucket that holds the applied index and its term.
+    /// True while hashing the bucket that holds the applied index and its term.
     skips_positions: bool,
 }
 

@@ -19,7 +19,7 @@ fn reopened(store: Store<SimDisk>, disk: &SimDisk) -> Store<SimDisk> {
 
 /// If the next segment cannot be created, the active one keeps growing until there is space.
 #[test]
-fn a_segment_that_cannot_be_created_is_made_later() {
+fn failed_segment_creation_is_retried_later() {
     for over_quota in [false, true] {
         let disk = disk();
         let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
@@ -67,7 +67,7 @@ fn segment_growth_is_bounded() {
 
 /// Every failure for lack of space is reported as a full disk and can be retried.
 #[test]
-fn an_installation_that_can_create_no_file_can_be_tried_again() {
+fn an_installation_that_cannot_create_a_file_can_be_retried() {
     for over_quota in [false, true] {
         let disk = disk();
         let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
@@ -199,7 +199,7 @@ fn client_writes_abort_a_rewrite_to_get_space() {
     let mut store = Store::create(disk.clone(), DIR, settings).unwrap();
     store.wait_when_full(Box::new(|fault| panic!("unexpected wait: {fault}")));
     let value = "v".repeat(50_000);
-    // One of twenty values stays alive, which makes 400 kB of each segment.
+    // One value in twenty stays live, which amounts to 400 kB per segment.
     for at in 0..500 {
         let key = if at % 20 == 0 { format!("k{at:04}") } else { "again".to_owned() };
         apply(&mut store, put(&key, &value)).unwrap();

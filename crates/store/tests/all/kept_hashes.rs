@@ -181,8 +181,8 @@ fn large_values_are_read_a_few_at_a_time() {
     assert!(steps > 25, "{steps}");
 }
 
-/// `put a 1`, `put b 1`, a txn of `del a --from-key` and `put a 2`, `put c 3`. At the txn's own revision etcd takes `a` for
-/// deleted.
+/// `put a 1`, `put b 1`, a txn of `del a --from-key` and `put a 2`, `put c 3`. At the txn's own revision, etcd treats
+/// `a` as deleted.
 #[test]
 fn a_key_that_is_deleted_and_put_again_at_once_hashes_as_in_etcd() {
     let mut store = new_store();

@@ -64,7 +64,7 @@ enum KeyPattern {
     Paths,
     /// Any byte, most often the extremes.
     Binary,
-    /// 0 to 2000 bytes, many of them alike up to the end.
+    /// 0 to 2000 bytes. Many keys differ only at the end.
     Long,
     /// Increasing, like counters and timestamps.
     Ascending,
@@ -171,7 +171,7 @@ fn run(seed: u64, pattern: KeyPattern, steps: usize) {
     let mut keys = Keys::new();
     let mut model = Model::new();
     let mut snapshots: Vec<(Keys, Model)> = Vec::new();
-    // Growing and shrinking take turns, so that splits and joins both happen to a large tree.
+    // Alternate between growing and shrinking, so that a large tree undergoes both splits and merges.
     let mut shrinking = false;
     for step in 0..steps {
         if rng.one_in(steps / 6) {
@@ -304,7 +304,7 @@ fn a_mass_delete_frees_memory() {
         keys.insert(&name(number * 7919 % 100_000), live(number));
     }
     let full = keys.memory_bytes();
-    // Every key but each twentieth, so that no leaf becomes quite empty.
+    // Keep only every twentieth key, so that no leaf becomes completely empty.
     for number in (0..100_000).filter(|number| number % 20 != 0) {
         assert!(keys.remove(&name(number)).is_some());
     }

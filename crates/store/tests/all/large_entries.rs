@@ -119,7 +119,7 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
 
 /// A sealed segment must end with a complete batch.
 #[test]
-fn a_batch_that_does_not_end_in_a_sealed_segment_is_corruption() {
+fn an_incomplete_batch_in_a_sealed_segment_is_corruption() {
     let disk = disk();
     let settings = Settings { segment_bytes: 4 << 10, ..few_in_a_frame() };
     let mut store = with_keys(&disk, Settings { segment_bytes: 1 << 20, ..settings.clone() });
@@ -169,7 +169,7 @@ fn batches_are_limited_by_the_size_of_their_changes() {
     let before = store.stats().frames;
     let applied = apply_all(&mut store, vec![request; 40]);
     assert_eq!((applied.outcomes.len(), applied.events.len(), applied.index), (40, 40, 41));
-    assert_eq!(store.stats().frames - before, 10, "four in each");
+    assert_eq!(store.stats().frames - before, 10, "four entries per frame");
     store.sync().unwrap();
     let lengths: Vec<u64> = frames(&disk).windows(2).map(|pair| pair[1].1 - pair[0].1).collect();
     assert!(lengths.iter().all(|length| *length < (4 << 10) + 1_200), "{lengths:?}");

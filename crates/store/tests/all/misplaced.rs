@@ -9,7 +9,7 @@ const KEYS: usize = 8;
 /// The size of a frame with one record. It divides the sector size, so misdirected reads are aligned with records.
 const FRAME_BYTES: u64 = 128;
 
-/// A store with one record in each frame, all of one length, but for the first hundred or so.
+/// A store with one record per frame. All frames except the first hundred or so have the same length.
 fn filled(disk: &SimDisk, seed: usize) -> Store<SimDisk> {
     let mut store = Store::create(disk.clone(), "store", settings()).unwrap();
     let mut length = 10;

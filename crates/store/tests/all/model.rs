@@ -7,7 +7,7 @@ use crate::support::random::random_command;
 use crate::support::*;
 use store::{Settings, Store};
 
-/// Returns how many segments were swept, and how many there were at most.
+/// Returns the number of swept segments and the peak number of segments.
 fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64) {
     let mut rng = Rng::new(seed);
     let disk = disk();

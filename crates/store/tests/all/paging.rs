@@ -60,7 +60,7 @@ fn each_page_of_a_million_keys_costs_the_same() {
         let tenth = pages.len() / 10;
         let sum = |pages: &[usize]| pages.iter().sum::<usize>();
         let (first, last) = (sum(&pages[..tenth]), sum(&pages[pages.len() - tenth..]));
-        // How full leaves are depends on the order of writing, not on where they are.
+        // The fill factor of leaves depends on the insertion order, not on their position.
         assert!(first.abs_diff(last) * unevenness <= first, "the first tenth took {first} leaves, the last {last}");
     }
 }

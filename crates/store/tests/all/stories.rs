@@ -62,7 +62,7 @@ fn a_nospace_alarm_refuses_commands_that_add_data() {
     assert!(apply(&mut store, compact(3)).is_ok());
     let empty = txn(vec![pb::request_op::Request::RequestRange(range_request("a", "", 0))]);
     assert!(apply(&mut store, empty).is_ok());
-    // Another member's alarm of the same kind is another alarm.
+    // Alarms of the same kind for different members are distinct.
     let reply = apply(&mut store, alarm(Deactivate, 0, AlarmKind::NO_SPACE)).unwrap();
     assert!(matches!(reply, Reply::Alarm(reply) if reply.alarms.is_empty()));
     assert_eq!(apply(&mut store, put("b", "1")), refused);
@@ -193,7 +193,7 @@ fn revoking_a_lease_deletes_its_keys_in_order() {
     let with = |key: &str| pb::InternalRaftRequest { put: Some(put_request(key, "v", 7)), ..request() };
     apply_all(&mut store, vec![grant(7, -3), grant(8, 100), with("b"), with("a"), with("c")]);
     assert_eq!(store.view().lease(7).unwrap().ttl_seconds(), 2, "raised to the minimum TTL");
-    // c moves to no lease, b stays because only its value changes.
+    // c is detached from the lease. b stays attached, because only its value changes.
     let keep = pb::PutRequest { key: "b".into(), value: "w".into(), ignore_lease: true, ..Default::default() };
     apply_all(&mut store, vec![put("c", "v"), pb::InternalRaftRequest { put: Some(keep), ..request() }]);
     assert_eq!(store.view().lease_keys(7), ["a", "b"]);
@@ -250,7 +250,7 @@ fn members_are_added_and_publish_their_attributes() {
     assert_eq!(changes[1], (2, &ClusterChange::Configuration(None)));
     assert_eq!(changes.len(), 3);
 
-    // As etcd 3.5 publishes a member and the cluster version.
+    // The v2 request with which etcd 3.5 publishes member attributes and the cluster version.
     #[derive(Clone, PartialEq, Message)]
     struct Legacy {
         #[prost(uint64, tag = "1")]
@@ -295,7 +295,7 @@ fn an_unknown_request_is_a_fault() {
 
 #[test]
 fn the_revision_outlives_the_last_deletion() {
-    // etcd #17780: compaction removed the last tombstone, and a restart counted from what was left.
+    // etcd #17780: compaction removed the last tombstone, and a restart derived the revision from the remaining rows.
     let disk = disk();
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     apply_all(&mut store, vec![put("a", "1"), delete("a", ""), put("b", "1"), delete("b", ""), compact(5)]);
@@ -333,7 +333,7 @@ fn reads_are_refused_below_the_compacted_revision_but_not_at_it() {
     assert!(read(3).is_ok() && read(4).is_ok());
     assert!(matches!(read(5), Err(ReadError::Refusal(Refusal::FutureRev))));
     assert_eq!(view.kv_at(b"a", 2).unwrap(), None);
-    assert!(old.kv_at(b"a", 2).unwrap().is_some(), "an older view keeps what it had");
+    assert!(old.kv_at(b"a", 2).unwrap().is_some(), "an older view is unaffected");
     assert!(matches!(view.hash_kv(2), Err(ReadError::Refusal(Refusal::Compacted))));
     assert_eq!((view.hash_kv(3).unwrap(), view.hash_kv(4).unwrap().compact_revision), (old.hash_kv(3).unwrap(), 3));
 }
@@ -567,7 +567,7 @@ fn cheap_entries_do_no_disk_io() {
         let before = disk.operations();
         store.apply(&entries, &|_| true).unwrap();
         cheap += u64::from(is_cheap);
-        assert!(!is_cheap || disk.operations() == before, "entry {index} went to the disk");
+        assert!(!is_cheap || disk.operations() == before, "entry {index} accessed the disk");
         if rng.one_in(100) {
             store.flush().unwrap();
         }

@@ -1,4 +1,4 @@
-//! Imports etcd data directories, also with a crash at every disk operation.
+//! Imports etcd data directories, including with a crash at every disk operation.
 
 use super::wal::encode;
 use super::*;
@@ -73,7 +73,7 @@ fn write(disk: &SimDisk, path: &str, bytes: &[u8]) {
     disk.sync_dir(disk::parent(path)).unwrap();
 }
 
-/// A database that has applied the entries up to this one.
+/// Returns a database with this applied index.
 fn database(applied: Index) -> Vec<u8> {
     let disk = SimDisk::new(1, SimFaults::default());
     let mut store = Store::create(disk, "store", settings()).unwrap();
@@ -184,7 +184,7 @@ fn a_torn_tail_is_skipped_and_corruption_is_rejected() {
     write(&disk, FILE, &bytes);
     let fault = import(&disk, settings()).unwrap_err().to_string();
     assert!(fault.contains("checksum") || fault.contains("record"), "{fault}");
-    assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are where they were");
+    assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are still in place");
     assert!(!disk.exists(dirs::LOG).unwrap());
 }
 
@@ -243,7 +243,7 @@ fn users_that_only_the_log_has_are_refused_before_anything_is_written() {
     write(&disk, FILE, &log((1..=LAST).map(entry).chain([added]), COMMIT).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
     assert!(fault.contains("entry 10 in etcd's log is not supported"), "{fault}");
-    assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are where they were");
+    assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are still in place");
     assert!(!disk.exists(dirs::LOG).unwrap());
 }
 
@@ -277,5 +277,5 @@ fn a_gap_without_a_snapshot_is_damage() {
     write(&disk, FILE, &log((1..=APPLIED + 1).chain([LAST]).map(entry), COMMIT).0);
     let fault = import(&disk, settings()).unwrap_err().to_string();
     assert!(fault.contains("has entry 9 after entry 6"), "{fault}");
-    assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are where they were");
+    assert_eq!(find(&disk).unwrap(), Found::Member, "etcd's files are still in place");
 }

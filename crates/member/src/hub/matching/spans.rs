@@ -40,7 +40,7 @@ struct Node {
 impl Spans {
     /// Returns false if the watcher is already present.
     pub fn insert(&mut self, id: WatcherId, from: &Bytes, end: &End) -> bool {
-        assert!(*end != End::Single, "a single key is no range");
+        assert!(*end != End::Single, "a single key is not a range");
         insert(&mut self.root, id, from, end)
     }
 

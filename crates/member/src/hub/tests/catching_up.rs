@@ -16,7 +16,7 @@ fn a_slow_stream_falls_behind_without_delaying_others() {
     let most = limits::WATCH_RESPONSES_MAX as i64;
     for number in 0..3 * most {
         fixture.put("a", &number.to_string());
-        // Stream 1 reads what it gets, stream 2 never.
+        // Stream 1 reads its responses; stream 2 never does.
         for (stream, response) in std::mem::take(&mut fixture.responses) {
             if stream == 1 {
                 fixture.hub.credit(1, 1, response.size_bytes());
@@ -62,7 +62,7 @@ fn bytes_fill_a_stream_as_responses_do() {
         fixture.put("a", &value);
     }
     let responses = std::mem::take(&mut fixture.responses);
-    assert_eq!(responses.len(), 1 + 4, "the fourth fills it");
+    assert_eq!(responses.len(), 1 + 4, "the fourth response fills the stream");
     assert_eq!(fixture.hub.stats().behind, 1);
     for (_, response) in &responses {
         fixture.hub.credit(STREAM, 1, response.size_bytes());
@@ -159,7 +159,7 @@ fn watches_beyond_the_batch_limit_are_served_in_later_passes() {
 fn a_full_stream_does_not_block_the_catch_up_of_others() {
     let mut fixture = Fixture::after_puts(&["a"]);
     fixture.reads = false;
-    // Stream 1 is full of answers; it is behind and cannot be served.
+    // Stream 1 is full of unread responses, so it is behind and cannot be served.
     for _ in 0..limits::WATCH_RESPONSES_MAX {
         fixture.watch(watch("a", "", 1));
     }

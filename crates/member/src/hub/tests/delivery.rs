@@ -19,7 +19,7 @@ fn one_revision_is_one_response_with_its_events_in_order() {
 }
 
 #[test]
-fn filters_leave_out_a_kind_now_and_in_history() {
+fn filters_apply_to_live_events_and_to_history() {
     let mut fixture = Fixture::after_puts(&["a"]);
     fixture.delete("a");
     fixture.watch(pb::WatchCreateRequest { filters: vec![0], ..watch("a", "", 0) });
@@ -33,7 +33,7 @@ fn filters_leave_out_a_kind_now_and_in_history() {
     let received = fixture.events();
     assert_eq!(received.get(&0), Some(&vec!["a!5".to_owned()]), "no puts");
     assert_eq!(received.get(&1), Some(&vec!["a@4".to_owned()]), "no deletions");
-    assert_eq!(received.get(&2), None, "nothing at all");
+    assert_eq!(received.get(&2), None, "no events");
     assert_eq!(received.get(&3), Some(&vec!["a!3".to_owned(), "a!5".to_owned()]), "no puts, from history");
     assert_eq!(received.get(&4), Some(&vec!["a@2".to_owned(), "a@4".to_owned()]), "no deletions, from history");
 }
@@ -131,7 +131,7 @@ fn a_large_revision_is_split_into_fragments() {
     assert!(parts.iter().all(|part| !part.events.is_empty() && part.size_bytes() < FRAGMENT_BYTES));
     assert!(parts.iter().all(|part| part.revision == whole[0].revision));
     let joined: Vec<Delivered> = parts.iter().flat_map(|part| part.events.clone()).collect();
-    assert_eq!(joined, whole[0].events, "together they are the whole");
+    assert_eq!(joined, whole[0].events, "the fragments add up to the whole response");
 }
 
 #[test]

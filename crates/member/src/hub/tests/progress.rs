@@ -29,13 +29,13 @@ fn progress_requests_are_dropped_while_a_watch_is_behind() {
     fixture.request_progress();
     assert_eq!(fixture.received(), [""; 0], "dropped");
     fixture.catch_up();
-    assert_eq!(fixture.received(), ["1: watch 1 at 2: PUT a=before@2"], "and not kept for later");
+    assert_eq!(fixture.received(), ["1: watch 1 at 2: PUT a=before@2"], "the request is not queued");
     fixture.request_progress();
     assert_eq!(fixture.received(), ["1: watch -1 at 2"]);
 }
 
 #[test]
-fn progress_is_dropped_while_a_watch_waits_for_the_future() {
+fn progress_is_dropped_while_a_watch_waits_for_a_future_revision() {
     let mut fixture = Fixture::after_puts(&["a"]);
     fixture.watch(watch("a", "", 4));
     fixture.received();
@@ -88,7 +88,7 @@ fn an_interval_with_events_has_no_notification() {
 }
 
 #[test]
-fn no_notification_while_behind_or_waiting_for_the_future() {
+fn no_notification_while_behind_or_waiting_for_a_future_revision() {
     let mut fixture = Fixture::after_puts(&["a"]);
     fixture.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 1) });
     fixture.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 9) });
@@ -99,7 +99,7 @@ fn no_notification_while_behind_or_waiting_for_the_future() {
     fixture.received();
     fixture.time(4 * INTERVAL_MS);
     fixture.time(6 * INTERVAL_MS);
-    assert_eq!(fixture.received(), ["1: watch 0 at 2"], "after the events of one interval, in the next");
+    assert_eq!(fixture.received(), ["1: watch 0 at 2"], "sent in the interval after the one with events");
 }
 
 #[test]

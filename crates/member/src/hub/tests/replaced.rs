@@ -78,7 +78,7 @@ fn a_watch_that_was_behind_continues_from_its_cursor() {
 }
 
 #[test]
-fn a_watch_from_the_future_still_waits_for_it() {
+fn a_watch_from_a_future_revision_keeps_waiting() {
     let mut fixture = Fixture::new();
     fixture.publish(puts(3));
     fixture.watch(watch("a", "", 13));
@@ -89,7 +89,7 @@ fn a_watch_from_the_future_still_waits_for_it() {
     fixture.put("a", "thirteen");
     let received = fixture.events();
     assert_eq!(received[&0], expected(13..=13), "etcd #20221");
-    assert_eq!(received[&1], expected(8..=13), "its revision has come with the snapshot");
+    assert_eq!(received[&1], expected(8..=13), "the snapshot contains its start revision");
 }
 
 #[test]

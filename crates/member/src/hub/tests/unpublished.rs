@@ -115,7 +115,7 @@ fn a_deletion_at_the_compacted_revision_is_delivered() {
 }
 
 #[test]
-fn a_snapshot_in_between_leaves_nothing_out() {
+fn an_intervening_snapshot_loses_no_events() {
     let mut fixture = Fixture::after_puts(&["a"]);
     fixture.watch(watch("a", "", 0));
     unpublished(&mut fixture, vec![put("a", "3")]);

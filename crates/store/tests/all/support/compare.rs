@@ -37,7 +37,7 @@ pub fn assert_same<D: disk::Disk>(view: &View<D>, model: &Model, rng: &mut Rng) 
     assert_eq!(rows, expected);
 }
 
-/// The events from a revision on, against the model.
+/// Compares the events since a revision with those of the model.
 #[track_caller]
 pub fn assert_same_history<D: disk::Disk>(view: &View<D>, model: &Model, from: i64) {
     let mut found = Vec::new();

@@ -11,7 +11,7 @@ use store::{
     AlarmReply, DeleteRangeReply, LeaseGrantReply, OpReply, PlainReply, PutReply, RangeReply, Refusal, Reply, TxnReply,
 };
 
-/// A change of a key: `None` deleted it.
+/// A key change. `None` means a deletion.
 pub type Change = (i64, u32, Bytes, Option<KeyValue>);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -89,7 +89,7 @@ impl Model {
         if request.alarm.is_some() {
             return Ok(Reply::Alarm(AlarmReply { revision: self.revision, alarms: Vec::new() }));
         }
-        panic!("the model does not know {request:?}");
+        panic!("the model does not support {request:?}");
     }
 
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {

@@ -1,4 +1,4 @@
-//! Random commands that pass the checks of the edge, as every command in a log did.
+//! Random commands that pass the edge's validation, like every command in a real log.
 
 use bytes::Bytes;
 use proto::etcdserverpb as pb;
@@ -108,7 +108,7 @@ fn random_txn(rng: &mut Rng, model: &Model, depth: u32) -> pb::TxnRequest {
     pb::TxnRequest { compare, success, failure }
 }
 
-/// A command that passes the checks of the edge, as every command in a log did.
+/// Returns a random command that passes the edge's validation.
 pub fn random_command(rng: &mut Rng, model: &Model) -> pb::InternalRaftRequest {
     match rng.below(100) {
         0..45 => pb::InternalRaftRequest { put: Some(random_put(rng)), ..request() },
