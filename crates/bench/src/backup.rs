@@ -24,7 +24,7 @@ use crate::plan::Plan;
 use crate::request::Kind;
 use crate::{machine, started};
 
-/// The values that fill the member.
+/// The size of each value that the member is filled with.
 const VALUE_BYTES: usize = 8 << 10;
 /// How often the memory of `etcdutl` is sampled.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
@@ -32,7 +32,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 /// Fills one member of this program, takes snapshots of it and restores one.
 ///
 /// # Errors
-/// When it cannot be filled, or a snapshot is not taken or not restored.
+/// When filling the member, taking a snapshot or restoring it fails.
 pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurement> {
     let count = (plan.backup_mib << 20) / VALUE_BYTES;
     let large = Rc::new(Keyspace::new(count, VALUE_BYTES));
@@ -44,7 +44,7 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
     let address = cluster.endpoint(0).address.clone();
     let mut alone = puts(&cluster, plan)?;
     let (during, loaded_snapshot) = puts_during_snapshots(&cluster, plan)?;
-    // Measuring before and after cancels a drift of the disk's latency.
+    // Measuring before and after compensates for drift in disk latency.
     merge(&mut alone, &puts(&cluster, plan)?);
 
     // Dropping the cluster deletes its directory, so the backup needs another one.

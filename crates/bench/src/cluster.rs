@@ -39,7 +39,7 @@ struct Member {
 }
 
 impl Member {
-    /// Starts a process for a member, and returns its id.
+    /// Starts a member process and returns its pid.
     fn spawn(program: &Path, arguments: &[String], log: &Path) -> Result<u32> {
         let output = File::options().create(true).append(true).open(log).context("creating a log file")?;
         let mut command = Command::new(program);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secured_member_has_other_urls_and_more_flags() {
+    fn a_tls_member_has_https_urls_and_tls_flags() {
         let directory = tempfile::tempdir().unwrap();
         let security = Security::new(directory.path()).unwrap();
         let [plain, secured] =

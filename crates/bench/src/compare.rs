@@ -51,7 +51,7 @@ const STANDALONE: [Standalone; 3] = [
 struct Findings {
     samples: Vec<Sample>,
     problems: Vec<String>,
-    /// One command line of a member for each side and size of cluster.
+    /// A sample member command line for each program and cluster size.
     commands: Vec<String>,
     versions: Vec<(Side, String)>,
 }

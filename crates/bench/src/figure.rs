@@ -17,7 +17,7 @@ pub enum Side {
 }
 
 impl Side {
-    /// In the order in which they take turns.
+    /// Both programs, in the order in which they are measured.
     pub const BOTH: [Self; 2] = [Self::Ours, Self::Etcd];
 }
 
@@ -40,7 +40,7 @@ pub enum Setup {
 }
 
 impl Setup {
-    /// In the order in which they run.
+    /// All setups, in the order in which they run.
     pub const ALL: [Self; 3] = [Self::Plain, Self::Single, Self::Tls];
 }
 
@@ -156,7 +156,7 @@ pub enum Goal {
 }
 
 impl Goal {
-    /// Whether a ratio is good enough.
+    /// Whether a ratio meets the target.
     pub fn is_met(self, ratio: f64) -> bool {
         match self {
             Self::AtLeast(goal) => ratio >= goal,

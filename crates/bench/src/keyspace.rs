@@ -29,7 +29,7 @@ impl Keyspace {
         let lengths = KEY_BYTES.end() - KEY_BYTES.start() + 1;
         let key = |number: usize| {
             let length = KEY_BYTES.start() + rng.below(lengths);
-            // The multiplication by an odd number is one to one, so keys differ.
+            // Multiplication by an odd number is a bijection, so the keys are distinct.
             let mixed = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let tail = "/registry/pods/default/objects";
             Bytes::from(format!("{mixed:016x}{tail}")[..length].to_owned())
@@ -44,7 +44,7 @@ impl Keyspace {
         self.keys.len()
     }
 
-    /// Bytes of a key and its value, on average.
+    /// The average size of a key and its value, in bytes.
     pub fn pair_bytes(&self) -> f64 {
         let keys: usize = self.keys.iter().map(Bytes::len).sum();
         keys as f64 / self.keys.len() as f64 + (NUMBER_BYTES + self.filler.len()) as f64

@@ -68,7 +68,7 @@ struct Stats {
     longest: Duration,
 }
 
-/// One connection: socket, protocol, counts.
+/// One connection, with its socket, protocol state and counters.
 struct Worker {
     wire: Wire,
     /// The stream for all requests, if their kind is streaming.
@@ -173,7 +173,7 @@ impl Worker {
         self.free.len() == self.requests.len()
     }
 
-    /// Fills the outbox up to the number of requests in flight.
+    /// Queues requests until the in-flight limit is reached.
     fn send(&mut self, run: &Run) -> Result<()> {
         let now = Instant::now();
         while let Some(&tag) = self.free.last() {

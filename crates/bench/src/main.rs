@@ -129,7 +129,7 @@ fn command() -> Command {
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program")))
                 .arg(count("members", "3", "Members of each cluster"))
-                .arg(count("rounds", "5", "How often each program is measured"))
+                .arg(count("rounds", "5", "How many times each program is measured"))
                 .args([seconds.clone(), keys.clone(), value_bytes.clone()])
                 .arg(count("fill", "100000", "Puts before memory is measured, and keys before a member is restarted"))
                 .arg(count("backup-mib", "1024", "MiB of values in the member whose snapshots are measured"))
@@ -147,14 +147,14 @@ fn command() -> Command {
                 .about("Runs clusters of two builds side by side and loads them in turns")
                 .arg(path(option("before", "PATH", "The etcd program before a change")))
                 .arg(path(option("after", "PATH", "The etcd program after the change")))
-                .arg(count("turns", "20", "How often each load is run on each build"))
+                .arg(count("turns", "20", "How many times each load is run on each build"))
                 .args([seconds, keys, value_bytes, dir]),
         )
 }
 
 /// An argument that has a default or is required.
 fn get<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, name: &str) -> T {
-    matches.get_one::<T>(name).cloned().expect("clap has a value for it")
+    matches.get_one::<T>(name).cloned().expect("the argument is required or has a default")
 }
 
 fn number(matches: &ArgMatches, name: &str) -> usize {

@@ -55,7 +55,7 @@ pub fn run(settings: &Settings) -> Result<()> {
             pairs.push(pair);
         }
     }
-    println!("\nMedians. The ratio is the speed after to the speed before: below 1 is slower.");
+    println!("\nMedians. The ratio is the speed after divided by the speed before: below 1 is slower.");
     for (name, pairs) in LOADS.into_iter().zip(&results) {
         println!("{}", summary(figure(name), pairs));
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What to compare, and how long.
+/// What to compare, and for how long.
 pub struct Plan {
     pub ours: PathBuf,
     pub etcd: PathBuf,

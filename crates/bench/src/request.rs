@@ -50,7 +50,7 @@ impl Kind {
         ("watch", Self::Watch),
     ];
 
-    /// The kind of this name.
+    /// Looks up a kind by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind)
     }

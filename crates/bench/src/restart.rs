@@ -42,7 +42,12 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
         ..Default::default()
     };
     let all: RangeResponse = load::call(cluster.endpoint(0), Kind::Range.path(), &everything)?;
-    ensure!(all.count == keyspace.len() as i64, "of {} keys {} exist after the restart", keyspace.len(), all.count);
+    ensure!(
+        all.count == keyspace.len() as i64,
+        "{} keys were written, but {} exist after the restart",
+        keyspace.len(),
+        all.count
+    );
     let resident_after = cluster.resident_bytes();
     let first_read_us = took.as_secs_f64() * 1e6;
     Ok(Measurement { first_read_us, resident_before, resident_after, answered: filled.answered, ..Default::default() })

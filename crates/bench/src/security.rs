@@ -8,7 +8,7 @@ use tls::{Authority, Client, Pair};
 
 use crate::load::endpoint;
 
-/// A certificate authority, and one certificate from it for all members and clients.
+/// A CA and one certificate issued by it, which all members and clients share.
 pub struct Security {
     pub authority: PathBuf,
     pub pair: Pair,

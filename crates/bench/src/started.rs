@@ -36,7 +36,7 @@ fn started() -> MutexGuard<'static, Started> {
     STARTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Starts a process and returns its id.
+/// Starts a process and returns its pid.
 pub fn spawn(command: &mut Command) -> Result<u32> {
     // Lock first, so that the signal handler cannot run between spawning and registering.
     let mut started = started();

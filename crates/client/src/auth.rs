@@ -59,7 +59,7 @@ impl Client {
                 back_off_after_loss(lost, endpoints.len()).await;
                 continue;
             }
-            // All members would give the same verdict on the credentials.
+            // Every member would reject the same credentials.
             let is_retryable = error.code() == Some(Code::Unavailable) || refused_by_learner(&error);
             if !is_retryable || refused.len() + 1 == endpoints.len() {
                 return Err(error);

@@ -43,7 +43,7 @@ pub(crate) enum Retry {
 /// The connection on which a call is currently waiting for a response.
 pub(crate) type Pending<'a> = Option<ConnectionRef<'a>>;
 
-/// A handle on a cluster. Clones share connections and token.
+/// A handle to a cluster. Clones share the connections and the auth token.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -60,7 +60,7 @@ struct Shared {
 }
 
 impl Client {
-    /// A client that will connect with its first call.
+    /// Creates a client, which connects on its first call.
     ///
     /// Fails on invalid endpoints, on unusable TLS files, and outside a tokio runtime. Unreachable endpoints are only
     /// detected by the first call.
@@ -347,7 +347,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_write_too_large_is_not_sent() {
+    async fn an_oversized_write_is_not_sent() {
         let mut config = Config::to(["127.0.0.1:1"]);
         config.request_bytes_max = 8;
         let client = Client::new(config).unwrap();

@@ -18,12 +18,12 @@ impl Client {
         self.unary(path::MEMBER_LIST, Retry::Safe, request).await
     }
 
-    /// Adds a voting member that will be reached at these URLs.
+    /// Adds a voting member with these peer URLs.
     pub async fn member_add(&self, peer_urls: Vec<String>) -> Result<MemberAddResponse> {
         self.add(peer_urls, false).await
     }
 
-    /// Adds a member that receives all data and has no vote.
+    /// Adds a learner, which receives all data but does not vote.
     pub async fn member_add_as_learner(&self, peer_urls: Vec<String>) -> Result<MemberAddResponse> {
         self.add(peer_urls, true).await
     }
@@ -39,7 +39,7 @@ impl Client {
         self.unary(path::MEMBER_REMOVE, Retry::Never, MemberRemoveRequest { id }).await
     }
 
-    /// Replaces the URLs at which a member is reached.
+    /// Replaces the peer URLs of a member.
     pub async fn member_update(&self, id: u64, peer_urls: Vec<String>) -> Result<MemberUpdateResponse> {
         peer_urls::check(&peer_urls)?;
         let request = MemberUpdateRequest { id, peer_urls };

@@ -46,11 +46,9 @@ pub struct Tls {
     pub authorities: Option<PathBuf>,
     /// The client certificate and its key.
     pub pair: Option<Pair>,
-    /// The name that the certificates of servers must have, instead of the host of
-    /// the endpoint, or the name of the socket's file.
+    /// The name that server certificates must match. Defaults to the endpoint's host or the socket's file name.
     pub server_name: Option<String>,
-    /// Accept any certificate. Anything between client and server can then read and
-    /// change everything.
+    /// Accept any certificate. A man in the middle can then read and modify all traffic.
     pub skip_verification: bool,
 }
 

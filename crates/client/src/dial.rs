@@ -41,7 +41,7 @@ const TLS_HINT: &str = "; is it etcd, and does it accept this client's certifica
 /// The error for a handshake that times out.
 const HANDSHAKE_TIMED_OUT: &str = "it accepts connections but does not respond; is it stopped, or not ready yet?";
 
-/// Makes connections to one endpoint.
+/// Opens connections to one endpoint.
 #[derive(Debug)]
 pub(crate) struct Dialer {
     address: Address,
@@ -203,7 +203,7 @@ struct PrefaceCheck<I> {
     is_eof: bool,
     /// Receives the result of the check. `None` once it is sent.
     report: Option<oneshot::Sender<std::result::Result<(), String>>>,
-    /// Bytes received of the first frame's header.
+    /// How many bytes of the first frame header have been received.
     received: usize,
     /// Appended to error messages.
     hint: &'static str,

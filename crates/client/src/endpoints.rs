@@ -92,16 +92,16 @@ impl Endpoints {
             return Err(Error::Config("etcdclient: no available endpoints".to_owned()));
         }
         if tokio::runtime::Handle::try_current().is_err() {
-            let message = "a client must be made inside a tokio runtime";
+            let message = "a client must be created inside a tokio runtime";
             return Err(Error::Config(message.to_owned()));
         }
         let addresses = config.endpoints.iter().map(|endpoint| Address::of(endpoint));
         let addresses = addresses.collect::<Result<Vec<Address>>>()?;
-        // In etcd's client the first endpoint decides about TLS for all. Here it only decides for those whose scheme
-        // does not.
+        // In etcd's client, the first endpoint determines whether all endpoints use TLS. Here it does so only for
+        // endpoints whose scheme leaves TLS unspecified.
         let by_default = addresses[0].is_tls.unwrap_or(config.tls.is_some());
         let is_tls = |address: &Address| address.is_tls.unwrap_or(by_default);
-        // Files that cannot be used are refused even if no endpoint needs them.
+        // Unusable TLS files are an error even if no endpoint needs them.
         let tls = match &config.tls {
             Some(settings) => Some(dial::tls(settings, HTTP_2)?),
             None if addresses.iter().any(is_tls) => Some(dial::tls(&Tls::default(), HTTP_2)?),

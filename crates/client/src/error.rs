@@ -18,7 +18,7 @@ pub enum Error {
     /// The configuration or an argument is invalid.
     #[error("{0}")]
     Config(String),
-    /// The files for TLS cannot be used.
+    /// The TLS files cannot be used.
     #[error("{0}")]
     Tls(String),
     /// The call timed out.
@@ -53,7 +53,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// A status of this code and message.
+    /// Creates a status with this code and message.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
@@ -144,7 +144,7 @@ pub(crate) fn connection_error(status: &tonic::Status) -> Option<String> {
     Some(if is_shutdown { "it is shutting down".to_owned() } else { innermost(source) })
 }
 
-/// The innermost error is the one that names the reason.
+/// The message of the innermost error, which is the root cause.
 pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
     let mut inner = error;
     while let Some(next) = inner.source() {
@@ -189,7 +189,7 @@ fn code_name(code: Code) -> &'static str {
 
 /// Sent for an unknown lease.
 pub(crate) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
-/// Sent for a start or read revision that history no longer holds.
+/// Sent when the revision of a watch or read has been compacted.
 pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 /// Sent for a future revision.

@@ -4,14 +4,14 @@
 //! respond, and skips the others. Each RPC has one method, which takes and returns the protobuf messages unchanged.
 //! Nothing is cached.
 //!
-//! Module `call` decides about retries. A read-only or idempotent call is retried while the response is `Unavailable`.
+//! Module `call` implements retries. A read-only or idempotent call is retried while the response is `Unavailable`.
 //! A call that changes keys or members is retried only if no server can have processed it: it was never sent, or the
 //! server reported it as unprocessed. A write is therefore never applied twice.
 //!
 //! Two types outlive a call. [`Watcher`] survives broken connections without losing or repeating an event, and
 //! [`KeepAlive`] keeps a lease from expiring.
 //!
-//! This crate must never print, log, read the environment or end the process.
+//! This crate must never print, log, read the environment or exit the process.
 //! It needs a tokio runtime and starts no thread of its own.
 //!
 //! ```no_run

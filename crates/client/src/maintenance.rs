@@ -14,7 +14,7 @@ use crate::call::Retry;
 use crate::error::Result;
 
 impl Client {
-    /// The state of the member that answers.
+    /// The status of the member that serves the call.
     pub async fn status(&self) -> Result<StatusResponse> {
         self.unary(path::STATUS, Retry::Safe, StatusRequest {}).await
     }
@@ -25,7 +25,7 @@ impl Client {
         self.unary(path::HASH_KV, Retry::Safe, request).await
     }
 
-    /// The raised alarms of all members.
+    /// The active alarms of all members.
     pub async fn alarm_list(&self) -> Result<AlarmResponse> {
         self.alarm(AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() }).await
     }
@@ -51,12 +51,12 @@ impl Client {
         self.downgrade(DowngradeAction::Validate, version).await
     }
 
-    /// Lets members of this version join, and lowers the cluster's version when all members have it.
+    /// Lets members of this version join, and lowers the cluster version once all members run it.
     pub async fn downgrade_enable(&self, version: &str) -> Result<DowngradeResponse> {
         self.downgrade(DowngradeAction::Enable, version).await
     }
 
-    /// Ends a downgrade that is in progress.
+    /// Cancels a downgrade in progress.
     pub async fn downgrade_cancel(&self) -> Result<DowngradeResponse> {
         self.downgrade(DowngradeAction::Cancel, "").await
     }

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_of_members_pass() {
+    fn valid_peer_urls_are_accepted() {
         for url in [
             "http://10.0.0.1:2380",
             " HTTPS://host:2380 ",

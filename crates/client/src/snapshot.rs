@@ -1,4 +1,4 @@
-//! The data of one member, as a database file of etcd.
+//! Downloading a member's data as an etcd database file.
 
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use proto::methods::path;
@@ -12,7 +12,7 @@ use crate::error::Result;
 
 /// A snapshot download.
 ///
-/// The server sends only as much as the connection's window allows, so a slow reader needs no memory for the rest.
+/// The server sends only as much as flow control allows, so a slow reader does not have to buffer the rest.
 #[derive(Debug)]
 pub struct Snapshot {
     first: Option<SnapshotResponse>,

@@ -84,7 +84,7 @@ impl WatchStream {
     }
 }
 
-/// One watch that outlives connections.
+/// A single watch that survives reconnects.
 #[derive(Debug)]
 pub struct Watcher {
     client: Client,
@@ -215,7 +215,7 @@ impl Watcher {
 }
 
 impl Watcher {
-    /// The reason for which the response cancels the watch, if it does.
+    /// The cancellation reason, if the response cancels the watch.
     pub fn cancellation(response: &WatchResponse) -> Option<Error> {
         let (code, reason) = match response.cancel_reason.as_str() {
             _ if response.compact_revision != 0 => (Code::OutOfRange, COMPACTED),
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_of_cancellation() {
+    fn cancellation_reasons() {
         let canceled = |reason: &str| WatchResponse {
             canceled: true,
             cancel_reason: reason.to_owned(),

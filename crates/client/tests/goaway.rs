@@ -243,7 +243,7 @@ async fn unprocessed_reads_grants_streams_and_logins_are_retried() {
     assert_eq!(login.await.unwrap(), Ok(()));
 }
 
-/// The shortest backoff. One faster round is sufficient proof, because a busy machine adds delays to others.
+/// The shortest backoff. One faster round proves that there was no backoff; a busy machine may slow the other rounds.
 const PAUSE: Duration = Duration::from_micros(12_500);
 const ROUNDS_MAX: usize = 300;
 

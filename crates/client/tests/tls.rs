@@ -141,21 +141,9 @@ async fn refusals_name_the_cause() {
         ),
         (strict(), trusting(), "it requires a certificate, and none was sent"),
         (older(), trusting(), "it requires a certificate, and none was sent"),
-        (
-            strict(),
-            with_pair(&other.pair("client")),
-            "does not trust the authority that signed the certificate of this side",
-        ),
-        (
-            older(),
-            with_pair(&other.pair("client")),
-            "does not trust the authority that signed the certificate of this side",
-        ),
-        (
-            requiring(known.server(), &expired.certificate),
-            with_pair(&expired),
-            "the certificate of this side has expired",
-        ),
+        (strict(), with_pair(&other.pair("client")), "does not trust the authority that signed the local certificate"),
+        (older(), with_pair(&other.pair("client")), "does not trust the authority that signed the local certificate"),
+        (requiring(known.server(), &expired.certificate), with_pair(&expired), "the local certificate has expired"),
     ] {
         let server = Server::with_tls(server, SUCCESS).await;
         let reason = reason(&client(&format!("https://{}", server.endpoint), Some(tls))).await;
@@ -204,7 +192,7 @@ async fn files_that_cannot_be_used_are_refused_at_once() {
         (with_key(&locked), &locked, "the private key is encrypted; store it without a passphrase"),
         (with_key(&unrelated.key), &unrelated.key, "the key does not belong to the certificate"),
     ] {
-        // Also when no endpoint needs them.
+        // The files are checked even if no endpoint needs them.
         for endpoint in ["https://127.0.0.1:1", "http://127.0.0.1:1"] {
             let config = Config { tls: Some(tls.clone()), ..Config::to([endpoint]) };
             let Err(Error::Tls(text)) = Client::new(config) else { panic!("not refused: {tls:?}") };

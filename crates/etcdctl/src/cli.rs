@@ -11,7 +11,7 @@ use clap::{ArgMatches, Command};
 use crate::flag::{Flag, Kind};
 use crate::verb::{Rest, Verb, arguments};
 
-/// Commands under a title, as help shows them.
+/// A titled group of commands in the help.
 #[derive(Debug)]
 pub struct Group {
     /// The title.
@@ -31,7 +31,7 @@ pub struct Program {
     pub groups: &'static [Group],
     /// Flags that every command has.
     pub global: &'static [Flag],
-    /// The command that lists those flags; without one, each help lists them.
+    /// The command that lists the global flags. If there is none, the help of each command lists them.
     pub lists_global: Option<&'static str>,
     /// Whether a usage error is printed again after the usage.
     pub repeats_errors: bool,
@@ -227,7 +227,7 @@ fn error_message(global: &[Flag], path: &[&Verb], line: &[OsString], error: &cla
     }
 }
 
-/// The word with this short flag, from the flag on, as pflag shows it.
+/// The word that contains this short flag, starting at the flag, as pflag prints it.
 fn from_letter(line: &[OsString], letter: char) -> String {
     let words = line.iter().filter_map(|word| word.to_str()?.strip_prefix('-'));
     let mut letters = words.filter(|letters| !letters.starts_with('-'));
@@ -256,7 +256,7 @@ fn needs_argument(line: &[OsString], argument: &str) -> String {
     }
 }
 
-/// A flag with its short name in front, as pflag calls it.
+/// A flag's name preceded by its short name, as pflag prints it.
 fn full_name(global: &[Flag], path: &[&Verb], argument: &str) -> String {
     let long = argument.split([' ', '=', '[']).next().unwrap_or_default();
     let of_path = path.iter().flat_map(|verb| verb.flags.iter().chain(verb.shared));
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn after_two_dashes_all_are_arguments() {
+    fn everything_after_two_dashes_is_an_argument() {
         let Parsed::Run(_, matches) = parsed("put -- -a --b") else {
             panic!("parsing failed");
         };

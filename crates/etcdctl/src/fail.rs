@@ -25,12 +25,12 @@ pub enum Exit {
     BrokenPipe,
     /// Stopped by this signal. The code is what a shell reports for it.
     Stopped(u8),
-    /// The code of the program that was run.
+    /// The exit code of the child process.
     Program(u8),
 }
 
 impl Exit {
-    /// The number.
+    /// The numeric exit code.
     pub fn code(self) -> u8 {
         match self {
             Exit::Error => 1,
@@ -58,7 +58,7 @@ pub struct Failure {
     pub troubles: Vec<Trouble>,
 }
 
-/// A result of a command.
+/// The result of a command.
 pub type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {

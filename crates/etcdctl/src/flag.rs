@@ -1,5 +1,4 @@
-//! Flags, declared once as values: parsing, help and environment read the same
-//! table.
+//! Flag declarations, shared by the parser, the help and the handling of environment variables.
 
 use clap::{Arg, ArgAction, ArgMatches};
 
@@ -20,7 +19,7 @@ pub struct Flag {
     pub help: &'static str,
 }
 
-/// Types of flags, with the names that help gives them.
+/// The value type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// True if given without a value. A value requires `=`.

@@ -245,7 +245,7 @@ impl Values<'_> {
         Ok(self.of(flag, given, go::Duration::parse)?.to_std())
     }
 
-    /// A number of bytes, unless it is 0.
+    /// A size limit in bytes, or `None` if the flag is 0.
     fn limit(&self, flag: &Flag) -> Result<Option<usize>> {
         let parse = |text: &str| go::number::parse_int(text.as_bytes(), 0);
         let number = self.of(flag, |matches| flag.number(matches), parse)?;

@@ -159,7 +159,7 @@ fn is_near(word: &str, name: &str) -> bool {
     name.starts_with(&word) || distance(&word, name) <= DISTANCE_MAX
 }
 
-/// Levenshtein's distance.
+/// The Levenshtein distance.
 fn distance(left: &str, right: &str) -> usize {
     let right: Vec<char> = right.chars().collect();
     let mut row: Vec<usize> = (0..=right.len()).collect();

@@ -1,4 +1,4 @@
-//! Warnings on stderr, one JSON object a line, as etcd's tools write them.
+//! Warnings on stderr, one JSON object per line, as etcd's tools write them.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +14,7 @@ pub fn troubles(all: &[Trouble]) {
     }
 }
 
-/// Writes one line: level, time in seconds, message, more fields.
+/// Writes one line with the level, the time in seconds, the message and any additional fields.
 pub fn line(level: &str, message: &str, fields: &[(&str, &str)]) {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let seconds = since.map_or(0.0, |since| since.as_secs_f64());

@@ -45,7 +45,7 @@ pub(crate) static ETCDUTL: Program = Program {
     repeats_errors: true,
 };
 
-/// Whether this process was started by the name `etcdutl`.
+/// Whether this process was started as `etcdutl`.
 pub fn is_called() -> bool {
     is_called_as("etcdutl")
 }

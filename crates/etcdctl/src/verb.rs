@@ -1,7 +1,6 @@
 //! The declaration of a command: name, flags and help.
 //!
-//! Each file in `cmd/` declares its [`Verb`]s; the tree of them is the one
-//! source for parsing and for help.
+//! Each file in `cmd/` declares its [`Verb`]s. Both the parser and the help are derived from the resulting tree.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;

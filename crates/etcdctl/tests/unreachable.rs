@@ -20,7 +20,7 @@ struct Outcome {
 }
 
 impl Outcome {
-    /// The endpoints named, each with its reason.
+    /// The logged endpoints, each with its reason.
     fn troubles(&self) -> Vec<(&str, &str)> {
         let text = |value: &'_ Value| value.as_str().is_some();
         assert!(self.log.iter().all(|line| text(&line["target"]) && text(&line["error"])), "{:?}", self.log);
@@ -138,7 +138,7 @@ fn a_watch_logs_unreachable_endpoints() {
     let line = receiver.recv_timeout(LINE_TIMEOUT);
     drop(child.kill());
     drop(child.wait());
-    let line = line.expect("a line comes in time").expect("it can be read");
+    let line = line.expect("a line arrives in time").expect("the line is readable");
     let line: Value = serde_json::from_str(&line).expect("a line of JSON");
     assert_eq!(line["target"].as_str(), Some(&*closed));
 }

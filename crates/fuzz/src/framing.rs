@@ -1,6 +1,7 @@
 //! Encodes a sequence of byte strings as one fuzz input.
 
-/// Splits an input into pieces, each prefixed with a big-endian 16-bit length. A length beyond the end takes the rest.
+/// Splits an input into pieces, each prefixed with a big-endian 16-bit length. A length is clamped to the remaining
+/// input.
 pub fn pieces(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut pieces = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<2>() {

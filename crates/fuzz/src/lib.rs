@@ -21,7 +21,7 @@ pub use mutator::Mutator;
 /// One entry point for external input.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name, and that of its folder in `corpus/`.
+    /// The name of the target and of its directory in `corpus/`.
     pub name: &'static str,
     /// Runs one input. Panics if an invariant is violated.
     pub run: fn(&[u8]),
@@ -43,10 +43,10 @@ pub const ALL: [Target; 10] = [
     Target { name: "flags", run: streams::flags, seeds: streams::flag_seeds },
 ];
 
-/// The target of this name.
+/// Looks up a target by name.
 ///
 /// # Panics
-/// When there is none.
+/// If there is no such target.
 pub fn target(name: &str) -> Target {
     let found = ALL.into_iter().find(|target| target.name == name);
     found.unwrap_or_else(|| panic!("no target is called {name}"))

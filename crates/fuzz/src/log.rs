@@ -57,7 +57,7 @@ pub(crate) fn replace(disk: &SimDisk, path: &str, bytes: &[u8]) {
     file.sync().expect("the disk has no faults");
 }
 
-/// The frames of a segment, each with its kind in front.
+/// The frames of a segment, each prefixed with its kind.
 pub(crate) fn bodies(disk: &SimDisk, path: &str) -> Vec<Vec<u8>> {
     let mut reader = SegmentReader::open(disk, path, SegmentPosition::Last).expect("a valid segment");
     let mut bodies = Vec::new();
@@ -86,7 +86,7 @@ fn open(disk: &SimDisk) {
     let Ok((mut log, recovered)) = Log::open(disk.clone(), DIR, SEGMENT_BYTES) else { return };
     let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
     let indexes = recovered.entries.iter().map(|entry| entry.index);
-    assert!(indexes.eq(recovered.base.0 + 1..=last.0), "entries follow each other from the base on");
+    assert!(indexes.eq(recovered.base.0 + 1..=last.0), "entries are contiguous from the base index");
     let (Some(next), Some(_)) = (last.0.checked_add(1), last.0.checked_add(2)) else { return };
     let mut more = append(next, next, last.1);
     more.hard_state = None;
@@ -96,7 +96,7 @@ fn open(disk: &SimDisk) {
     assert_eq!(again.entries.last().map(|entry| entry.index), Some(next), "the appended entry survives");
 }
 
-/// The bytes of the only segment.
+/// Uses the input as the contents of the log's only segment.
 pub fn file(bytes: &[u8]) {
     let (disk, path) = valid_log();
     replace(&disk, &path, bytes);

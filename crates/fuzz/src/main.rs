@@ -1,5 +1,4 @@
-//! Writes the seeds of every target into folders of a directory, for
-//! `cargo x fuzz`.
+//! Writes the seeds of each target to a separate subdirectory, for `cargo x fuzz`.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -8,7 +8,7 @@ pub struct Mutator(u64);
 const BOUNDARIES: [u64; 10] = [0, 1, 2, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, 0xffff_ffff, u64::MAX];
 
 impl Mutator {
-    /// From a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Mutator {
         Mutator(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
@@ -21,7 +21,7 @@ impl Mutator {
         self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 8
     }
 
-    /// A number below `bound`, which is not 0.
+    /// A random number below `bound`. `bound` must not be 0.
     pub fn below(&mut self, bound: usize) -> usize {
         (self.draw() % bound as u64) as usize
     }

@@ -18,7 +18,7 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::runtime::{Builder, Runtime};
 
-/// Limit on the growth of the peak address space during one input. Threads and other targets use some.
+/// Limit on the growth of the peak address space during one input. It leaves headroom for threads and other targets.
 const ADDRESS_SPACE_MAX: u64 = 8 << 30;
 /// The name of the runtime's threads.
 const THREAD_NAME: &str = "peers";
@@ -47,7 +47,7 @@ pub fn peer_requests(bytes: &[u8]) {
     IS_RUNNING.set(false);
     assert_eq!(PANICS.load(Ordering::Relaxed), panics, "a task has panicked: {entry_point:?}");
     let more = self::address_space().saturating_sub(address_space);
-    assert!(more < ADDRESS_SPACE_MAX, "{more} bytes more were allocated at one time: {entry_point:?}");
+    assert!(more < ADDRESS_SPACE_MAX, "the peak address space grew by {more} bytes: {entry_point:?}");
 }
 
 async fn feed(entry_point: EntryPoint, bytes: &[u8]) {

@@ -16,14 +16,14 @@ use std::collections::BTreeMap;
 /// Calls that never end by themselves, or may block on others.
 const LONG_LIVED: [&str; 5] =
     [path::WATCH, path::ELECTION_OBSERVE, path::HEALTH_WATCH, path::LOCK, path::ELECTION_CAMPAIGN];
-/// Calls of one input; more are left out.
+/// The maximum number of calls per input. Further calls are skipped.
 const CALLS_MAX: usize = 64;
 /// Flag in the method byte: send the message on the method's open call.
 const CONTINUE: u8 = 0x80;
 /// The status codes that a single member may return.
 const CODES: [&str; 10] = ["0", "2", "3", "5", "8", "9", "11", "12", "13", "15"];
 
-/// The method of a piece's first byte.
+/// The method that a piece's first byte selects.
 fn method(number: u8) -> &'static Method {
     &METHODS[usize::from(number & !CONTINUE) % METHODS.len()]
 }

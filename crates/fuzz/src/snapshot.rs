@@ -51,7 +51,7 @@ pub fn image(input: &[u8]) {
     }
 }
 
-/// One with a few keys, a lease and some history.
+/// A snapshot with a few keys, a lease and some history.
 pub fn seeds() -> Vec<Vec<u8>> {
     let (_, mut store) = empty();
     let mut seeds = Vec::new();

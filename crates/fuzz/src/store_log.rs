@@ -37,7 +37,7 @@ fn open(disk: &SimDisk) {
     assert_eq!(again.applied(), applied);
 }
 
-/// The bytes of the only segment.
+/// Uses the input as the contents of the log's only segment.
 pub fn file(bytes: &[u8]) {
     let (disk, path) = valid_store();
     replace(&disk, &path, bytes);

@@ -24,7 +24,7 @@ pub fn peer_seeds() -> Vec<Vec<u8>> {
     vec![seed(0x7f, heartbeat), seed(0x7e, append), seed(0x08, &[&append[..], &entries[..]].concat())]
 }
 
-/// Lines: arguments, then after an empty line the environment.
+/// The input has one argument per line, then an empty line, then the environment variables.
 pub fn flags(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let mut lines = text.split('\n');

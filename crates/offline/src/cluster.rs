@@ -20,7 +20,8 @@ pub struct Cluster {
 impl Cluster {
     /// Applies the same checks and derives the same ids as etcd does for a new cluster.
     ///
-    /// `initial_cluster` is `name=url,name=url`, `peer_urls` is separated by commas and must be those of `name`.
+    /// `initial_cluster` has the form `name=url,name=url`. `peer_urls` is comma-separated and must match the URLs of
+    /// `name`.
     ///
     /// # Errors
     /// The messages match etcd's.
@@ -103,7 +104,7 @@ mod tests {
     const URL: &str = "http://localhost:2380";
 
     #[test]
-    fn default_flags_make_the_known_ids() {
+    fn default_flags_produce_the_known_ids() {
         let cluster = Cluster::new("default", &format!("default={URL}"), "etcd-cluster", URL).unwrap();
         assert_eq!((cluster.me, cluster.id), (0x8e9e_05c5_2164_694d, 0xcdf8_1819_4e3a_8c32));
         assert_eq!(cluster.members[0].name, "default");

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_file_reads_as_in_go() {
+    fn the_error_for_a_missing_file_matches_go() {
         let error = std::fs::metadata("/no/such/file").map_err(Error::file("stat", Path::new("/no/such/file")));
         assert_eq!(error.unwrap_err().to_string(), "stat /no/such/file: no such file or directory");
     }

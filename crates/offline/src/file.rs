@@ -39,7 +39,7 @@ impl Backup {
         Ok(Backup { file, image_bytes, hash: Some(hash) })
     }
 
-    /// Compares the image with its hash. False when there is none.
+    /// Verifies the image against its hash. Returns false if the file has no hash.
     pub(crate) fn check_hash(&self, path: &Path) -> Result<bool, Error> {
         let Some(expected) = self.hash else { return Ok(false) };
         let mut hasher = Context::new(&SHA256);

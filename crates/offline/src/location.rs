@@ -13,7 +13,7 @@ use store::{Settings, Store};
 use crate::Error;
 use crate::file::Backup;
 
-/// Where etcd keeps its database, below its data directory.
+/// The path of etcd's database, relative to its data directory.
 pub(crate) const DATABASE: &str = "member/snap/db";
 /// The interval between attempts to take a lock. The OS offers no blocking lock with a timeout.
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
@@ -100,7 +100,7 @@ fn lock_and_open<D: Disk>(
 pub(crate) fn read_log(dir: &Path, lock_timeout: LockTimeout) -> Result<Recovered, Error> {
     let log = dir.join(dirs::LOG);
     let _lock = match std::fs::read_link(&log) {
-        // The directory itself is checked first, because a lock would create it.
+        // Check that the directory exists first, because locking would create it.
         Ok(target) => {
             std::fs::metadata(&log).map_err(Error::file("open", &target))?;
             Some(lock(&log, lock_timeout)?)

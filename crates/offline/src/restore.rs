@@ -35,7 +35,7 @@ const FIRST_TERM: u64 = 1;
 /// The options of a restore. The fields are the flags of `etcdutl snapshot restore`.
 #[derive(Clone, Debug)]
 pub struct Restore {
-    /// The backup, a database file of etcd, or a data directory.
+    /// The backup, an etcd database file, or a data directory.
     pub snapshot: PathBuf,
     /// Must be missing or empty.
     pub data_dir: PathBuf,

@@ -22,7 +22,7 @@ pub struct Status {
     pub revision: i64,
     /// The number of live keys.
     pub keys: u64,
-    /// Pairs in all buckets, which etcdctl 3.5 gives as the number of keys.
+    /// Pairs in all buckets, which etcdctl 3.5 reports as the number of keys.
     pub pairs: u64,
     /// The size of the image, excluding the trailing hash.
     pub size_bytes: u64,

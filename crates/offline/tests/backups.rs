@@ -138,7 +138,7 @@ fn a_data_directory_is_a_backup_too() {
     let backup = backup(&dir);
     let first = dir.path().join("first");
     restore(&flags(&backup, first.clone())).unwrap();
-    // A script may name the file that etcd would have there.
+    // A script may pass the path at which etcd keeps its database file.
     let file = first.join("member/snap/db");
     let lock_timeout = flags(&backup, first.clone()).lock_timeout;
     assert_eq!(hash_kv(&file, 0, lock_timeout).unwrap(), small_store().view().hash_kv(0).unwrap());
@@ -329,7 +329,7 @@ fn a_killed_restore_does_not_block_the_next() {
     fs::create_dir_all(data.join("restore.partial/member/store")).unwrap();
     fs::create_dir_all(wal.join("log")).unwrap();
     fs::write(wal.join("log/0000000000000000.wal"), "half").unwrap();
-    // The directory may be that of a restore into another data directory.
+    // The directory may belong to a restore into another data directory.
     fs::write(wal.join("restore.partial"), dir.path().join("other").display().to_string()).unwrap();
     assert!(restore(&again).unwrap_err().to_string().ends_with("exists"));
     assert!(wal.join("log/0000000000000000.wal").exists());

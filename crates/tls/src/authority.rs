@@ -14,7 +14,7 @@ const VALIDITY: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The tolerated clock skew.
 const SKEW: Duration = Duration::from_secs(60 * 60);
 
-/// Signs certificates. Its key is never written.
+/// Signs certificates. Its key is never written to disk.
 pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     directory: PathBuf,
@@ -97,7 +97,7 @@ impl Authority {
 }
 
 fn generation_error(error: rcgen::Error) -> String {
-    format!("cannot make a certificate: {error}")
+    format!("cannot generate a certificate: {error}")
 }
 
 fn parameters(name: &str, hosts: &[String]) -> Result<CertificateParams, String> {

@@ -36,7 +36,7 @@ impl BufferedSocket {
         self.socket.as_ref()
     }
 
-    /// Takes the socket out. What was read ahead stays.
+    /// Removes the socket. Buffered input is kept.
     pub fn take(&mut self) -> Option<Socket> {
         self.socket.take()
     }

@@ -23,7 +23,7 @@ pub struct ClientSettings {
     pub pair: Option<Pair>,
     /// The trusted server certificates. `None` accepts all, which protects only against passive eavesdropping.
     pub servers: Option<Trust>,
-    /// The name that the certificate must have, instead of the host that was dialled.
+    /// The name that the server certificate must match. Defaults to the dialled host.
     pub server_name: Option<String>,
     /// Versions and suites.
     pub protocol: Protocol,

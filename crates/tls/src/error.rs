@@ -39,8 +39,8 @@ impl From<HandshakeError> for Rejected {
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let message = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::AlertReceived(alert)) => match describe_alert(*alert) {
-            Some(message) => format!("the other side refuses: {message}"),
-            None => format!("the other side refuses with TLS alert {alert:?}"),
+            Some(message) => format!("the other side rejected the connection: {message}"),
+            None => format!("the other side rejected the connection with TLS alert {alert:?}"),
         },
         Some(rustls::Error::NoCertificatesPresented) => {
             "the other side sent no certificate, which is required".to_owned()
@@ -53,20 +53,20 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), message)
 }
 
-/// What an alert means for this side.
+/// Describes an alert received from the remote side.
 fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateRequired => "it requires a certificate, and none was sent",
         AlertDescription::BadCertificate => {
-            "it does not accept the certificate of this side (no certificate, or one that it cannot use)"
+            "it does not accept the local certificate (no certificate, or one that it cannot use)"
         }
-        AlertDescription::UnsupportedCertificate => "the certificate of this side is not made for this use",
-        AlertDescription::CertificateRevoked => "the certificate of this side is revoked",
-        AlertDescription::CertificateExpired => "the certificate of this side has expired or is not valid yet",
-        AlertDescription::CertificateUnknown => "it does not accept the certificate of this side",
-        AlertDescription::UnknownCA => "it does not trust the authority that signed the certificate of this side",
-        AlertDescription::AccessDenied => "the certificate of this side is valid but not allowed here",
-        AlertDescription::ProtocolVersion => "it does not support a TLS version that this side speaks",
+        AlertDescription::UnsupportedCertificate => "the local certificate is not authorized for this key usage",
+        AlertDescription::CertificateRevoked => "the local certificate is revoked",
+        AlertDescription::CertificateExpired => "the local certificate has expired or is not valid yet",
+        AlertDescription::CertificateUnknown => "it does not accept the local certificate",
+        AlertDescription::UnknownCA => "it does not trust the authority that signed the local certificate",
+        AlertDescription::AccessDenied => "the local certificate is valid but not allowed here",
+        AlertDescription::ProtocolVersion => "it does not support any locally enabled TLS version",
         AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity => {
             "no cipher suite or signature scheme in common"
         }

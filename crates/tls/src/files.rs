@@ -18,7 +18,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// Parses the files' contents.
 type Parse<T> = dyn Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync;
 
-/// A value made from files.
+/// A value parsed from files.
 pub(crate) struct FromFiles<T> {
     paths: Vec<PathBuf>,
     parse: Box<Parse<T>>,

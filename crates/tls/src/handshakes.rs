@@ -38,7 +38,7 @@ impl Handshakes {
         Ok(Handshakes { handle: runtime.handle().clone(), runtime: Some(runtime) })
     }
 
-    /// As [`Server::accept`]. Dropping the future ends the handshake.
+    /// Like [`Server::accept`]. Dropping the future cancels the handshake.
     ///
     /// # Errors
     /// If the handshake fails.
@@ -46,7 +46,7 @@ impl Handshakes {
         self.run(socket, move |socket| async move { server.accept(socket, time_limit).await }).await
     }
 
-    /// As [`Client::connect`]. Dropping the future ends the handshake.
+    /// Like [`Client::connect`]. Dropping the future cancels the handshake.
     ///
     /// # Errors
     /// If the handshake fails.

@@ -8,12 +8,12 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::path::{Path, PathBuf};
 
-/// Files with a certificate and its key, both PEM. The certificate may be followed by those that signed it.
+/// The PEM files of a certificate and its key. The certificate may be followed by its issuer chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pair {
-    /// The certificate, then intermediate ones.
+    /// The leaf certificate, followed by any intermediates.
     pub certificate: PathBuf,
-    /// Its private key, not encrypted.
+    /// The unencrypted private key.
     pub key: PathBuf,
 }
 
@@ -22,7 +22,7 @@ const KEYS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
 
 pub(crate) type Identity = FromFiles<CertifiedKey>;
 
-/// Reads the pair, and reads it again when it changes.
+/// Loads the pair, and reloads it when its files change.
 pub(crate) fn identity(pair: &Pair) -> Result<Identity, String> {
     let named = pair.clone();
     FromFiles::read(vec![pair.certificate.clone(), pair.key.clone()], move |read| {
@@ -52,7 +52,7 @@ fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
     let facts = CertificateInfo::of(first).map_err(|error| Fault::Certificate(error.to_string()))?;
     let key = private_key(key).map_err(Fault::Key)?;
     let key = aws_lc_rs::sign::any_supported_type(&key)
-        .map_err(|error| Fault::Key(format!("the private key is of no supported type: {error}")))?;
+        .map_err(|error| Fault::Key(format!("the private key has an unsupported type: {error}")))?;
     if key.public_key().is_some_and(|public| public[..] != facts.public_key[..]) {
         return Err(Fault::Pair("the key does not belong to the certificate".to_owned()));
     }

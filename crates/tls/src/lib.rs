@@ -6,8 +6,8 @@
 //!   dialled socket ──▶ Client ─┘
 //! ```
 //!
-//! Accepts the certificates that etcd accepts, because it verifies them as Go does ([`verify`]). Knows nothing of etcd's
-//! protocols, and never reads a configuration: what it needs arrives as arguments.
+//! This crate accepts the certificates that etcd accepts, because it verifies them as Go does ([`verify`]). It is
+//! independent of etcd's protocols and reads no configuration; all settings are passed as arguments.
 
 mod authority;
 mod buffered;

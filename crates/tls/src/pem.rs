@@ -4,10 +4,10 @@ use crate::verify::Unreadable;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// The contents of all blocks with one of `labels`, such as `CERTIFICATE`, in their order.
+/// The contents of all blocks with one of `labels`, such as `CERTIFICATE`, in file order.
 ///
-/// Other blocks and text around them are skipped. As in Go, blocks may have headers, and one that is cut short by the
-/// beginning of the next does not count. Unlike in Go, lines may be indented, and a byte order mark may come first.
+/// Other blocks and surrounding text are skipped. As in Go, blocks may have headers, and a block that is interrupted by
+/// the next BEGIN line is ignored. Unlike in Go, lines may be indented, and a byte order mark may come first.
 pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unreadable>> {
     let mut blocks = Vec::new();
     let mut open: Option<(&str, Vec<u8>)> = None;
@@ -25,7 +25,7 @@ pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unrea
             text.extend(line.iter().filter(|byte| !byte.is_ascii_whitespace()));
         }
     }
-    blocks.extend(open.map(|_| Err(Unreadable::new("its end is missing"))));
+    blocks.extend(open.map(|_| Err(Unreadable::new("its END line is missing"))));
     blocks
 }
 
@@ -37,7 +37,7 @@ fn decode(text: &[u8]) -> Result<Vec<u8>, Unreadable> {
 mod tests {
     use super::blocks;
 
-    /// What is found of `CRL` blocks: the content, or `None` for an unreadable one.
+    /// The contents of each `CRL` block, or `None` for a malformed block.
     fn found(file: &str) -> Vec<Option<Vec<u8>>> {
         blocks(file.as_bytes(), &["CRL"]).into_iter().map(Result::ok).collect()
     }

@@ -39,7 +39,7 @@ impl Protocol {
         let versions = [(Version::Tls12, &rustls::version::TLS12), (Version::Tls13, &rustls::version::TLS13)];
         let versions = versions.into_iter().filter(|(version, _)| (min..=max).contains(version));
         let mut provider = aws_lc_rs::default_provider();
-        // As in Go, the shorter key comes first: it is safe, and faster.
+        // As in Go, prefer the shorter key, which is secure and faster.
         provider.cipher_suites.sort_by_key(|suite| !name_of(suite.suite()).contains("AES_128"));
         Protocol { provider: Arc::new(provider), versions: versions.map(|(_, version)| version).collect() }
     }
@@ -58,7 +58,7 @@ impl Protocol {
         if known.is_empty() && !missing.is_empty() {
             let supported: Vec<String> = all.iter().map(|suite| name_of(suite.suite())).collect();
             return Err(format!(
-                "none of the cipher suites {} is supported; supported are {}",
+                "none of the cipher suites {} is supported; the supported suites are {}",
                 missing.join(", "),
                 supported.join(", ")
             ));
@@ -75,14 +75,14 @@ impl Protocol {
             };
             self.versions.retain(|version| has(version.version));
             if self.versions.is_empty() {
-                return Err("the cipher suites are those of TLS 1.3, which is switched off".to_owned());
+                return Err("the cipher suites require TLS 1.3, which is disabled".to_owned());
             }
         }
         Ok(missing)
     }
 }
 
-/// The official name. rustls uses another prefix for TLS 1.3: `TLS13_AES_128_GCM_SHA256`.
+/// The official name. rustls uses a different prefix for TLS 1.3: `TLS13_AES_128_GCM_SHA256`.
 fn name_of(suite: CipherSuite) -> String {
     suite.as_str().map_or_else(String::new, |name| name.replace("TLS13_", "TLS_"))
 }
@@ -112,18 +112,18 @@ mod tests {
     }
 
     #[test]
-    fn without_a_supported_name_there_is_an_error() {
+    fn a_list_without_a_supported_suite_is_rejected() {
         let names = list(&["TLS_RSA_WITH_AES_128_CBC_SHA"]);
         let error = Protocol::default().restrict(&names).unwrap_err();
         assert!(error.starts_with("none of the cipher suites TLS_RSA_WITH_AES_128_CBC_SHA is supported; "), "{error}");
         assert!(error.contains("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"), "{error}");
         let names = list(&["TLS_AES_128_GCM_SHA256"]);
         let error = Protocol::new(Version::Tls12, Version::Tls12).restrict(&names).unwrap_err();
-        assert_eq!(error, "the cipher suites are those of TLS 1.3, which is switched off");
+        assert_eq!(error, "the cipher suites require TLS 1.3, which is disabled");
     }
 
     #[test]
-    fn no_names_mean_all() {
+    fn an_empty_list_allows_all_suites() {
         let mut protocol = Protocol::new(Version::Tls13, Version::Tls13);
         assert!(protocol.restrict(&[]).unwrap().is_empty());
         assert_eq!(protocol.versions.len(), 1);

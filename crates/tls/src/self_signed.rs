@@ -23,7 +23,7 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pai
     if pair.certificate.exists() && pair.key.exists() && is_usable(&pair) {
         return Ok(pair);
     }
-    let generation_error = |error: rcgen::Error| format!("cannot make a certificate: {error}");
+    let generation_error = |error: rcgen::Error| format!("cannot generate a certificate: {error}");
     let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).map_err(generation_error)?;
     let certificate = parameters(hosts, years)?.self_signed(&key).map_err(generation_error)?;
     fs::DirBuilder::new()

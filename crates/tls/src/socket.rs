@@ -16,7 +16,7 @@ pub enum Socket {
     Unix(UnixStream),
 }
 
-/// A connected socket that belongs to no runtime.
+/// A connected socket that is not registered with any runtime.
 #[derive(Debug)]
 pub enum Detached {
     /// Over TCP.
@@ -37,10 +37,10 @@ impl Socket {
         }
     }
 
-    /// Sends small writes at once. A unix socket always does.
+    /// Sets `TCP_NODELAY`. Does nothing for a unix socket, which never delays small writes.
     ///
     /// # Errors
-    /// When the system refuses the option.
+    /// If the option cannot be set.
     pub fn set_nodelay(&self) -> io::Result<()> {
         match self {
             Socket::Tcp(stream) => stream.set_nodelay(true),
@@ -48,7 +48,7 @@ impl Socket {
         }
     }
 
-    /// The other end's address. None for a unix socket, whose clients have no name.
+    /// The remote address. `None` for a unix socket, whose clients are unnamed.
     pub fn peer(&self) -> Option<SocketAddr> {
         match self {
             Socket::Tcp(stream) => stream.peer_addr().ok(),

@@ -1,4 +1,4 @@
-//! The one type of stream that all connections use, with TLS or without.
+//! The stream type of all connections, with or without TLS.
 
 use crate::buffered::BufferedSocket;
 use crate::error::explain;
@@ -33,7 +33,7 @@ pub struct Encrypted {
     tls: tokio_rustls::TlsStream<BufferedSocket>,
 }
 
-/// A connection that belongs to no runtime.
+/// A connection that is not registered with any runtime.
 #[derive(Debug)]
 pub struct DetachedStream {
     socket: Detached,
@@ -45,7 +45,7 @@ impl Stream {
         Stream::Tls(Box::new(Encrypted { tls }))
     }
 
-    /// Whether the wire is encrypted.
+    /// Whether the connection is encrypted.
     pub fn is_tls(&self) -> bool {
         matches!(self, Stream::Tls(_))
     }
@@ -58,7 +58,7 @@ impl Stream {
         }
     }
 
-    /// The protocol that the handshake chose (ALPN).
+    /// The negotiated application protocol (ALPN).
     pub fn protocol(&self) -> Option<&[u8]> {
         match self {
             Stream::Plain(_) => None,
@@ -77,7 +77,7 @@ impl Stream {
         }
     }
 
-    /// The other end's address. None for a unix socket.
+    /// The remote address. `None` for a unix socket.
     pub fn peer(&self) -> Option<SocketAddr> {
         match self {
             Stream::Plain(socket) => socket.peer(),
@@ -127,7 +127,7 @@ impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Stream::Plain(socket) => Pin::new(socket).poll_read(cx, buffer),
-            // A refusal of our certificate arrives with the first bytes that are read (TLS 1.3).
+            // With TLS 1.3, a rejection of the local certificate is reported by the first read.
             Stream::Tls(encrypted) => Pin::new(&mut encrypted.tls).poll_read(cx, buffer).map_err(explain),
         }
     }

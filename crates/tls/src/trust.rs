@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub struct Trust {
     /// The PEM file of trusted CAs. `None` selects the system's roots.
     pub authorities: Option<PathBuf>,
-    /// File with the certificates that an authority has revoked.
+    /// The certificate revocation list (CRL) file.
     pub revoked: Option<PathBuf>,
     /// Further restricts trusted certificates by name.
     pub allowed: Allowed,
@@ -30,7 +30,7 @@ impl Default for Trust {
     }
 }
 
-/// The files of a [`Trust`], read when they change.
+/// The files of a [`Trust`], reloaded when they change.
 pub(crate) struct Trusted {
     authorities: Authorities,
     revoked: Option<FromFiles<RevocationList>>,
@@ -110,7 +110,7 @@ impl Trusted {
 pub(crate) struct Verifier {
     provider: Arc<CryptoProvider>,
     trusted: Option<Arc<Trusted>>,
-    /// Compares the server's name with this one instead of the one that was dialled.
+    /// The name that the server certificate must match, if not the dialled host.
     name: Option<String>,
     /// The detailed reason for a rejection, which a rustls error cannot carry.
     refusal: Mutex<Option<Refusal>>,
@@ -153,7 +153,7 @@ impl std::fmt::Debug for Verifier {
 }
 
 impl ClientCertVerifier for Verifier {
-    /// Empty: the authorities may change at any time, and clients that hold one certificate send it anyway.
+    /// Sends no hints: the CAs may change at any time, and a client with a single certificate sends it anyway.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

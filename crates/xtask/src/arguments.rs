@@ -23,11 +23,11 @@ pub enum Task {
     Fix,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
-    /// Simulated clusters: one seed (replayed with its trace), or many
+    /// Simulates clusters: replays one seed with its trace, or runs many
     Sim {
         /// The seed to replay
         seed: Option<u64>,
-        /// How many seeds to run, from 0 on
+        /// How many seeds to run, starting at 0
         #[arg(long)]
         seeds: Option<u64>,
         /// Run until this many minutes have passed
@@ -40,7 +40,7 @@ pub enum Task {
         #[arg(long, conflicts_with_all = ["minutes", "members"])]
         beyond: bool,
     },
-    /// The same load against this cluster and the real etcd, alternating
+    /// Runs the same load against Quorate and the real etcd, alternately
     Bench {
         /// Arguments for the bench program; see `cargo x bench -- --help`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -63,7 +63,7 @@ pub enum Task {
     },
     /// Runs all parsers of external input under libFuzzer
     Fuzz {
-        /// How long all targets run together
+        /// Total running time of all targets
         #[arg(long, default_value_t = 8)]
         minutes: u64,
         /// Only the targets whose name contains this
@@ -71,7 +71,7 @@ pub enum Task {
     },
     /// Injects faults into real processes in their own namespaces, and checks their guarantees
     Chaos {
-        /// How long all rounds together take
+        /// Total running time of all rounds
         #[arg(long)]
         minutes: Option<u64>,
         /// The seed of the first round's schedule

@@ -16,7 +16,7 @@ pub fn cargo(verb: &str) -> Command {
     let mut command = shell::cargo(&[verb, "-q", "--workspace", "--profile", PROFILE]);
     command.args(["--features", "bolt/real-etcd,store/real-etcd,etcd/real-etcd"]);
     if go::is_installed() {
-        // All these tests need 3.7.4, which Go builds.
+        // These tests need etcd 3.7.4, which requires Go to build.
         command.args(["--features", "etcdctl/real-etcd"]);
     }
     command

@@ -8,11 +8,11 @@ use std::process::Command;
 /// The options of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// How long all rounds together take.
+    /// The total running time of all rounds.
     pub minutes: Option<u64>,
-    /// The schedule of the first round.
+    /// The seed of the first round's schedule.
     pub seed: Option<u64>,
-    /// Three or five. By default the rounds alternate.
+    /// The cluster size, 3 or 5. By default it alternates between rounds.
     pub members: Option<u64>,
     /// Only inject this many leader failures, one after the other.
     pub leaders: Option<u64>,
@@ -54,7 +54,7 @@ pub fn run(runs: &[Options]) -> Result<()> {
         let faults = || Outcome::of(arguments(command()?, run));
         match run.seed {
             Some(seed) => rerun_if_inconclusive(&format!("chaos, seed {seed}"), faults()?, faults)?,
-            // A second run would draw other faults.
+            // Without a fixed seed, a rerun would inject different faults.
             None => faults()?.must_pass("chaos")?,
         }
     }

@@ -12,10 +12,10 @@ const CHECK_SEEDS: u64 = 2_000;
 /// Additional seeds with disk corruption on any number of members.
 const CHECK_SEEDS_BEYOND: u64 = 500;
 
-/// The rounds of faults for real processes in each check.
+/// The fault injection rounds of each check.
 const CHAOS: [chaos::Options; 2] = [faults(1940, 3), faults(4234, 5)];
 
-/// A minute of all kinds of faults.
+/// A one-minute round with all kinds of faults.
 const fn faults(seed: u64, members: u64) -> chaos::Options {
     chaos::Options {
         minutes: Some(1),
@@ -63,13 +63,12 @@ const STEPS: [Step; 10] = [
     ("compat", || compat::differential(compat::Options::default())),
     ("clients", || clients::run(None)),
     ("sim", simulate),
-    // Always the same schedule, as the simulator has the same seeds; `cargo x chaos` draws others.
+    // The schedule is fixed, like the simulator's seeds. `cargo x chaos` generates other schedules.
     ("chaos", || chaos::run(&CHAOS)),
     ("documentation", documentation),
 ];
 
-/// Runs every step, or those whose name contains `only`; the first failure
-/// ends it.
+/// Runs every step, or those whose name contains `only`. Stops at the first failure.
 pub fn check(only: Option<&str>) -> Result<()> {
     let chosen = STEPS.iter().filter(|(name, _)| only.is_none_or(|part| name.contains(part)));
     let mut ran = 0;
@@ -95,7 +94,7 @@ pub fn fix() -> Result<()> {
     shell::run(shell::cargo(&["fmt", "--all"]))
 }
 
-/// One seed with its trace, or many.
+/// Runs the simulator: replays one seed with its trace, or runs many.
 pub fn sim(seed: Option<u64>, seeds: Option<u64>, minutes: Option<u64>, members: Option<u64>) -> Result<()> {
     let mut command = Command::new(build::programs(&["sim"])?.join("sim"));
     command.current_dir(shell::root());
@@ -111,7 +110,7 @@ pub fn sim(seed: Option<u64>, seeds: Option<u64>, minutes: Option<u64>, members:
     shell::run(command)
 }
 
-/// One seed with its trace, or many, with disk corruption on any number of members.
+/// Like `sim`, with disk corruption on any number of members.
 pub fn sim_beyond(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
     let mut command = Command::new(build::programs(&["sim"])?.join("sim"));
     command.current_dir(shell::root()).arg("beyond");
@@ -134,7 +133,7 @@ pub fn bench(rest: &[String]) -> Result<()> {
     shell::run(command)
 }
 
-/// Many seeds. The scenarios and mutants are tests.
+/// Runs the simulator on many seeds. Scenarios and mutants run with the tests instead.
 fn simulate() -> Result<()> {
     sim(None, Some(CHECK_SEEDS), None, None)?;
     sim_beyond(None, Some(CHECK_SEEDS_BEYOND))

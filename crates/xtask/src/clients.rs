@@ -47,13 +47,13 @@ const PLAIN: [&str; 3] = ["go-3.5.0", "python", "openapi"];
 /// Programs for a feature that the real etcd lacks: the gateway's OpenAPI description.
 const ONLY_OURS: [&str; 1] = ["openapi"];
 
-/// A program that takes longer hangs.
+/// A program that runs longer is considered hung.
 const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Runs every program, or those whose name contains `only`, against both
 /// servers.
 pub fn run(only: Option<&str>) -> Result<()> {
-    let real = match real_etcd::build_3_7("third-party clients against etcd 3.7.4, for which 3.5.1 stands in")? {
+    let real = match real_etcd::build_3_7("third-party clients against etcd 3.7.4 (3.5.1 is used instead)")? {
         Some(bin) => Server { name: "etcd 3.7.4", program: bin.join("etcd"), notify: cluster::NOTIFY },
         None => {
             let program = real_etcd::fetch_3_5()?.join("etcd");
@@ -142,7 +142,7 @@ fn run_against_all(name: &str, program: &Command, servers: &[&Server]) -> Result
     Ok(errors)
 }
 
-/// Starts a cluster, runs the program to its end.
+/// Starts a cluster and runs the program to completion.
 fn run_against(name: &str, server: &Server, mut program: Command) -> Result<Outcome> {
     let directory = shell::target().join("clients").join(format!("{name} against {}", server.name).replace(' ', "-"));
     let mut cluster = Cluster::start(&directory, server, !PLAIN.contains(&name))?;
@@ -161,7 +161,7 @@ fn run_against(name: &str, server: &Server, mut program: Command) -> Result<Outc
     }
     let outcome = match status {
         Some(status) if status.success() && !output.contains("ok ") => {
-            Outcome::Failed(message("it did nothing".to_owned()))
+            Outcome::Failed(message("it reported no passing checks".to_owned()))
         }
         Some(status) => Outcome::of_code(status.code(), message(status.to_string())),
         None => Outcome::Inconclusive(message(format!("not done after {TIMEOUT:?}"))),

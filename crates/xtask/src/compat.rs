@@ -9,7 +9,7 @@ use std::process::Command;
 /// The options of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// One seed of the differential suite, replayed.
+    /// The seed of the differential suite to replay.
     pub seed: Option<u64>,
     /// How long the differential suite runs against each release.
     pub minutes: Option<u64>,
@@ -17,7 +17,7 @@ pub struct Options {
     pub release: Option<Release>,
 }
 
-/// Releases that ours is compared with.
+/// The etcd releases that Quorate is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Release {
     /// etcd 3.5.1
@@ -39,7 +39,7 @@ impl Release {
 
 type Step = (&'static str, fn(Options) -> Result<()>);
 
-/// In `cargo x check` each of them is a step of its own.
+/// The suites. `cargo x check` runs each as a separate step.
 const STEPS: &[Step] = &[("differential", differential), ("clients", |_| clients::run(None))];
 
 /// Runs every step, or only the differential suite if a seed or release is given.
@@ -54,7 +54,7 @@ pub fn compat(options: Options) -> Result<()> {
     Ok(())
 }
 
-/// The same requests to the real etcd and to ours, for each release.
+/// Sends the same requests to Quorate and to each release of the real etcd.
 pub fn differential(options: Options) -> Result<()> {
     let bin = build::programs(&["etcd", "compat"])?;
     for release in [Release::V3_7, Release::V3_5] {

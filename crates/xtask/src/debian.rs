@@ -1,4 +1,5 @@
-//! Debian's packages for tests, unpacked into `.cache/debian`: nothing is installed, nothing of the system is changed.
+//! Debian packages for tests. They are unpacked into `.cache/debian` rather than installed, so the system is not
+//! modified.
 
 use crate::shell;
 use anyhow::{Context, Result, bail};
@@ -12,7 +13,7 @@ const PROGRAMS: [&str; 4] = ["usr/sbin", "usr/bin", "sbin", "bin"];
 const LIBRARIES: [&str; 4] =
     ["usr/lib/x86_64-linux-gnu", "lib/x86_64-linux-gnu", "usr/lib/aarch64-linux-gnu", "lib/aarch64-linux-gnu"];
 
-/// The root of what has been unpacked.
+/// The directory that packages are unpacked into.
 pub fn root() -> PathBuf {
     shell::root().join(".cache").join("debian").join("root")
 }
@@ -76,7 +77,7 @@ fn prepend(folders: &[&str], list: Option<OsString>) -> Result<OsString> {
     std::env::join_paths(ours.chain(before)).context("the project's path contains a colon")
 }
 
-/// Whether one of these files is there, in the system or unpacked.
+/// Whether any of these files exists on the system or in the unpacked packages.
 pub fn has(files: &[&str]) -> bool {
     let unpacked = |file: &str| root().join(file.trim_start_matches('/')).exists();
     files.iter().any(|file| Path::new(file).exists() || unpacked(file))

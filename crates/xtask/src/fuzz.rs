@@ -1,4 +1,4 @@
-//! Each target of `crates/fuzz` under libFuzzer, in turn.
+//! Runs each target of `crates/fuzz` under libFuzzer, one at a time.
 //!
 //! Seeds and new inputs are kept in `.cache/fuzz/corpus`. Failing inputs are written to `.cache/fuzz/found`. Add them
 //! to `crates/fuzz/corpus` together with the fix.
@@ -56,7 +56,7 @@ fn run_target(program: &Path, name: &str, seconds: u64) -> Result<bool> {
     let (corpus, found) = (cache.join("corpus").join(name), cache.join("found"));
     let kept = shell::root().join("crates/fuzz/corpus").join(name);
     for folder in [&corpus, &found] {
-        fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+        fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     }
     let mut command = Command::new(program);
     command
@@ -85,8 +85,8 @@ fn names() -> Result<Vec<String>> {
 
 /// The host triple. With an explicit `--target`, `RUSTFLAGS` do not apply to build scripts.
 fn host() -> Result<String> {
-    let output = Command::new("rustc").arg("-vV").output().context("cannot ask rustc for its host")?;
+    let output = Command::new("rustc").arg("-vV").output().context("cannot get the host triple from rustc")?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let host = text.lines().find_map(|line| line.strip_prefix("host: ").map(str::to_owned));
-    host.context("rustc -vV names no host")
+    host.context("rustc -vV printed no host triple")
 }

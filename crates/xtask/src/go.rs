@@ -14,7 +14,7 @@ pub fn is_installed() -> bool {
     listed.is_ok_and(|listed| listed.status.success())
 }
 
-/// `go VERB` in this directory, with what the module's lock file pins.
+/// `go VERB` in this directory, using the versions pinned by the module's lock file.
 pub fn command(directory: &Path, verb: &str) -> Command {
     let cache = shell::root().join(".cache").join("clients").join("go");
     let mut command = Command::new("go");

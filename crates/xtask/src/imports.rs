@@ -1,7 +1,8 @@
 //! Finds import cycles between the source files of a crate.
 //!
-//! A file depends on another if it names an item that the other defines. Re-exports are followed to the definition and
-//! are no dependency themselves. Code under `#[cfg(test)]` is ignored. Method calls name no path and are not seen.
+//! A file depends on another if it refers to an item that the other defines. Re-exports are followed to the definition
+//! and do not count as dependencies. Code under `#[cfg(test)]` is ignored. Method calls have no path and are not
+//! detected.
 
 mod scan;
 
@@ -16,7 +17,7 @@ const DEPTH_MAX: usize = 16;
 
 /// The files of one crate by module path. The root has the empty path.
 type Modules = BTreeMap<ItemPath, Source>;
-/// For each module, the modules that it depends on, with the names that it uses of each.
+/// For each module, the modules that it depends on, with the names that it uses from each.
 type Graph = BTreeMap<ItemPath, BTreeMap<ItemPath, BTreeSet<String>>>;
 
 /// Adds a description of each cycle in the crates below `crates` to `problems`.
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_comments_and_re_exports_are_no_dependencies() {
+    fn tests_comments_and_re_exports_are_not_dependencies() {
         for b in [
             "",
             "pub(crate) use crate::a::A;",

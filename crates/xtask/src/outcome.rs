@@ -12,7 +12,7 @@ const INCONCLUSIVE: i32 = 75;
 
 /// The endings of panic messages from `expect` on tokio's `timeout` and on a channel's `recv_timeout`.
 const EXPIRED: [&str; 2] = [": Elapsed(())", ": Timeout"];
-/// What the waiting helpers of tests panic with: "timed out after 30s waiting until …".
+/// The panic message of the tests' wait helpers: "timed out after 30s waiting until …".
 const WAIT_TIMEOUT: [&str; 2] = ["timed out after ", " waiting "];
 /// Part of the panic message from `expect` on a call of crate `client` that timed out.
 const CLIENT_TIMEOUT: &str = ": Deadline { ";

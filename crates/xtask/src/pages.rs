@@ -18,7 +18,7 @@ pub fn check(commands: &Command, problems: &mut Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// Reads all pages below `root`, by their path in it.
+/// Reads all pages below `root`, keyed by relative path.
 fn read(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, String>) -> Result<()> {
     let directory = root.join(folder);
     for entry in fs::read_dir(&directory).with_context(|| format!("cannot read {}", directory.display()))? {
@@ -79,7 +79,7 @@ fn unknown_command(rest: &str, commands: &Command) -> Option<String> {
     Some(format!("cargo x {name} has no flag --{unknown}"))
 }
 
-/// The numbered lines of a page that are not in a block of code.
+/// The numbered lines of a page, excluding code blocks.
 fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut in_code = false;
     text.lines().enumerate().filter(move |(_, line)| {
@@ -89,13 +89,13 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// The targets of a line's links that lead to files of the project.
+/// The targets of a line's links to project files.
 fn links(line: &str) -> impl Iterator<Item = &str> {
     let targets = line.split("](").skip(1).filter_map(|rest| rest.split_once(')').map(|(target, _)| target));
     targets.filter(|target| !target.contains("://") && !target.starts_with("mailto:"))
 }
 
-/// Where a link in `page` leads, from the root of the project on.
+/// Resolves a link in `page` to a path relative to the project root.
 fn resolve(page: &Path, link: &str) -> PathBuf {
     let mut path = page.parent().map(PathBuf::from).unwrap_or_default();
     for part in Path::new(link).components() {

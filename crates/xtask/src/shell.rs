@@ -11,20 +11,19 @@ pub fn root() -> PathBuf {
     own.ancestors().nth(2).map(PathBuf::from).expect("xtask is two folders below the root")
 }
 
-/// Where cargo puts what it builds.
+/// Cargo's target directory.
 pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), Into::into)
 }
 
-/// `cargo` with these arguments, in the root.
+/// `cargo` with these arguments, run in the project root.
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(arguments).current_dir(root());
     command
 }
 
-/// Runs to the end; an exit code other than 0 is an error that repeats the
-/// command.
+/// Runs a command to completion. A non-zero exit code is an error that includes the command line.
 pub fn run(mut command: Command) -> Result<()> {
     let command_line = format!("{command:?}");
     let status = command.status().with_context(|| format!("cannot start {command_line}"))?;
@@ -34,7 +33,7 @@ pub fn run(mut command: Command) -> Result<()> {
     Ok(())
 }
 
-/// What a command printed, and how it ended.
+/// The output and exit status of a command.
 pub struct Captured {
     /// The exit status.
     pub status: ExitStatus,
@@ -42,7 +41,7 @@ pub struct Captured {
     pub output: String,
 }
 
-/// Runs to the end. What it prints is printed at once, and kept.
+/// Runs a command to completion, printing its output as it arrives and also capturing it.
 pub fn capture(mut command: Command) -> Result<Captured> {
     let command_line = format!("{command:?}");
     let (mut reader, writer) = std::io::pipe()?;

@@ -12,7 +12,7 @@ use std::process::Command;
 /// The directories of the real etcd.
 struct Real {
     v3_5: PathBuf,
-    /// None where it could not be built.
+    /// `None` if etcd 3.7 could not be built.
     v3_7: Option<PathBuf>,
 }
 

@@ -24,7 +24,7 @@ use crate::grpc;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The window every stream and connection starts with.
+/// The initial flow-control window of every stream and connection.
 const WINDOW: i64 = 65_535;
 
 /// The largest window that HTTP/2 allows.
@@ -36,7 +36,7 @@ const REPLY_WINDOW: u32 = 4 << 20;
 /// The connection's window is replenished after this many received bytes.
 const REFILL_BYTES: u32 = 1 << 29;
 
-/// The same for the window of an open stream.
+/// The window of an open stream is replenished after this many received bytes.
 const STREAM_REFILL_BYTES: u32 = REPLY_WINDOW / 4;
 
 /// One request that waits for its reply, or a stream that stays open.
@@ -71,7 +71,7 @@ struct ServerLimits {
 /// The body of a successful response, one framed message of an open stream, or an error.
 pub type Reply<'a> = Result<&'a [u8], String>;
 
-/// The client's side of one connection with one path.
+/// The client side of a connection whose requests all use the same path.
 pub struct Connection {
     scheme: Scheme,
     authority: String,
@@ -166,13 +166,12 @@ impl Connection {
         self.data(stream, flag::END_STREAM, body);
     }
 
-    /// Opens a stream for any number of messages both ways, and returns its
-    /// number. Every message from the server will carry `tag`.
+    /// Opens a bidirectional stream and returns its id. Every message from the server will carry `tag`.
     pub fn open(&mut self, tag: u32) -> u32 {
         self.begin(tag, Some(Open { window: self.allowed.stream_window, received: 0 }))
     }
 
-    /// Puts a message on an open stream into the outbox.
+    /// Queues a message for an open stream in the outbox.
     pub fn send(&mut self, stream: u32, body: &[u8]) {
         let slot = self.slot(stream);
         let found = self.streams[slot].as_mut().and_then(|found| found.open.as_mut());
@@ -214,7 +213,7 @@ impl Connection {
     /// Processes and removes all complete frames of `inbox`.
     ///
     /// # Errors
-    /// When the server ends the connection or breaks the protocol.
+    /// When the server closes the connection or violates the protocol.
     pub fn receive(&mut self, inbox: &mut BytesMut, mut on_reply: impl FnMut(u32, Reply<'_>)) -> Result<()> {
         let mut at = 0;
         while let Some((header, rest)) = inbox[at..].split_first_chunk() {

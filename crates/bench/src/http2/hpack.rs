@@ -114,7 +114,7 @@ impl Decoder {
 
     fn evict(&mut self) {
         while self.size > self.size_max {
-            let oldest = self.dynamic.pop_back().expect("a table with a size has an entry");
+            let oldest = self.dynamic.pop_back().expect("a table of non-zero size has an entry");
             self.size -= oldest.name.len() + oldest.value.len() + ENTRY_OVERHEAD;
         }
     }
@@ -157,7 +157,7 @@ pub struct RequestBlocks {
 }
 
 impl RequestBlocks {
-    /// Blocks for this path, for a server whose table may hold `table_size`.
+    /// Encodes the blocks for this path. `table_size` is the capacity of the server's dynamic table.
     pub fn new(scheme: Scheme, authority: &str, path: &str, table_size: usize) -> Self {
         let own = [
             (4u8, "", path),              // :path
@@ -195,7 +195,7 @@ fn write_literal(out: &mut Vec<u8>, pattern: u8, prefix: u32, (index, name, valu
     out.extend_from_slice(value.as_bytes());
 }
 
-/// Appends an integer of which `prefix` bits share a byte with `pattern`.
+/// Appends an integer with a prefix of `prefix` bits. `pattern` supplies the other bits of the first byte.
 fn write_integer(out: &mut Vec<u8>, pattern: u8, prefix: u32, value: usize) {
     let full = (1usize << prefix) - 1;
     if value < full {

@@ -91,7 +91,7 @@ mod tests {
     use crate::load::wire::TIMEOUT;
     use crate::security::Security;
 
-    /// More than the buffers of the socket and of both ends hold.
+    /// Larger than the socket buffers and the buffers of both ends combined.
     const BYTES: usize = 8 << 20;
 
     #[tokio::test]

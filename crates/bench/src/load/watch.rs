@@ -32,7 +32,7 @@ use crate::keyspace::Keyspace;
 use crate::request::Kind;
 use checker::{Checker, KEY};
 
-/// Watchers that share a stream, as those of one client do.
+/// The number of watchers that share a stream, as the watchers of one client do.
 pub const WATCHERS_PER_STREAM: usize = 100;
 
 /// The state that the writer and the streams share.
@@ -203,7 +203,7 @@ impl Writer {
         }
     }
 
-    /// Fills the outbox up to the number of puts in flight.
+    /// Queues puts until the in-flight limit is reached.
     fn send(&mut self, shared: &Shared) -> Result<()> {
         let now = Instant::now();
         let mut checker = shared.checker.borrow_mut();

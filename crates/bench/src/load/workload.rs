@@ -52,7 +52,7 @@ impl Extent {
 
 /// The result of a load.
 pub struct Outcome {
-    /// Seconds that were measured.
+    /// The duration of the measurement, in seconds.
     pub seconds: f64,
     /// The latencies of the successful replies in the measured time.
     pub latencies: Histogram,

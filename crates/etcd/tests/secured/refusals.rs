@@ -14,7 +14,7 @@ const CASES: [Case; 7] = [
     ("not valid yet", |all| Some(&all.early), "has expired or is not valid yet", "not valid"),
     ("another authority", |all| Some(&all.foreign), "it does not trust the authority", "unknown authority"),
     ("self-signed", |all| Some(&all.self_signed), "it does not trust the authority", "authority"),
-    ("for servers only", |all| Some(&all.for_servers), "not made for this use", "client"),
+    ("for servers only", |all| Some(&all.for_servers), "not authorized for this key usage", "client"),
     ("revoked", |all| Some(&all.revoked_pair), "is revoked", "revoked"),
     ("none", |_| None, "it requires a certificate, and none was sent", "sent no certificate"),
 ];

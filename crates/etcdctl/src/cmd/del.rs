@@ -25,7 +25,7 @@ pub const VERB: Verb =
     Verb::new("del [options] <key> [range_end]", "Removes the specified key or range of keys [key, range_end)")
         .flags(&[PREFIX, PREV_KV, FROM, RANGE]);
 
-/// The time to cancel a range deletion that may be unintended.
+/// How long the user has to cancel a range deletion that may be unintended.
 const RANGE_DELAY: Duration = Duration::from_secs(2);
 
 /// Runs the command.
@@ -69,7 +69,7 @@ pub fn request(matches: &ArgMatches) -> Result<DeleteRangeRequest> {
     Ok(request)
 }
 
-/// Whether the range came as two arguments, without `--range`.
+/// Whether the range was given as two arguments, without `--range`.
 fn needs_delay(matches: &ArgMatches, request: &DeleteRangeRequest) -> bool {
     let by_flag = PREFIX.is_on(matches) || FROM.is_on(matches) || RANGE.is_on(matches);
     !by_flag && !request.range_end.is_empty()

@@ -125,7 +125,7 @@ pub fn request(matches: &ArgMatches) -> Result<RangeRequest> {
     Ok(request)
 }
 
-/// The least and the greatest revision that these flags allow; 0 where there is no bound.
+/// The minimum and maximum revision that these flags allow; 0 means unbounded.
 fn bounds(matches: &ArgMatches, min: &Flag, max: &Flag, name: &str) -> Result<(i64, i64)> {
     let (min, max) = (min.number(matches).max(0), max.number(matches).max(0));
     if max > 0 && min > max {

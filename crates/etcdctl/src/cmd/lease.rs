@@ -89,7 +89,7 @@ fn bad_connection(error: client::Error) -> Failure {
     Failure::from(error).exiting(Exit::BadConnection)
 }
 
-/// The one argument, an id in hexadecimal.
+/// Parses the only argument, a hexadecimal lease id.
 fn id(matches: &ArgMatches, otherwise: &str) -> Result<i64> {
     let arguments = arguments(matches);
     let [id] = arguments.as_slice() else {

@@ -109,7 +109,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     mirror.follow(next).await
 }
 
-/// The user at the destination.
+/// The credentials for the destination cluster.
 fn credentials(user: &str, password: String) -> Result<Option<Credentials>> {
     let (name, password) = match user.split_once(':') {
         _ if user.is_empty() => return Ok(None),
@@ -150,7 +150,7 @@ impl Keys {
         Ok(Keys { prefix: prefix.into(), renamed: renamed.into() })
     }
 
-    /// First key and end of their range.
+    /// The start and end of the source key range.
     fn range(&self) -> (Vec<u8>, Vec<u8>) {
         let first = if self.prefix.is_empty() { FROM_KEY.to_vec() } else { self.prefix.clone() };
         (first, prefix_end(&self.prefix).to_vec())
@@ -165,7 +165,7 @@ struct Mirror {
     source: Client,
     destination: Client,
     keys: Keys,
-    /// Operations in a transaction.
+    /// The maximum number of operations per transaction.
     ops_max: usize,
     copied: Arc<AtomicU64>,
 }
@@ -240,7 +240,7 @@ impl Mirror {
     }
 }
 
-/// The changes as transactions: one for each revision, or more for one with too many changes.
+/// Groups the changes into one transaction per revision. A revision with too many changes is split.
 fn transactions(response: &WatchResponse, keys: &Keys, ops_max: usize) -> Vec<Vec<RequestOp>> {
     let revision = |event: &proto::mvccpb::Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
     let op = |event: &proto::mvccpb::Event| {

@@ -53,8 +53,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::Put(response))
 }
 
-/// The request that these flags and arguments describe. A value that is not
-/// among them comes from `input`, which may not be empty.
+/// Builds the request from the flags and arguments. Without a value argument, the value is read from `input`, which
+/// must not be empty.
 pub fn request(matches: &ArgMatches, input: impl Fn() -> Vec<u8>) -> Result<PutRequest> {
     let too_few = || Failure::arguments("put command needs 1 argument and input from stdin or 2 arguments");
     let mut arguments = arguments(matches).into_iter();

@@ -124,7 +124,7 @@ impl fmt::Display for Duration {
     }
 }
 
-/// A quotient with as many digits after the point as it needs.
+/// Formats `value / unit` as a decimal without trailing zeros.
 fn decimal(value: u64, unit: u64) -> String {
     let (whole, rest) = (value / unit, value % unit);
     if rest == 0 {

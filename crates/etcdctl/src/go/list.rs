@@ -16,7 +16,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
             let (field, length) = field
                 .map_err(|(at, why)| format!("parse error on line {}, column {}: {why}", number + 1, begin + at + 1))?;
             all.push(field);
-            // A comma follows, or the end.
+            // The field is followed by a comma or the end of the input.
             begin += length + 1;
         }
     }
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_with_commas_and_quotes() {
+    fn fields_with_commas_and_quotes() {
         for (text, expected) in [
             ("a:1", &["a:1"][..]),
             ("a, b", &["a", " b"]),

@@ -63,7 +63,7 @@ fn magnitude(digits: &[u8], base: u32) -> Result<u128, ParseError> {
     u128::from_str_radix(&text, base).map_err(|_| ParseError::Range)
 }
 
-/// The base a prefix names, and the digits without it and without underscores.
+/// Returns the base that the prefix selects, and the digits with the prefix and underscores removed.
 fn prefixed(text: &str) -> Result<(u32, String), ParseError> {
     let lower = text.to_ascii_lowercase();
     let (base, digits) = match lower.as_bytes() {

@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 
 use super::quote;
 
-/// Signals by number, from 1 on, as `syscall` calls them.
+/// Go's `syscall` names for signals, starting at signal 1.
 const SIGNALS: [&str; 15] = [
     "hangup",
     "interrupt",
@@ -44,9 +44,9 @@ pub fn not_started(program: &[u8], error: &io::Error) -> String {
     format!("fork/exec {}: {}", String::from_utf8_lossy(program), system_error(error))
 }
 
-/// Like `permission denied`.
+/// Formats an OS error as Go does, for example `permission denied`.
 pub fn system_error(error: &io::Error) -> String {
-    // The standard library adds the number, and begins with a capital letter.
+    // Rust's message is capitalized and includes the error number.
     error.to_string().split(" (os error").next().unwrap_or_default().to_lowercase()
 }
 

@@ -55,8 +55,7 @@ fn is_printable(character: char) -> bool {
     text.escape_debug().count() == 2
 }
 
-/// Reads a Go string literal at the start of `text`: quoted with `"`, or with
-/// a backquote, between which nothing is escaped.
+/// Parses a Go string literal at the start of `text`, either double-quoted or raw (in backquotes).
 ///
 /// Returns the decoded bytes and the remaining input, or `None` if the literal is incomplete or invalid.
 pub fn unquote_prefix(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {

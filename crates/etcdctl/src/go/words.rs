@@ -5,7 +5,7 @@ use super::quote::unquote_prefix;
 /// Splits a line into words. `"…"` is a Go literal, `'…'` is taken verbatim, and any other word ends at whitespace. An
 /// unmatched quote is skipped.
 ///
-/// None when a `"…"` has an escape that Go does not know.
+/// Returns `None` if a `"…"` contains an escape that is invalid in Go.
 pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut rest = line;

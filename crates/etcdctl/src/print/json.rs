@@ -1,7 +1,7 @@
 //! `--write-out=json`: one line, as Go writes etcd's responses.
 //!
-//! Names and order are those of the messages, except where etcdctl shows its
-//! client's own structures: leases and watches.
+//! Field names and order follow the protobuf messages, except for leases and watches, where etcdctl prints the Go
+//! client's own structs.
 
 use proto::etcdserverpb::{
     AlarmMember, DeleteRangeResponse, HashKvResponse, Member, PutResponse, RangeResponse, ResponseHeader, ResponseOp,
@@ -78,7 +78,7 @@ fn hex_header(header: &ResponseHeader) -> String {
         .finish()
 }
 
-/// An object that begins with the header's fields themselves.
+/// An object that begins with the header's fields, inlined.
 fn inline_header(header: Option<&ResponseHeader>) -> Object {
     let header = header.copied().unwrap_or_default();
     Object::new()
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn leases_have_the_header_inside() {
+    fn lease_responses_inline_the_header() {
         let answer = Answer::Grant(LeaseGrantResponse { header: some_header(), id: 7, ttl: 100, error: String::new() });
         let inline = HEADER.trim_end_matches('}');
         assert_eq!(line(&answer, false), format!("{inline},\"ID\":7,\"TTL\":100,\"Error\":\"\"}}\n"));

@@ -1,4 +1,4 @@
-//! A JSON object, field after field, as Go's encoder writes it.
+//! Builds a JSON object field by field, as Go's encoder does.
 //!
 //! Go omits zero values, keeps the field order, writes 64-bit integers as numbers and escapes HTML characters.
 //! `serde_json` encodes the strings.
@@ -98,7 +98,7 @@ pub fn base64(bytes: &[u8]) -> String {
     format!("\"{}\"", STANDARD.encode(bytes))
 }
 
-/// A string, safe in HTML too.
+/// A string with HTML characters escaped.
 pub fn string(text: &str) -> String {
     let json = serde_json::Value::from(text).to_string();
     let mut out = String::with_capacity(json.len());
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zeros_are_left_out() {
+    fn zero_values_are_omitted() {
         let object = Object::new()
             .number("a", 0u64)
             .number("b", -1i64)

@@ -109,7 +109,7 @@ impl Lines<'_> {
         }
     }
 
-    /// Bytes as they are, or every one as `\xNN`.
+    /// Writes bytes verbatim, or each as `\xNN` in hex mode.
     fn raw(&mut self, bytes: &[u8]) {
         if self.style.hex {
             let mut text = String::with_capacity(bytes.len() * 4);

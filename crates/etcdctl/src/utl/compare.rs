@@ -16,8 +16,8 @@ use crate::verb::Verb;
 
 /// The command.
 pub const VERB: Verb = Verb {
-    long: "Compares the data directories that are left of a cluster and shows the one with the newest state first. Restore \
-           a cluster that has lost its majority from that one.\n",
+    long: "Compares the surviving data directories of a cluster and lists the one with the newest state first. Use \
+           that directory to restore a cluster that has lost its quorum.\n",
     ..Verb::new("compare <data-dir> [data-dir]...", "Finds the data directory with the newest state")
 };
 

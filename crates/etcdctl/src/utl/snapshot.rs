@@ -1,4 +1,4 @@
-//! `snapshot status` and `snapshot restore`, also for etcdctl, which had them until 3.5
+//! `snapshot status` and `snapshot restore`. etcdctl's deprecated 3.5 commands share this code.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Files of a real etcd, made once for all tests.
+//! Files written by the real etcd, created once for all tests.
 
 use crate::support::{Member, free_ports, real, run};
 use std::path::{Path, PathBuf};
@@ -12,12 +12,12 @@ pub struct Files {
 }
 
 impl Files {
-    /// A backup, as `etcdctl snapshot save` makes it.
+    /// A backup written by `etcdctl snapshot save`.
     pub fn backup(&self) -> PathBuf {
         self.directory.path().join("backup.db")
     }
 
-    /// The same state as a data directory; its member has stopped.
+    /// The data directory of a stopped member, with the same state as the backup.
     pub fn data(&self) -> PathBuf {
         self.directory.path().join("data")
     }

@@ -12,8 +12,7 @@ type Outcome = (String, String, Option<i32>);
 
 fn etcdctl_35() -> PathBuf {
     let directory = std::env::var_os("QUORATE_ETCD_BIN");
-    PathBuf::from(directory.expect("QUORATE_ETCD_BIN names the directory with etcdctl 3.5; it is not set"))
-        .join("etcdctl")
+    PathBuf::from(directory.expect("set QUORATE_ETCD_BIN to the directory that contains etcdctl 3.5")).join("etcdctl")
 }
 
 fn directory() -> TempDir {
@@ -102,7 +101,7 @@ fn a_data_directory_is_defragmented() {
     );
 }
 
-/// etcdctl 3.5 gives the status of some truncated files, and leaves a part of a data directory behind.
+/// etcdctl 3.5 reports a status for some truncated files, and leaves a partial data directory behind.
 #[test]
 fn a_truncated_backup_is_refused() {
     let directory = directory();

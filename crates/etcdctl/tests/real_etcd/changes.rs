@@ -54,7 +54,7 @@ fn learners_are_added_updated_and_removed() {
     let ports: [u16; 2] = free_ports();
     let both = [(ours(), &twins.for_ours.endpoint), (real("etcdctl"), &twins.for_real.endpoint)];
     for (number, format) in (1..).zip(FORMATS) {
-        // A member that is added again at the same URL within a second has the id of the one that was removed.
+        // A member that is re-added at the same URL within a second gets the id of the removed member.
         let [first, second] = ports.map(|port| format!("http://127.0.0.{number}:{port}"));
         let same = |line: &str| {
             let [ours, theirs] = both.clone().map(|(binary, endpoint)| {

@@ -80,7 +80,7 @@ fn transactions() {
         let (ours, theirs) = twins.both(&["txn"], input);
         assert_eq!(ours.text(), theirs.text(), "{input:?}");
         assert_eq!(ours.exit, theirs.exit, "{input:?}");
-        // etcd's shows usage too.
+        // etcd's etcdctl also prints the usage.
         let last = |outcome: &Outcome| outcome.stderr.lines().last().map(str::to_owned);
         assert_eq!(last(&ours), last(&theirs), "{input:?}");
     }

@@ -12,10 +12,10 @@ fn member_list(endpoint: &str) -> String {
     poll(list, |list| list.exit == Some(0)).text()
 }
 
-/// Members, and ports for one more.
+/// The members, with spare ports for one more.
 struct Cluster {
     members: Vec<Member>,
-    /// Client and peer port of each.
+    /// The client and peer port of each member.
     ports: [[u16; 2]; 4],
 }
 
@@ -271,7 +271,7 @@ fn mistakes_in_a_cluster_of_four_change_nothing() {
     let nowhere = "http://127.0.0.1:1";
     for (old, url, text) in [
         ("m3", &*cluster.url(2), "belongs to another member, "),
-        ("m3", &cluster.url(3), "To replace it by a new member at the same URLs, give its id"),
+        ("m3", &cluster.url(3), "To replace it with a new member at the same URLs, give its id"),
         ("m5", &cluster.url(2), "there is no such member"),
         ("m5", nowhere, "there is no such member"),
     ] {

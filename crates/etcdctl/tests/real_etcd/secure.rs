@@ -1,4 +1,4 @@
-//! TLS: both etcdctls at the same member.
+//! TLS: runs both etcdctls against the same member.
 
 use std::fs;
 use std::path::Path;
@@ -88,7 +88,7 @@ fn metrics_are_read_over_tls() {
 }
 
 #[test]
-fn certificates_of_clients() {
+fn client_certificates() {
     let files = files();
     let more = ["--client-cert-auth", "--trusted-ca-file", "ca.pem"];
     let (_member, port) = Member::secure(files.path(), "server.pem", "server-key.pem", &more);
@@ -129,7 +129,7 @@ fn files_that_cannot_be_used() {
         let [ours, theirs] = refused(line);
         assert_eq!((ours.exit, &ours), (Some(128), &theirs), "{line}");
     }
-    // Ours names the file.
+    // Our error message includes the file name.
     for (line, file) in [
         ("--cert @garbage --key @client-key.pem get a", "garbage"),
         ("--cert @client.pem --key @garbage get a", "garbage"),

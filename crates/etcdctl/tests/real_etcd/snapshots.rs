@@ -54,7 +54,7 @@ fn the_same_file_as_etcdctl() {
         let mode = fs::metadata(file).expect("the file exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{binary:?}");
     }
-    // Each snapshot has another transaction id, so the files are not the same byte for byte.
+    // Each snapshot has a different transaction id, so the files are not byte-identical.
     let status = |file: &Path| {
         let status =
             Command::new(real("etcdutl")).args(["snapshot", "status"]).arg(file).output().expect("etcdutl runs");
@@ -80,7 +80,7 @@ fn refusals() {
     let member = Member::single((client, peer));
     let directory = tempfile::tempdir().expect("a directory");
     let at = directory.path().display();
-    // A disk that is full.
+    // Simulate a full disk.
     symlink("/dev/full", directory.path().join("full.part")).expect("a link");
     for (endpoint, line, exit) in [
         (&*member.endpoint, "snapshot save".to_owned(), 128),

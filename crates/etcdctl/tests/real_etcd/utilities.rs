@@ -55,7 +55,8 @@ fn mirrors_match() {
         let found: Vec<&str> = ours.lines().step_by(2).collect();
         assert_eq!(found.join(" "), keys, "{flags}");
     }
-    // Only changes since this revision, the deletion of a/2. etcdctl would leave out the prefix of the keys here.
+    // Only changes from this revision on (the deletion of a/2) are mirrored. etcd's etcdctl would drop the key prefix
+    // here.
     let since = mirrored(&ours(), " --prefix a/ --rev 6");
     assert_eq!(since.lines().step_by(2).collect::<Vec<_>>(), ["a/4", "a/5", "a/end"]);
 }

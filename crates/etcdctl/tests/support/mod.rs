@@ -34,11 +34,11 @@ pub fn real(name: &str) -> PathBuf {
     PathBuf::from(directory).join(name)
 }
 
-/// Ports on which nothing listens, and which no other test takes.
+/// Reserves unused ports, so that no other test can use them.
 pub fn free_ports<const N: usize>() -> [u16; N] {
     let block = Ports::reserve();
     let ports = std::array::from_fn(|number| block.port(number as u16));
-    // Reserved as long as this process lives.
+    // The ports stay reserved until this process exits.
     std::mem::forget(block);
     ports
 }
@@ -410,7 +410,7 @@ pub fn until_keys(endpoint: &str, prefix: &str, count: usize) -> BTreeSet<String
     let revision: i64 = field("Revision").next().and_then(|text| text.parse().ok()).expect("a header has a revision");
     let mut watching = Running::start(&ours(), endpoint, &format!("watch {prefix} --prefix --rev {}", revision + 1));
     while keys.len() != count {
-        // The kind of the event, its key, its value.
+        // Each event has a type, a key and a value.
         let [kind, key, _] = [watching.line(), watching.line(), watching.line()];
         match kind.as_str() {
             "PUT" => drop(keys.insert(key)),

@@ -4,7 +4,8 @@ use super::stub::{ME, OTHERS, Received};
 use bytes::Bytes;
 use raft::{ConfChange, ConfState, Config, Entry, EntryKind, HardState, Output, Raft, Restored, SnapshotMeta};
 
-/// A follower of three with a short log receives all messages; snapshots go to an empty store.
+/// Delivers all messages to a follower with a short log in a three-member cluster. Installs snapshots in an empty
+/// store.
 pub fn deliver(received: &Received) {
     for (metadata, image) in &received.snapshots {
         crate::snapshot::image(&[&(metadata.len() as u32).to_le_bytes(), &metadata[..], image].concat());

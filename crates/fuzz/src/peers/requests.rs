@@ -14,15 +14,15 @@ const BUFFER_BYTES: usize = 64 << 10;
 const LAST: &[u8] = b"GET /last HTTP/1.1\r\nHost: m\r\nConnection: close\r\n\r\n";
 /// Timeout for its response, which never comes if the server parses the lengths differently.
 const GRACE: Duration = Duration::from_secs(1);
-/// Responses are small for any request.
+/// No request may produce a larger response.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
-/// Statuses that members, or the HTTP library in front of them, answer with.
+/// The status codes that a member or its HTTP library may return.
 const STATUSES: [&str; 17] = [
     "100", "200", "204", "400", "403", "404", "405", "408", "410", "412", "413", "414", "417", "431", "500", "501",
     "503",
 ];
 
-/// A valid request of this cluster with the given body.
+/// A valid request for this cluster with the given body.
 pub fn valid(method: &str, path: &str, body: &[u8]) -> Vec<u8> {
     let head = format!(
         "{method} {path} HTTP/1.1\r\nHost: m\r\nX-Server-From: {:x}\r\nX-Server-Version: 3.5.1\r\nX-Min-Cluster-Version: 3.0.0\r\n\
@@ -116,17 +116,17 @@ fn is_stream(responses: &[u8]) -> bool {
 
 /// The first response has a known status, and the member's errors have a message.
 fn check_responses(responses: &[u8]) {
-    assert!(responses.len() < RESPONSE_BYTES_MAX, "{} bytes were answered", responses.len());
+    assert!(responses.len() < RESPONSE_BYTES_MAX, "the responses total {} bytes", responses.len());
     if responses.is_empty() {
         return;
     }
     let text = String::from_utf8_lossy(responses);
-    let (head, body) = text.split_once("\r\n\r\n").expect("an answer has a head");
+    let (head, body) = text.split_once("\r\n\r\n").expect("a response has headers");
     let version = head.strip_prefix("HTTP/1.1 ").or(head.strip_prefix("HTTP/1.0 ")).expect("it is HTTP");
     let status = &version[..version.len().min(3)];
     assert!(STATUSES.contains(&status), "{head}");
     let is_empty = head.to_ascii_lowercase().contains("content-length: 0");
-    // The library rejects invalid HTTP without a content type.
+    // The HTTP library's own responses to invalid requests have no content type.
     if status >= "400" && head.to_ascii_lowercase().contains("content-type") {
         assert!(!is_empty, "error without a message: {head}{body}");
     }

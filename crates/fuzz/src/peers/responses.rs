@@ -17,7 +17,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(1);
 /// Limit on the head of a request.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
-/// A valid response of this cluster with the given body.
+/// A valid response from this cluster with the given body.
 pub fn valid(body: &[u8]) -> Vec<u8> {
     let head = format!("HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: {CLUSTER:x}\r\nContent-Length: {}\r\n\r\n", body.len());
     [head.as_bytes(), body].concat()
@@ -46,7 +46,7 @@ impl PeerRequest {
 
 /// Sends the request and responds to it with `bytes`.
 pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has ports");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a loopback port is free");
     let url = format!("http://{}", listener.local_addr().expect("the listener is bound"));
     let stub = Stub::new();
     let server = respond(&listener, request, bytes);

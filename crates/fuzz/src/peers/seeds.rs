@@ -81,7 +81,7 @@ fn responses() -> Vec<(PeerRequest, Vec<u8>)> {
     ]
 }
 
-/// Requests without a body, and others that are answered before theirs is read.
+/// Requests that have no body, or that are answered before their body is read.
 fn heads() -> Vec<Vec<u8>> {
     let paths =
         ["/raft/probing", "/members", "/version", "/downgrade/enabled", "/quorate/chain", "/nowhere", "/leases"];
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_follow_from_the_addresses() {
+    fn ids_are_derived_from_the_addresses() {
         let urls = [1, 2, 3].map(|number| format!("http://127.0.0.1:2301{number}"));
         let ids = urls.map(|url| store::roster::identity::member_id(&[url], "doors", None));
         assert_eq!((ids[0], &ids[1..]), (ME, &OTHERS[..]));

@@ -14,9 +14,10 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-/// The cluster of the corpus: three members at 127.0.0.1:23011, :23012 and :23013, with the token `doors`. Ids follow from that.
+/// The id of the cluster in the corpus. All ids are derived from its three addresses (127.0.0.1:23011, :23012 and
+/// :23013) and its token, `doors`.
 pub const CLUSTER: u64 = 0x832d_3fb3_7aa0_e858;
-/// This member, and the others.
+/// The ids of this member and its peers.
 pub const ME: u64 = 0x434f_a4dc_9dce_2411;
 pub const OTHERS: [u64; 2] = [0x58a2_f445_00be_70f3, 0x7793_2ddc_7287_c952];
 /// A removed member.
@@ -27,7 +28,7 @@ const NEVER: Duration = Duration::from_secs(3_600);
 /// What the stub has received.
 #[derive(Default)]
 pub struct Received {
-    /// For raft, in order.
+    /// Raft messages, in order of arrival.
     pub messages: Vec<Message>,
     /// Completed snapshots, each as metadata and image.
     pub snapshots: Vec<(Bytes, Vec<u8>)>,
@@ -37,7 +38,7 @@ pub struct Stub {
     received: Mutex<Received>,
     /// Snapshots that are being received.
     open: watch::Sender<usize>,
-    /// How sending a snapshot ended.
+    /// The outcome of sending a snapshot.
     pub sent: watch::Sender<Option<bool>>,
 }
 
@@ -78,7 +79,7 @@ pub fn peers(stub: &Arc<Stub>, url: Option<&str>, interval: Option<Duration>) ->
     peers
 }
 
-/// Counts as open until it is dropped.
+/// A snapshot sink. The snapshot counts as in progress until the sink is dropped.
 struct Sink {
     stub: Arc<Stub>,
     metadata: Bytes,

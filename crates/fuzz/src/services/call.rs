@@ -36,7 +36,7 @@ impl Client {
         let mut builder = h2::client::Builder::new();
         builder.initial_connection_window_size(WINDOW_BYTES);
         let (client, connection) = builder.handshake(stream).await.expect("the HTTP/2 handshake succeeds");
-        // It ends with the member, or with the client.
+        // The connection task exits when the member stops or the client is dropped.
         tokio::spawn(connection);
         Client(client)
     }
@@ -85,8 +85,8 @@ impl Call {
         while let Some(message) = self.split() {
             <()>::decode(message).expect("the response is valid protobuf");
         }
-        assert!(self.bytes.is_empty(), "{}: a message was cut off", self.path);
-        let body = self.body.as_mut().expect("it has been read");
+        assert!(self.bytes.is_empty(), "{}: a message is truncated", self.path);
+        let body = self.body.as_mut().expect("the response headers have arrived");
         let ended = timeout(TIMEOUT, body.trailers()).await.expect("a call ends").expect("the connection is open");
         let fields = ended.as_ref().unwrap_or(&self.head);
         let field = |name| fields.get(name).map_or("", |value| value.to_str().unwrap_or("?")).to_owned();
@@ -114,15 +114,15 @@ impl Call {
     async fn read(&mut self) -> bool {
         if self.body.is_none() {
             let response = timeout(TIMEOUT, &mut self.response).await;
-            let response = response.unwrap_or_else(|_| panic!("{} is not answered", self.path));
+            let response = response.unwrap_or_else(|_| panic!("{} got no response", self.path));
             let (head, body) = response.expect("the connection is open").into_parts();
             (self.head, self.body) = (head.headers, Some(body));
         }
-        let body = self.body.as_mut().expect("it is there now");
+        let body = self.body.as_mut().expect("the body was set above");
         let piece = timeout(TIMEOUT, body.data()).await.unwrap_or_else(|_| panic!("{} stalled", self.path));
         let Some(piece) = piece else { return false };
         let piece = piece.expect("the connection is open");
-        body.flow_control().release_capacity(piece.len()).expect("it was received");
+        body.flow_control().release_capacity(piece.len()).expect("only received bytes are released");
         self.bytes.extend_from_slice(&piece);
         true
     }

@@ -27,9 +27,9 @@ struct Member {
 /// Panics if an invariant is violated.
 pub fn run_input(bytes: &[u8]) {
     MEMBER.with(|member| {
-        let inputs = member.inputs.as_ref().expect("it lives as long as its thread");
-        inputs.send(bytes.to_vec()).expect("the member's thread listens");
-        let outcome = member.outcomes.recv().expect("the member's thread answers");
+        let inputs = member.inputs.as_ref().expect("the sender exists until shutdown");
+        inputs.send(bytes.to_vec()).expect("the member's thread is running");
+        let outcome = member.outcomes.recv().expect("the member's thread reports an outcome");
         outcome.unwrap_or_else(|why| panic!("{why}"));
     });
 }

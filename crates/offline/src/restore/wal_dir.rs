@@ -1,4 +1,4 @@
-//! The directory of `--wal-dir` while a restore is not finished.
+//! The `--wal-dir` directory of a restore in progress.
 //!
 //! ```text
 //!   WAL-DIR/restore.partial   marker with the path of the data directory, removed at commit
@@ -25,7 +25,7 @@ pub(super) struct WalDir {
     is_kept: bool,
 }
 
-/// Refuses a directory that exists, unless a killed restore into `data_dir` has left it.
+/// Refuses an existing directory, unless it was left behind by a killed restore into `data_dir`.
 pub(super) fn check_free(dir: &Path, data_dir: &Path) -> Result<(), Error> {
     if dir.exists() && !is_left_over(dir, data_dir) { Err(taken(dir)) } else { Ok(()) }
 }

@@ -26,16 +26,16 @@ const RSA_BITS_MIN: usize = 2048;
 /// A public key.
 #[derive(Clone, Debug)]
 pub(super) struct Key {
-    /// The whole encoding. Go accepts one way to write a key only, so that equal keys have equal encodings.
+    /// The complete DER encoding. Go accepts only one encoding of a key, so equal keys have equal encodings.
     pub der: Vec<u8>,
-    /// `None` if no signature can be checked with it.
+    /// `None` if the key cannot be used to verify signatures.
     kind: Option<AlgorithmIdentifier>,
     bytes: Vec<u8>,
-    /// Of an RSA key; 0 for others.
+    /// The size of an RSA key in bits; 0 for other key types.
     pub rsa_bits: usize,
 }
 
-/// How a certificate is signed.
+/// The signature algorithm of a certificate.
 #[derive(Clone, Debug)]
 pub(super) struct Algorithm {
     /// `None` if the algorithm is unknown or too weak.
@@ -110,7 +110,7 @@ impl Algorithm {
     }
 }
 
-/// RSA-PSS has many parameters. As in Go, one hash serves all its parts, and the salt is as long as the hash.
+/// As in Go, RSA-PSS must use the same hash for the message and the mask, and a salt as long as the hash.
 fn pss_scheme(algorithm: &ParsedAlgorithm<'_>) -> Option<SignatureScheme> {
     const MASK_GENERATION_1: Oid<'static> = oid!(1.2.840.113549.1.1.8);
     let parameters = RsaSsaPssParams::try_from(algorithm.parameters.as_ref()?).ok()?;

@@ -6,20 +6,20 @@ use super::Refusal;
 use super::certificate::Certificate;
 use super::host::is_valid_for;
 
-/// Restricts trusted certificates to some names, as etcd's `AllowedCNs` and `AllowedHostnames`.
+/// Restricts trusted certificates by name, like etcd's `AllowedCNs` and `AllowedHostnames`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Allowed {
     /// Every trusted certificate.
     #[default]
     Any,
-    /// Those whose common name exactly matches one of these.
+    /// Certificates whose common name exactly matches one of these names.
     CommonNames(Vec<String>),
-    /// Those valid for one of these hosts, as [`host`](super::host()) decides.
+    /// Certificates that are valid for one of these hosts, according to [`host`](super::host()).
     Hostnames(Vec<String>),
 }
 
 impl Allowed {
-    /// Refuses a certificate with other names.
+    /// Refuses a certificate that has none of the allowed names.
     pub fn check(&self, leaf: &CertificateDer<'_>) -> Result<(), Refusal> {
         match self {
             Allowed::Any => Ok(()),

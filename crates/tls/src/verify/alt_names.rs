@@ -38,14 +38,14 @@ impl Names {
         self.dns.is_empty() && self.ip.is_empty() && self.email.is_empty() && self.uri.is_empty()
     }
 
-    /// The hosts that the certificate is valid for, as messages list them.
+    /// The hosts that the certificate is valid for, formatted for error messages.
     pub fn hosts(&self) -> Vec<String> {
         let dns = self.dns.iter().map(|name| truncated(&name.escape_default().to_string()));
         dns.chain(self.ip.iter().map(IpAddr::to_string)).collect()
     }
 }
 
-/// Names are written in ASCII; other scripts are encoded (`xn--...`).
+/// Names must be ASCII. Internationalized names use Punycode (`xn--...`).
 pub(super) fn ascii(name: &str) -> Result<String, Unreadable> {
     if name.is_ascii() { Ok(name.to_owned()) } else { Err(Unreadable::new("one of its names is not ASCII")) }
 }

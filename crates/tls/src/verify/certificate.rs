@@ -14,7 +14,8 @@ use super::name::Name;
 use super::refusal::{list, truncated};
 use super::serial::Serial;
 
-/// Owns all its parts, since trusted certificates outlive the file that they were read from.
+/// A parsed certificate. It owns its data, because trusted certificates outlive the file contents they were parsed
+/// from.
 #[derive(Clone, Debug)]
 pub(super) struct Certificate {
     pub der: Vec<u8>,
@@ -35,12 +36,12 @@ pub(super) struct Certificate {
 }
 
 impl Certificate {
-    /// Refuses what Go's parser refuses, where trust depends on it.
+    /// Parses a certificate. Applies those checks of Go's parser that affect trust.
     pub fn read(der: &CertificateDer<'_>) -> Result<Certificate, Unreadable> {
         let (rest, x509) = X509Certificate::from_der(der).map_err(cause)?;
         let fail = |cause: &str| Err(Unreadable::new(cause));
         if !rest.is_empty() {
-            return fail("there are bytes after its end");
+            return fail("it has trailing data");
         }
         if x509.version.0 > X509Version::V3.0 {
             return fail("its version is unknown");

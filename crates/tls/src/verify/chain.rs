@@ -9,15 +9,15 @@ use super::{Refusal, Roots, policy_path, signature};
 /// The maximum number of signature checks per search, as in Go. Each link needs one, so this also bounds the chain's
 /// length.
 const SIGNATURES_MAX: usize = 100;
-/// How many names are compared with constraints of authorities. Go needs no limit, since it sorts them first.
+/// The maximum number of comparisons between names and name constraints. Go needs no limit, since it sorts them first.
 const COMPARISONS_MAX: usize = 1_000_000;
 
-/// What the certificate is presented as.
+/// The role in which a certificate is presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Usage {
-    /// By a server to its client.
+    /// A server certificate.
     Server,
-    /// By a client to its server.
+    /// A client certificate.
     Client,
 }
 
@@ -57,7 +57,7 @@ pub fn chain(
     result.map_err(|dead_end| search.refused.unwrap_or(dead_end))
 }
 
-/// One search, depth first. It ends at the first chain that is accepted.
+/// A depth-first search that stops at the first valid chain.
 struct Search<'a> {
     roots: &'a [Certificate],
     intermediates: &'a [Certificate],
@@ -82,7 +82,7 @@ impl<'a> Search<'a> {
             if self.signatures > SIGNATURES_MAX {
                 return Err(Refusal::TooComplex { certificate: path[0].label(), limit: "more than 100 signatures" });
             }
-            // Authorities may have signed each other.
+            // Cross-signed CAs can form a cycle.
             if path.iter().any(|certificate| is_same_authority(certificate, parent)) {
                 continue;
             }
@@ -199,7 +199,7 @@ fn candidates<'a>(certificates: &'a [Certificate], child: &Certificate) -> Vec<&
     candidates
 }
 
-/// The same name, key and alternative names, though perhaps another signature.
+/// Whether both have the same subject, key and alternative names. Their signatures may differ.
 fn is_same_authority(one: &Certificate, other: &Certificate) -> bool {
     one.subject.der == other.subject.der
         && one.key.der == other.key.der

@@ -9,7 +9,7 @@ use super::Unreadable;
 use super::alt_names::{Names, ascii};
 use super::refusal::truncated;
 
-/// What one authority permits and excludes.
+/// The permitted and excluded names of one CA.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Constraints {
     permitted: Subtrees,
@@ -32,10 +32,11 @@ struct Network {
 }
 
 impl Constraints {
-    /// The second value is false if there are kinds of names that Go does not check either. `der` is the encoding.
+    /// Parses the constraints, whose encoding is `der`. The second value is false if they include a name type that
+    /// neither Go nor this crate checks.
     pub fn read(constraints: &NameConstraints<'_>, der: &[u8]) -> Result<(Constraints, bool), Unreadable> {
         let lists = [&constraints.permitted_subtrees, &constraints.excluded_subtrees];
-        // The parser leaves out a list that it cannot read.
+        // The parser silently drops a malformed list.
         let found = lists.iter().filter(|list| list.is_some()).count();
         if found == 0 || elements(der) != Some(found) {
             return Err(Unreadable::new("its name constraints are malformed"));
@@ -45,7 +46,7 @@ impl Constraints {
         Ok((Constraints { permitted, excluded }, all_permitted && all_excluded))
     }
 
-    /// How many comparisons [`Constraints::violation`] takes at most.
+    /// An upper bound on the number of comparisons in [`Constraints::violation`].
     pub fn cost(&self, names: &Names) -> usize {
         let [permitted, excluded] = [&self.permitted, &self.excluded].map(|trees| {
             names.dns.len() * trees.dns.len()
@@ -58,8 +59,8 @@ impl Constraints {
 
     /// The first name that violates the constraints.
     ///
-    /// Go refuses malformed names here, not earlier: without constraints they do no harm. For the same reason a URI
-    /// without a host is only refused if there are constraints for URIs. There Go is stricter.
+    /// Go rejects malformed names only at this point, because they are harmless without constraints. For the same
+    /// reason, a URI without a host is rejected only if there are URI constraints. Go is stricter about such URIs.
     pub fn violation(&self, names: &Names) -> Option<String> {
         let Constraints { permitted, excluded } = self;
         let dns = names.dns.iter().find(|name| {
@@ -94,7 +95,7 @@ fn misses<T>(trees: &[T], covers: impl Fn(&T) -> bool) -> bool {
     !trees.is_empty() && !trees.iter().any(covers)
 }
 
-/// How many values there are inside the outermost one.
+/// The number of elements in the outermost DER value.
 fn elements(der: &[u8]) -> Option<usize> {
     let (_, outer) = Any::from_der(der).ok()?;
     let (mut rest, mut count) = (outer.data, 0);
@@ -165,7 +166,7 @@ impl Network {
     }
 }
 
-/// Whether every label has a visible character. The empty name counts, as in Go.
+/// Whether every label is non-empty and consists of visible ASCII characters. As in Go, the empty name is valid.
 fn is_domain(name: &str) -> bool {
     name.is_empty()
         || name.split('.').all(|label| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_graphic()))
@@ -184,7 +185,7 @@ fn covers(tree: &str, name: &str) -> bool {
     let Some(start) = name.len().checked_sub(tree.len()) else {
         return false;
     };
-    // Both are ASCII, so that any index is between two characters.
+    // Both are ASCII, so every index is a character boundary.
     let is_label_start = start == 0 || tree.is_empty() || tree.starts_with('.') || name[..start].ends_with('.');
     is_label_start && name[start..].eq_ignore_ascii_case(tree)
 }
@@ -197,7 +198,7 @@ fn overlaps(tree: &str, name: &str) -> bool {
     }
 }
 
-/// A constraint with `@` is one mailbox, else a domain.
+/// A constraint with `@` matches a single mailbox. Any other constraint matches a domain.
 fn covers_mailbox(tree: &str, name: &str, domain: &str) -> bool {
     // The part before the `@` may be quoted, in more than one way.
     let bare = |mailbox: &str| mailbox.replace(['"', '\\'], "");

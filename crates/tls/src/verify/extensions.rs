@@ -19,7 +19,7 @@ pub(super) struct Extensions {
     pub authority: Option<Authority>,
     /// True if a key usage is present and lacks `keyCertSign`.
     pub key_may_not_sign: bool,
-    /// `None` if the certificate is good for every purpose.
+    /// `None` if the certificate is valid for every purpose.
     pub purposes: Option<Purposes>,
     pub names: Names,
     /// The encoded alternative names.
@@ -37,7 +37,7 @@ pub(super) struct Extensions {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Authority {
     pub is_ca: bool,
-    /// How many authorities may follow below this one.
+    /// The maximum number of intermediate CAs below this one.
     pub path_length: Option<u32>,
 }
 
@@ -55,7 +55,7 @@ impl Extensions {
         for extension in extensions {
             let oid = &extension.oid;
             if !seen.insert(oid) {
-                return Err(Unreadable::new(format!("it has two extensions {oid}")));
+                return Err(Unreadable::new(format!("it has a duplicate extension {oid}")));
             }
             if !found.add(extension)? && extension.critical {
                 found.unknown_critical = Some(oid.to_id_string());
@@ -70,7 +70,7 @@ impl Extensions {
             ParsedExtension::BasicConstraints(basic) => {
                 self.authority = Some(Authority { is_ca: basic.ca, path_length: basic.path_len_constraint });
             }
-            // No flag at all counts as no extension.
+            // A key usage with no bits set is treated as absent.
             ParsedExtension::KeyUsage(usage) => self.key_may_not_sign = usage.flags != 0 && !usage.key_cert_sign(),
             ParsedExtension::ExtendedKeyUsage(usage) => {
                 let others = usage.code_signing || usage.email_protection || usage.time_stamping || usage.ocsp_signing;
@@ -107,8 +107,8 @@ impl Extensions {
     }
 }
 
-/// Key usage, alternative names, basic constraints, name constraints, and all about policies and purposes (RFC 5280,
-/// section 4.2.1).
+/// Whether the extension restricts the certificate: key usage, extended key usage, alternative names, basic
+/// constraints, name constraints or any policy extension (RFC 5280, section 4.2.1).
 fn restricts(extension: &X509Extension<'_>) -> bool {
     const RESTRICTING: [u8; 9] = [15, 17, 19, 30, 32, 33, 36, 37, 54];
     matches!(extension.oid.as_bytes(), [0x55, 0x1d, last] if RESTRICTING.contains(last))

@@ -10,13 +10,13 @@ use super::certificate::Certificate;
 /// Certificate fields for logs, metrics and authentication by common name. They are not verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateInfo {
-    /// The last part first: `CN=node1,O=etcd`. Empty if the certificate has none.
+    /// The subject, with its components in reverse order: `CN=node1,O=etcd`. Empty if the certificate has none.
     pub subject: String,
     /// Empty if there is none.
     pub common_name: String,
     /// The DNS names, including wildcards.
     pub dns_names: Vec<String>,
-    /// In the order of the certificate.
+    /// The IP addresses, in certificate order.
     pub ip_addresses: Vec<IpAddr>,
     /// Seconds since 1970. The certificate is valid from this second on.
     pub not_before: i64,
@@ -32,7 +32,7 @@ pub struct CertificateInfo {
 }
 
 impl CertificateInfo {
-    /// An error if the certificate cannot be read.
+    /// Extracts the fields. Fails if the certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, Unreadable> {
         let certificate = Certificate::read(certificate)?;
         Ok(CertificateInfo {

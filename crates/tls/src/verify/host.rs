@@ -1,4 +1,4 @@
-//! Whether a certificate is valid for a host, as Go's `VerifyHostname` decides.
+//! Host name verification, following Go's `VerifyHostname`.
 
 use std::net::IpAddr;
 
@@ -7,9 +7,10 @@ use rustls::pki_types::CertificateDer;
 use super::Refusal;
 use super::certificate::Certificate;
 
-/// Refuses a certificate that is not valid for `host`, an IP address (also in brackets) or a name.
+/// Refuses a certificate that is not valid for `host`, which is a name or an IP address (optionally in brackets).
 ///
-/// Addresses are looked up among the certificate's addresses, names among its DNS names. The common name does not count.
+/// An address is matched against the certificate's IP addresses, and a name against its DNS names. The common name is
+/// ignored.
 pub fn host(leaf: &CertificateDer<'_>, host: &str) -> Result<(), Refusal> {
     let certificate = Certificate::read(leaf)?;
     if is_valid_for(&certificate, host) {
@@ -39,7 +40,7 @@ pub(super) fn is_valid_for(certificate: &Certificate, host: &str) -> bool {
     })
 }
 
-/// A wildcard stands for the whole first label, and for one label only.
+/// A wildcard must be the whole first label, and matches exactly one label.
 fn matches(pattern: &str, host: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host);
     match (pattern.strip_prefix("*."), host.split_once('.')) {

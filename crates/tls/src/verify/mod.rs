@@ -1,10 +1,10 @@
 //! Whether a certificate is trusted, by the rules of Go's `crypto/x509` and of etcd's `transport` package.
 //!
 //! A certificate that etcd accepts is accepted here. The verifier that comes with rustls is stricter: it refuses
-//! certificates of version 1, authorities presented as servers, and server certificates that are trusted themselves.
+//! version 1 certificates, CA certificates used as server certificates, and directly trusted server certificates.
 //!
-//! Only computes: reads no clock, opens no connection, keeps nothing between calls. [`Roots::system`] alone reads files.
-//! Whatever the other side sends, a call ends after a bounded amount of work and never panics.
+//! Verification is pure: it reads no clock, opens no connection and keeps no state. Only [`Roots::system`] reads files.
+//! For any input, a call returns after a bounded amount of work and never panics.
 
 mod algorithms;
 mod allowed;

@@ -7,21 +7,21 @@ use x509_parser::objects::{oid_registry, oid2abbrev};
 use x509_parser::oid_registry::OID_X509_COMMON_NAME;
 use x509_parser::x509::X509Name;
 
-/// A distinguished name as it is compared, and as it is shown.
+/// A distinguished name, with its encoding for comparison and its text for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Name {
     /// Names are equal if their encodings are.
     pub der: Vec<u8>,
-    /// In the order in which Go prints it, the last part first: `CN=node1,O=etcd`. Empty if the name is.
+    /// The components in reverse order, as Go prints them: `CN=node1,O=etcd`. Empty for an empty name.
     pub text: String,
-    /// The last one if there are several, as in Go. Empty if there is none.
+    /// The common name, or empty if there is none. As in Go, the last of several is used.
     pub common_name: String,
 }
 
 impl Name {
     /// Returns `None` if the name is malformed or an attribute is not a string.
     pub fn read(name: &X509Name<'_>) -> Option<Name> {
-        // The parser stops at a part that it cannot read and leaves out the rest.
+        // The parser stops at a malformed component and silently drops the rest.
         let (rest, _) = Any::from_der(name.as_raw()).ok()?;
         if !rest.is_empty() {
             return None;
@@ -53,7 +53,7 @@ impl Name {
     }
 }
 
-/// The kinds of strings that Go reads. T.61 is read as Latin-1, BMP strings must not hold surrogates.
+/// Decodes the string types that Go supports. T.61 is read as Latin-1, and BMP strings must not contain surrogates.
 fn text(value: &Any<'_>) -> Option<String> {
     match value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::NumericString => {

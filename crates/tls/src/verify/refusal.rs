@@ -20,7 +20,7 @@ impl Unreadable {
         Unreadable { cause: cause.into() }
     }
 
-    /// Names the part that cannot be read.
+    /// Prefixes the error with the name of the malformed part.
     pub(super) fn within(self, part: &str) -> Unreadable {
         Unreadable { cause: format!("{part}: {}", self.cause) }
     }
@@ -37,36 +37,36 @@ pub enum Refusal {
     #[error("certificate cannot be read: {0}")]
     Unreadable(#[from] Unreadable),
     /// It has expired.
-    #[error("certificate of {certificate} expired on {}, now it is {}", date::text(*not_after), date::text(*now))]
+    #[error("certificate of {certificate} expired on {}; the current time is {}", date::text(*not_after), date::text(*now))]
     Expired { certificate: String, not_after: i64, now: i64 },
     /// It is not valid yet. A wrong clock is a common cause.
-    #[error("certificate of {certificate} is not valid before {}, now it is {}", date::text(*not_before), date::text(*now))]
+    #[error("certificate of {certificate} is not valid before {}; the current time is {}", date::text(*not_before), date::text(*now))]
     NotYetValid { certificate: String, not_before: i64, now: i64 },
     /// Its issuer is neither a root nor among the intermediates.
     #[error("certificate of {certificate} is signed by an unknown authority, {issuer}")]
     UnknownAuthority { certificate: String, issuer: String },
-    /// It is its own issuer, and not among the trusted ones.
-    #[error("certificate of {certificate} is signed by itself and is not trusted")]
+    /// It is self-signed and not among the trusted certificates.
+    #[error("certificate of {certificate} is self-signed and not trusted")]
     SelfSigned { certificate: String },
     /// A CA has the issuer's name but a different key. A regenerated CA is a common cause.
     #[error(
-        "certificate of {certificate} is signed by an unknown authority: {authority} is known, but with another key"
+        "certificate of {certificate} is signed by an unknown authority: {authority} is known, but has a different key"
     )]
     OtherKey { certificate: String, authority: String },
     /// It signed another certificate but is not a CA.
-    #[error("certificate of {certificate} is not made for signing other certificates")]
+    #[error("certificate of {certificate} is not authorized to sign other certificates")]
     NotAuthority { certificate: String },
     /// Its path length constraint is exceeded.
-    #[error("certificate of {certificate} allows {allowed} authorities below it, there are {found}")]
+    #[error("certificate of {certificate} allows {allowed} intermediate CAs, but the chain has {found}")]
     PathTooLong { certificate: String, allowed: u32, found: usize },
-    /// Its signature is of a kind that is unknown or too weak, such as SHA-1.
+    /// Its signature algorithm is unknown or too weak, such as SHA-1.
     #[error("certificate of {certificate} is signed with {algorithm}, which is not accepted")]
     Algorithm { certificate: String, algorithm: String },
     /// Its RSA key is too short.
-    #[error("certificate of {certificate} has an RSA key of {bits} bits, 2048 are needed")]
+    #[error("certificate of {certificate} has an RSA key of {bits} bits; at least 2048 are required")]
     ShortKey { certificate: String, bits: usize },
     /// Its extended key usage, or that of a CA above it, does not allow this use.
-    #[error("certificate of {certificate} is not made for {purpose} authentication")]
+    #[error("certificate of {certificate} is not authorized for {purpose} authentication")]
     Purpose { certificate: String, purpose: &'static str },
     /// It has an unsupported critical extension.
     #[error("certificate of {certificate} has the unknown critical extension {extension}")]
@@ -74,13 +74,13 @@ pub enum Refusal {
     /// One of its names violates a CA's name constraints.
     #[error("certificate of {certificate} has the name {name}, which violates the name constraints of {authority}")]
     Constraint { certificate: String, name: String, authority: String },
-    /// An authority above it demands policies that the chain does not have.
-    #[error("certificate of {certificate} does not follow the policies that its authorities demand")]
+    /// A CA in the chain requires certificate policies that the chain does not satisfy.
+    #[error("certificate of {certificate} does not satisfy the policy constraints of its CAs")]
     Policy { certificate: String },
     /// Chain building exceeded a work limit.
     #[error("certificate of {certificate} needs too much work to verify: {limit}")]
     TooComplex { certificate: String, limit: &'static str },
-    /// It is not valid for the host that was asked for.
+    /// It is not valid for the requested host.
     #[error("certificate of {certificate} is valid for {}, not for {host}", list(valid_for))]
     Host { certificate: String, host: String, valid_for: Vec<String> },
     /// It is on the revocation list.
@@ -92,7 +92,7 @@ pub enum Refusal {
     /// It is trusted, but not valid for an allowed host.
     #[error("certificate of {certificate} is not allowed, allowed hosts are {}", list(allowed))]
     Hostname { certificate: String, allowed: Vec<String> },
-    /// The other side has not proved that it has the key.
+    /// The remote side has not proved possession of the private key.
     #[error("the handshake is not signed with the key in the certificate of {certificate} ({scheme})")]
     Handshake { certificate: String, scheme: String },
 }
@@ -106,7 +106,7 @@ pub(super) fn truncated(text: &str) -> String {
     }
 }
 
-/// Some certificates are valid for thousands of names.
+/// Formats a truncated list, because some certificates are valid for thousands of names.
 pub(super) fn list(names: &[String]) -> String {
     const SHOWN_MAX: usize = 20;
     match names.len() {

@@ -20,7 +20,7 @@ pub struct RevocationList {
 }
 
 impl RevocationList {
-    /// Reads DER, as etcd does, and also PEM, all blocks of a file together. Unlike etcd, also reads lists of version 1.
+    /// Parses DER, as etcd does, or PEM, whose blocks are merged. Unlike etcd, also accepts version 1 lists.
     pub fn parse(bytes: &[u8]) -> Result<RevocationList, Unreadable> {
         let mut lists = pem::blocks(bytes, &["X509 CRL"]);
         if lists.is_empty() {
@@ -36,7 +36,7 @@ impl RevocationList {
         Ok(RevocationList { serials })
     }
 
-    /// Refuses the first of `certificates` that is on the list. Pass all that the other side presents.
+    /// Refuses the first of `certificates` that is on the list. Pass every certificate that the remote side presents.
     pub fn check(&self, certificates: &[CertificateDer<'_>]) -> Result<(), Refusal> {
         for der in certificates {
             let certificate = Certificate::read(der)?;

@@ -8,13 +8,13 @@ use super::Unreadable;
 use super::certificate::Certificate;
 use crate::pem;
 
-/// Certificates that are trusted to sign others. As with Go, a certificate in it is also trusted itself.
+/// The trust anchors. As in Go, each of them is also trusted when it is presented as a leaf.
 #[derive(Clone, Default)]
 pub struct Roots {
     certificates: Vec<Certificate>,
 }
 
-/// Names only: the log of a configuration needs no certificates.
+/// Prints only the names, to keep whole certificates out of a logged configuration.
 impl fmt::Debug for Roots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.certificates.iter().map(Certificate::label)).finish()

@@ -27,7 +27,7 @@ impl Serial {
     }
 }
 
-/// Hexadecimal, in pairs of digits, as in the messages of etcd.
+/// Hexadecimal with two digits per byte, as in etcd's messages.
 impl fmt::Display for Serial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {

@@ -6,7 +6,7 @@ use rustls::{DigitallySignedStruct, SignatureScheme};
 use super::Refusal;
 use super::certificate::Certificate;
 
-/// Refuses `certificate` if the key of `authority` has not signed it.
+/// Refuses `certificate` unless it is signed with the key of `authority`.
 pub(super) fn check(certificate: &Certificate, authority: &Certificate) -> Result<(), Refusal> {
     let Some(scheme) = certificate.algorithm.scheme else {
         let algorithm = certificate.algorithm.name.clone();
@@ -15,7 +15,7 @@ pub(super) fn check(certificate: &Certificate, authority: &Certificate) -> Resul
     if authority.key.is_too_short() {
         return Err(Refusal::ShortKey { certificate: authority.label(), bits: authority.key.rsa_bits });
     }
-    // The names of the schemes bind a curve only in TLS 1.3.
+    // A signature scheme implies a curve only in TLS 1.3.
     if authority.key.verify(scheme, false, &certificate.signed, &certificate.signature) {
         return Ok(());
     }

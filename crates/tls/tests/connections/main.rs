@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 /// Reached only if a test fails.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A server that requires certificates of this authority.
+/// A server that requires client certificates issued by this CA.
 fn server(authority: &Path, pair: &Pair) -> ServerSettings {
     ServerSettings {
         pair: pair.clone(),
@@ -39,14 +39,14 @@ fn trust(authority: &Path) -> Trust {
     Trust { authorities: Some(authority.to_owned()), ..Trust::default() }
 }
 
-/// An authority with one pair for both sides.
+/// A CA, and one certificate and key that both sides use.
 fn new_authority(directory: &Path) -> (Authority, Pair) {
     let authority = Authority::new(directory, "test authority").unwrap();
     let pair = authority.sign("node", &["127.0.0.1".to_owned(), "node.example".to_owned()]).unwrap();
     (authority, pair)
 }
 
-/// Two connected sockets of loopback: the server's and the client's.
+/// A connected pair of loopback sockets: the server's and the client's.
 async fn sockets() -> (Socket, Socket) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

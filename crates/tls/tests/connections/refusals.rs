@@ -46,7 +46,7 @@ const CASES: [Case; 7] = [
             client.protocol = Protocol::new(Version::Tls12, Version::Tls12);
         },
         "no version or cipher suite in common",
-        "it does not support a TLS version that this side speaks",
+        "it does not support any locally enabled TLS version",
     ),
     ("no protocol", |_, client| client.alpn_protocols = vec!["spdy"], "protocol", "no application protocol in common"),
 ];
@@ -75,7 +75,7 @@ async fn both_sides_report_the_cause() {
 }
 
 #[tokio::test]
-async fn a_side_without_tls_is_named() {
+async fn a_peer_without_tls_is_reported() {
     let directory = tempfile::tempdir().unwrap();
     let (authority, pair) = new_authority(directory.path());
     let server = Server::new(server(&authority.certificate(), &pair)).unwrap();

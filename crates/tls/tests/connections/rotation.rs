@@ -53,7 +53,7 @@ async fn a_revoked_certificate_is_refused_once_the_list_changes() {
     authority.revoke(&[&leaving]).unwrap();
     let outcome = exchange(serving, known, "127.0.0.1").await;
     assert!(outcome.server.as_ref().unwrap_err().contains("revoked"), "{outcome:?}");
-    assert!(outcome.client.as_ref().unwrap_err().contains("the certificate of this side is revoked"), "{outcome:?}");
+    assert!(outcome.client.as_ref().unwrap_err().contains("the local certificate is revoked"), "{outcome:?}");
 }
 
 #[test]

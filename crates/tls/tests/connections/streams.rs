@@ -19,7 +19,7 @@ async fn tls_1_2_and_1_3_are_supported() {
     }
 }
 
-/// A handshake is done on one runtime, and the connection lives on another.
+/// The handshake runs on one runtime, and the connection is then used on another.
 #[tokio::test]
 async fn a_connection_moves_between_runtimes_and_transfers_large_data() {
     const BYTES: usize = 5_000_000;

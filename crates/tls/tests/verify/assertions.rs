@@ -7,7 +7,7 @@ use tls::verify::{Roots, Usage, chain};
 
 use crate::draft::{Identity, NOW};
 
-/// What one side presents, and what the other trusts.
+/// A presented chain and the roots that it is verified against.
 pub struct Presented {
     leaf: CertificateDer<'static>,
     intermediates: Vec<CertificateDer<'static>>,

@@ -19,7 +19,7 @@ fn a_chain_leads_through_intermediates_to_a_root() {
     server(&leaf, &[&lower, &upper, &root], &[&leaf]).accepted();
     let unrelated = Draft::authority("stranger").self_signed();
     server(&leaf, &[&lower, &upper, &root], &[&unrelated])
-        .refused("certificate of CN=root is signed by itself and is not trusted");
+        .refused("certificate of CN=root is self-signed and not trusted");
 }
 
 #[test]
@@ -31,8 +31,8 @@ fn a_trusted_certificate_is_accepted_itself() {
     let old = Draft::new("old").with(|draft| draft.version = 1).self_signed();
     server(&old, &[], &[&old]).accepted();
     let other = Draft::new("node").dns("node").self_signed();
-    server(&other, &[], &[&leaf]).refused("certificate of CN=node is not made for signing other certificates");
-    server(&other, &[], &[&old]).refused("certificate of CN=node is signed by itself and is not trusted");
+    server(&other, &[], &[&leaf]).refused("certificate of CN=node is not authorized to sign other certificates");
+    server(&other, &[], &[&old]).refused("certificate of CN=node is self-signed and not trusted");
 }
 
 #[test]
@@ -50,13 +50,14 @@ fn version_1_signs_only_if_it_is_trusted() {
     server(&leaf, &[], &[&root]).accepted();
     let middle = Draft::new("middle").with(|draft| draft.version = 1).signed_by(&root);
     let leaf = Draft::new("node").signed_by(&middle);
-    server(&leaf, &[&middle], &[&root]).refused("certificate of CN=middle is not made for signing other certificates");
+    server(&leaf, &[&middle], &[&root])
+        .refused("certificate of CN=middle is not authorized to sign other certificates");
     server(&leaf, &[], &[&middle]).accepted();
 }
 
 #[test]
 fn only_authorities_sign() {
-    let no_authority = "certificate of CN=root is not made for signing other certificates";
+    let no_authority = "certificate of CN=root is not authorized to sign other certificates";
     for root in [
         Draft::new("root"),
         Draft::new("root").extension("2.5.29.19", true, &sequence(&[])),
@@ -79,13 +80,13 @@ fn path_length_is_enforced() {
     let lower = Draft::authority("lower").signed_by(&upper);
     server(&Draft::new("node").signed_by(&upper), &[&upper], &[&root]).accepted();
     server(&Draft::new("node").signed_by(&lower), &[&upper, &lower], &[&root])
-        .refused("certificate of CN=root allows 1 authorities below it, there are 2");
+        .refused("certificate of CN=root allows 1 intermediate CAs, but the chain has 2");
     let last = Draft::limited_authority("last", 0).signed_by(&root);
     server(&Draft::new("node").signed_by(&last), &[&last], &[&root]).accepted();
 }
 
 #[test]
-fn authorities_sign_each_other() {
+fn authorities_may_be_cross_signed() {
     let old = Draft::authority("old").self_signed();
     let new = Draft::authority("new").self_signed();
     let new_by_old = Draft::authority("new").with(|draft| draft.key = new.key.clone()).signed_by(&old);
@@ -105,8 +106,8 @@ fn an_authority_may_have_several_keys() {
     server(&leaf, &[], &[&first, &second]).accepted();
     server(&leaf, &[], &[&second, &first]).accepted();
     server(&leaf, &[], &[&first])
-        .refused("certificate of CN=node is signed by an unknown authority: CN=root is known, but with another key");
-    // Key identifiers are hints. Wrong ones do no harm.
+        .refused("certificate of CN=node is signed by an unknown authority: CN=root is known, but has a different key");
+    // Key identifiers are only hints, so wrong ones do not fail verification.
     let first = Draft::authority("root").key_ids(b"a", b"a").self_signed();
     let second = Draft::authority("root").key_ids(b"b", b"b").self_signed();
     for id in [b"a", b"b", b"c"] {
@@ -120,21 +121,25 @@ fn extended_key_usage_applies_to_the_whole_chain() {
     let root = Draft::authority("root").self_signed();
     let leaf = |purposes: &[&str]| Draft::new("node").purposes(purposes).signed_by(&root);
     server(&leaf(&[SERVER]), &[], &[&root]).accepted();
-    client(&leaf(&[SERVER]), &[], &[&root]).refused("certificate of CN=node is not made for client authentication");
-    server(&leaf(&[CLIENT]), &[], &[&root]).refused("certificate of CN=node is not made for server authentication");
+    client(&leaf(&[SERVER]), &[], &[&root])
+        .refused("certificate of CN=node is not authorized for client authentication");
+    server(&leaf(&[CLIENT]), &[], &[&root])
+        .refused("certificate of CN=node is not authorized for server authentication");
     client(&leaf(&[SERVER, CLIENT]), &[], &[&root]).accepted();
     client(&leaf(&[ANY]), &[], &[&root]).accepted();
     client(&leaf(&[]), &[], &[&root]).accepted();
-    client(&leaf(&["1.2.3.4"]), &[], &[&root]).refused("certificate of CN=node is not made for client authentication");
+    client(&leaf(&["1.2.3.4"]), &[], &[&root])
+        .refused("certificate of CN=node is not authorized for client authentication");
 
     let servers_only = Draft::authority("servers").purposes(&[SERVER]).signed_by(&root);
     let leaf = Draft::new("node").signed_by(&servers_only);
     server(&leaf, &[&servers_only], &[&root]).accepted();
     client(&leaf, &[&servers_only], &[&root])
-        .refused("certificate of CN=servers is not made for client authentication");
-    client(&leaf, &[], &[&servers_only]).refused("certificate of CN=servers is not made for client authentication");
+        .refused("certificate of CN=servers is not authorized for client authentication");
+    client(&leaf, &[], &[&servers_only])
+        .refused("certificate of CN=servers is not authorized for client authentication");
     let trusted = Draft::new("node").purposes(&[SERVER]).self_signed();
-    client(&trusted, &[], &[&trusted]).refused("certificate of CN=node is not made for client authentication");
+    client(&trusted, &[], &[&trusted]).refused("certificate of CN=node is not authorized for client authentication");
 }
 
 #[test]
@@ -145,12 +150,12 @@ fn validity_bounds_are_inclusive() {
     let leaf = dated("260102030405Z", "20260102030407Z");
     server(&leaf, &[], &[&root]).accepted();
     server(&leaf, &[], &[&root]).at(NOW + 2).accepted();
-    server(&leaf, &[], &[&root])
-        .at(NOW - 1)
-        .refused("certificate of CN=node is not valid before 2026-01-02T03:04:05Z, now it is 2026-01-02T03:04:04Z");
+    server(&leaf, &[], &[&root]).at(NOW - 1).refused(
+        "certificate of CN=node is not valid before 2026-01-02T03:04:05Z; the current time is 2026-01-02T03:04:04Z",
+    );
     server(&leaf, &[], &[&root])
         .at(NOW + 3)
-        .refused("certificate of CN=node expired on 2026-01-02T03:04:07Z, now it is 2026-01-02T03:04:08Z");
+        .refused("certificate of CN=node expired on 2026-01-02T03:04:07Z; the current time is 2026-01-02T03:04:08Z");
     server(&dated("19500101000000Z", "99991231235959Z"), &[], &[&root]).accepted();
     server(&dated("500101000000Z", "491231235959Z"), &[], &[&root]).accepted();
 }
@@ -165,10 +170,10 @@ fn a_renewed_ca_is_used_instead_of_the_expired_one() {
     let expired = expired.self_signed();
     let leaf = Draft::new("node").signed_by(&valid);
     server(&leaf, &[], &[&expired])
-        .refused("certificate of CN=root expired on 2026-01-01T00:00:01Z, now it is 2026-01-02T03:04:05Z");
+        .refused("certificate of CN=root expired on 2026-01-01T00:00:01Z; the current time is 2026-01-02T03:04:05Z");
     server(&leaf, &[], &[&expired, &valid]).accepted();
     server(&expired, &[], &[&expired])
-        .refused("certificate of CN=root expired on 2026-01-01T00:00:01Z, now it is 2026-01-02T03:04:05Z");
+        .refused("certificate of CN=root expired on 2026-01-01T00:00:01Z; the current time is 2026-01-02T03:04:05Z");
 }
 
 #[test]
@@ -182,7 +187,7 @@ fn critical_extensions_must_be_known() {
     let leaf = |is_critical| Draft::new("node").extension("2.5.29.17", is_critical, &names).signed_by(&root);
     server(&leaf(false), &[], &[&root]).accepted();
     server(&leaf(true), &[], &[&root]).refused("certificate of CN=node has the unknown critical extension 2.5.29.17");
-    // Netscape's type of a certificate.
+    // The Netscape certificate type extension.
     let netscape = Draft::new("node").extension("2.16.840.1.113730.1.1", true, &[3, 2, 6, 0x40]).signed_by(&root);
     server(&netscape, &[], &[&root])
         .refused("certificate of CN=node has the unknown critical extension 2.16.840.1.113730.1.1");

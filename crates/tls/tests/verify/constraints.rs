@@ -63,7 +63,7 @@ fn dns_names_must_not_be_excluded() {
     check(&root, &[(DNS, b"b.example"), (DNS, b"example")], true);
     check(&root, &[(DNS, b"a.example")], false);
     check(&root, &[(DNS, b"x.A.example")], false);
-    // The wildcard stands for the excluded name, too.
+    // The wildcard also matches the excluded name.
     check(&root, &[(DNS, b"*.example")], false);
     check(&root, &[(DNS, b"*.b.example")], true);
     let none = authority(&[], &[(DNS, b"")]);

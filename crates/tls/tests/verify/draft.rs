@@ -19,7 +19,7 @@ pub const ANY: &str = "2.5.29.37.0";
 
 #[derive(Clone)]
 pub struct Key {
-    /// The public key as certificates hold it.
+    /// The public key as encoded in a certificate.
     public: Vec<u8>,
     private: Arc<dyn SigningKey>,
     scheme: SignatureScheme,
@@ -117,7 +117,7 @@ impl Draft {
         }
     }
 
-    /// An authority, without a limit on those below it.
+    /// A CA without a path length constraint.
     pub fn authority(name: &str) -> Draft {
         Draft::new(name).extension("2.5.29.19", true, &sequence(&[TRUE]))
     }

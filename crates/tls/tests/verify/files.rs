@@ -1,4 +1,4 @@
-//! Files with trusted and with revoked certificates.
+//! CA files and revocation lists.
 
 use tls::verify::{CertificateInfo, RevocationList, Roots};
 
@@ -24,14 +24,14 @@ fn trusted_certificates_are_read_from_pem() {
     assert_eq!(refused(""), "there is no certificate in it");
     assert_eq!(refused(key), "there is no certificate in it");
     let cut = &two_pem[..two_pem.len() - 10];
-    assert_eq!(refused(&format!("{one_pem}{cut}")), "certificate 2: its end is missing");
+    assert_eq!(refused(&format!("{one_pem}{cut}")), "certificate 2: its END line is missing");
     let broken = key.replace("PRIVATE KEY", "CERTIFICATE");
     assert!(refused(&format!("{one_pem}{broken}")).starts_with("certificate 2: "));
 }
 
 #[test]
 fn the_systems_certificates_are_readable() {
-    // Which ones there are differs between machines. Some have none.
+    // The system roots vary between machines, and may be empty.
     let offered = rustls_native_certs::load_native_certs().certs;
     let found = Roots::system().subjects().len();
     assert!(found <= offered.len() && (found > 0 || offered.is_empty()), "{found} of {}", offered.len());
@@ -64,7 +64,7 @@ fn revoked_certificates_are_refused_by_serial_number() {
         check(&revocation_list(&version_2, &[&[1]])),
         Err("certificate of CN=root is revoked, serial number 01".to_owned())
     );
-    // Go refuses lists of version 1, and reads a number without its leading zero as another, negative one.
+    // Go rejects version 1 lists, and parses a serial number that lacks its leading zero as negative.
     assert_eq!(check(&revocation_list(&[], &[&[0, 0x9a, 1]])), revoked);
     assert_eq!(check(&revocation_list(&version_2, &[&[0x9a, 1]])), revoked);
 

@@ -1,4 +1,4 @@
-//! For which hosts a certificate is valid.
+//! Host name verification.
 
 use tls::verify::{Allowed, host};
 

@@ -36,7 +36,7 @@ fn every_kind_of_key_signs() {
 }
 
 #[test]
-fn sha_1_refused() {
+fn sha_1_is_refused() {
     let root = Draft::authority("root").self_signed();
     let sha_1 = sequence(&[&oid("1.2.840.113549.1.1.5"), NULL]);
     let leaf = Draft::new("node").with(|draft| draft.algorithm = Some(sha_1)).signed_by(&root);
@@ -45,14 +45,14 @@ fn sha_1_refused() {
 }
 
 #[test]
-fn a_changed_signature_refused() {
+fn a_modified_signature_is_refused() {
     let root = Draft::authority("root").self_signed();
     let mut leaf = Draft::new("node").signed_by(&root);
     let mut der = leaf.der.to_vec();
     *der.last_mut().unwrap() ^= 1;
     leaf.der = der.into();
     server(&leaf, &[], &[&root])
-        .refused("certificate of CN=node is signed by an unknown authority: CN=root is known, but with another key");
+        .refused("certificate of CN=node is signed by an unknown authority: CN=root is known, but has a different key");
 }
 
 #[test]
@@ -63,5 +63,5 @@ fn short_rsa_keys_are_refused() {
     let public = sequence(&[&sequence(&[&oid("1.2.840.113549.1.1.1"), NULL]), &bits(&numbers)]);
     let root = Draft::authority("root").with(|draft| draft.key = draft.key.clone().with_public(public)).self_signed();
     server(&Draft::new("node").signed_by(&root), &[], &[&root])
-        .refused("certificate of CN=root has an RSA key of 1024 bits, 2048 are needed");
+        .refused("certificate of CN=root has an RSA key of 1024 bits; at least 2048 are required");
 }

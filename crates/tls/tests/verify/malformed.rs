@@ -45,7 +45,7 @@ fn names_may_be_odd() {
     for (subject, shown) in names {
         let leaf = Draft::new("").with(|draft| draft.subject = subject).self_signed();
         server(&leaf, &[], &[&Draft::authority("root").self_signed()])
-            .refused(&format!("certificate of {shown} is signed by itself and is not trusted"));
+            .refused(&format!("certificate of {shown} is self-signed and not trusted"));
         server(&leaf, &[], &[&leaf]).accepted();
     }
 }
@@ -60,7 +60,7 @@ fn malformed_certificates_are_refused() {
             presented.refused(&format!("certificate cannot be read: {cause}"));
         }
     };
-    refused([&good.der[..], &[0]].concat(), "there are bytes after its end");
+    refused([&good.der[..], &[0]].concat(), "it has trailing data");
     refused(good.der[..good.der.len() - 1].to_vec(), "it is not a complete certificate");
     refused(vec![], "it is not a complete certificate");
     refused(b"-----BEGIN CERTIFICATE-----".to_vec(), "it is not a complete certificate");
@@ -68,7 +68,7 @@ fn malformed_certificates_are_refused() {
     for (draft, cause) in [
         (
             Draft::new("").extension("1.2.3.4", false, b"").extension("1.2.3.4", false, b""),
-            "it has two extensions 1.2.3.4",
+            "it has a duplicate extension 1.2.3.4",
         ),
         (Draft::new("").with(|draft| draft.version = 4), "its version is unknown"),
         (Draft::new("").with(|draft| draft.subject = sequence(&[&no_text])), "its subject or issuer is malformed"),
@@ -93,7 +93,7 @@ fn no_byte_can_be_changed() {
     let leaf = Draft::new("node").dns("a.example").ip(&[10, 0, 0, 1]).purposes(&[SERVER]).signed_by(&authority);
     server(&leaf, &[&authority], &[&root]).accepted();
     for certificate in [&leaf, &authority] {
-        // The first byte, and the signature with its algorithm, are not signed. Those can be written in other ways.
+        // The first byte, the signature and its algorithm are not signed, and have alternative encodings.
         for position in 1..certificate.der.len() - 88 {
             for change in [1, 0x20, 0x80, 0xff] {
                 let mut der = certificate.der.to_vec();

@@ -1,4 +1,4 @@
-//! Certificate policies. They matter once an authority demands them.
+//! Certificate policies, which matter only if a CA requires them.
 
 use crate::assertions::server;
 use crate::der::{oid, plain, sequence, small};
@@ -10,7 +10,7 @@ const ANY_POLICY: &str = "2.5.29.32.0";
 
 trait Policies {
     fn policies(self, ids: &[&str]) -> Self;
-    /// Demands policies of the certificates below, after `skipped` more.
+    /// Requires an explicit policy after `skipped` further certificates in the chain.
     fn require_explicit(self, skipped: u8) -> Self;
     /// Maps the issuer policy `.0` to the subject policy `.1`.
     fn mapping(self, names: &[(&str, &str)]) -> Self;
@@ -42,12 +42,12 @@ fn check(root: &Identity, authority: &Draft, policies: &[&str], accepted: bool) 
     if accepted {
         presented.accepted();
     } else {
-        presented.refused("certificate of CN=node does not follow the policies that its authorities demand");
+        presented.refused("certificate of CN=node does not satisfy the policy constraints of its CAs");
     }
 }
 
 #[test]
-fn policies_are_optional_unless_demanded() {
+fn policies_are_optional_unless_required() {
     let root = Draft::authority("root").self_signed();
     let authority = || Draft::authority("authority");
     check(&root, &authority().policies(&[ONE]), &[TWO], true);
@@ -88,6 +88,6 @@ fn policy_mappings_are_applied() {
     let lower = Draft::authority("lower").policies(&[ONE]).mapping(&[(ONE, TWO)]).signed_by(&upper);
     for policy in [ONE, TWO] {
         server(&Draft::new("node").policies(&[policy]).signed_by(&lower), &[&upper, &lower], &[&root])
-            .refused("certificate of CN=node does not follow the policies that its authorities demand");
+            .refused("certificate of CN=node does not satisfy the policy constraints of its CAs");
     }
 }

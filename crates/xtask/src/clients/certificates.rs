@@ -1,12 +1,11 @@
-//! The certificates of one cluster: an authority, one for its members and one
-//! for its clients, made by `openssl`.
+//! The certificates of one cluster, generated with `openssl`: a CA, a member certificate and a client certificate.
 
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The program that makes them.
+/// The program that generates the certificates.
 pub const TOOL: &str = "openssl";
 
 /// The extensions of each certificate. With the system's defaults every one would be a CA.
@@ -28,7 +27,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Makes them in a new folder, valid for a day.
+    /// Generates the certificates in a new directory. They are valid for one day.
     pub fn make(folder: PathBuf) -> Result<Certificates> {
         fs::create_dir(&folder)?;
         fs::write(folder.join("openssl.cnf"), EXTENSIONS)?;
@@ -60,7 +59,7 @@ impl Certificates {
     }
 }
 
-/// `NAME.pem` and `NAME-key.pem`; without a signer it signs itself.
+/// Writes `NAME.pem` and `NAME-key.pem`. Without a signer, the certificate is self-signed.
 fn issue(folder: &Path, name: &str, signer: &[&str]) -> Result<()> {
     let mut command = Command::new(TOOL);
     command.current_dir(folder).args(["req", "-x509", "-config", "openssl.cnf", "-extensions", name]);

@@ -16,8 +16,7 @@ use std::time::{Duration, Instant};
 const MEMBERS: u16 = 3;
 /// Time for all members to become healthy.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Ports of a block; the first marks the block as taken, as the harness of
-/// `crates/etcd/tests` does.
+/// The number of ports in a block. The first port reserves the block, as in the harness of `crates/etcd/tests`.
 const BLOCK: u16 = 24;
 
 /// The flags of every member.
@@ -28,7 +27,7 @@ const FLAGS: [&str; 5] = [
     "--initial-cluster-token=foreign-clients",
     "--log-level=info",
 ];
-/// One more flag, which has another name in 3.5.
+/// The progress notification flag, which has a different name in 3.5.
 pub const NOTIFY: &str = "--watch-progress-notify-interval=500ms";
 pub const NOTIFY_3_5: &str = "--experimental-watch-progress-notify-interval=500ms";
 
@@ -45,7 +44,7 @@ pub struct Cluster {
     members: Vec<Child>,
     directory: PathBuf,
     ports: Ports,
-    /// None in plain text.
+    /// `None` without TLS.
     certificates: Option<Certificates>,
 }
 
@@ -122,14 +121,14 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for member in &mut self.members {
-            // It may be gone: programs kill members.
+            // The member may already have exited, because test programs kill members.
             let _ = member.kill();
             let _ = member.wait();
         }
     }
 }
 
-/// The first panic that a member of ours has logged in this directory.
+/// The first panic that a Quorate member has logged in this directory.
 pub fn panic(directory: &Path) -> Result<Option<String>> {
     for number in 0..MEMBERS {
         let output = fs::read(directory.join(format!("m{number}.log")))?;
@@ -152,7 +151,7 @@ fn is_healthy(port: u16) -> bool {
     request().is_ok_and(|response| response.contains("\"health\":\"true\""))
 }
 
-/// A block of ports below those that the system gives to outgoing connections.
+/// A block of ports below the ephemeral port range.
 struct Ports {
     _reserved: TcpListener,
     first: u16,
@@ -182,7 +181,7 @@ impl Ports {
         self.first + 1 + MEMBERS + number
     }
 
-    /// In plain text always.
+    /// The port for health checks, which never uses TLS.
     fn health(&self, number: u16) -> u16 {
         self.first + 1 + 2 * MEMBERS + number
     }

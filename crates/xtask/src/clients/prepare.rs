@@ -1,5 +1,5 @@
-//! Fetching and building each program, once, into `.cache/clients`. What is
-//! fetched is pinned by the lock files next to the programs.
+//! Fetches and builds each program once, in `.cache/clients`. The lock files next to the programs pin their
+//! dependencies.
 
 use crate::{go, shell};
 use anyhow::{Context, Result, bail};
@@ -21,8 +21,8 @@ pub fn go(cache: &Path, folder: &str, module: &str) -> Result<Command> {
     Ok(Command::new(program))
 }
 
-/// A workspace of its own, so that the lock file of the server stays lean. The
-/// client library needs a `protoc`: ours is a few lines around `protox`.
+/// Builds the Rust program. It has its own workspace, to keep its dependencies out of the server's lock file. The
+/// client library needs `protoc`, which a small wrapper around `protox` provides.
 pub fn rust(cache: &Path) -> Result<Command> {
     let manifest = source("rust").join("Cargo.toml");
     let target = cache.join("rust");
@@ -77,7 +77,7 @@ pub fn node(cache: &Path) -> Result<Command> {
             fs::copy(from, folder.join(name)).with_context(|| format!("cannot copy {}", from.display()))?;
         }
         let mut install = Command::new("npm");
-        // No package of the lock file needs its install script.
+        // No package in the lock file needs its install script.
         install.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent", "--cache"]);
         install.arg(cache.join("npm")).current_dir(&folder);
         shell::run(install)

@@ -12,7 +12,7 @@ pub type ItemPath = Vec<String>;
 /// Keywords that precede the name of an item.
 const ITEM_KEYWORDS: [&str; 8] = ["struct", "enum", "trait", "type", "fn", "const", "static", "mod"];
 
-/// The names of one file.
+/// The names that one file defines, imports and uses.
 #[derive(Default)]
 pub struct Source {
     /// Child modules that have their own files.
@@ -62,7 +62,7 @@ impl Source {
                 TokenTree::Ident(_) if !follows(2, "'") && ITEM_KEYWORDS.iter().any(|keyword| follows(1, keyword)) => {
                     self.items.extend(is_top_level.then(|| words[at].clone()));
                 }
-                // Fields and methods are not paths. The end of a range is one.
+                // A name after `.` is a field or method, not a path. A name after `..` is a path.
                 TokenTree::Ident(_) if !follows(1, ".") || follows(2, ".") => {
                     let mut path = vec![words[at].clone()];
                     while is(at + 1, ":") && is(at + 2, ":") && is_name(at + 3) {
@@ -97,7 +97,7 @@ impl Source {
     }
 }
 
-/// The text of a token. Of groups, only those in brackets keep their content, which identifies attributes.
+/// The text of a token. Only bracketed groups keep their content, which identifies attributes.
 fn word(token: &TokenTree) -> String {
     match token {
         TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => "{}".to_owned(),

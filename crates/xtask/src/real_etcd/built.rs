@@ -6,8 +6,7 @@ use anyhow::{Context, Result};
 use std::fs;
 use std::path::PathBuf;
 
-/// Builds it once into `.cache/etcd-3.7` and returns the directory with the
-/// programs.
+/// Builds etcd once, in `.cache/etcd-3.7`, and returns the directory with the binaries.
 pub fn build(skipped: &str) -> Result<Option<PathBuf>> {
     let module = shell::root().join("compat").join("etcd-3.7");
     let cache = shell::root().join(".cache").join("etcd-3.7");

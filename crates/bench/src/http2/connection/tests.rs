@@ -56,7 +56,7 @@ fn replies_are_matched_to_their_tags_in_any_order() {
 }
 
 #[test]
-fn a_frame_may_come_in_pieces() {
+fn a_frame_may_span_several_reads() {
     let mut connection = ready();
     connection.request(1, b"x");
     let (mut inbox, mut replies) = (BytesMut::new(), Vec::new());

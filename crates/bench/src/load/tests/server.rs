@@ -62,7 +62,7 @@ pub fn with_server<T>(fault: Fault, test: impl FnOnce(&[Endpoint]) -> T) -> T {
     serving(fault, None, |address| test(&[Endpoint { address, tls: None }]))
 }
 
-/// The same with TLS. The server requires a client certificate from its authority.
+/// Like `with_server`, with TLS. The server requires a client certificate issued by its CA.
 pub fn with_secured_server<T>(security: &Security, test: impl FnOnce(String) -> T) -> T {
     let pair = security.pair.clone();
     let clients = Some(Trust { authorities: Some(security.authority.clone()), ..Trust::default() });

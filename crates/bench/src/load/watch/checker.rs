@@ -154,7 +154,7 @@ impl Checker {
     /// A description of the violation.
     pub fn check_end(&self) -> Result<(), String> {
         if self.completed != self.puts.len() {
-            return Err(format!("of {} puts {} reached all watchers", self.puts.len(), self.completed));
+            return Err(format!("{} puts were sent, but {} reached all watchers", self.puts.len(), self.completed));
         }
         // The events have distinct revisions, so this also detects a put that was applied twice.
         for observed in &self.observed {

@@ -33,7 +33,7 @@ pub const VERB: Verb = Verb {
     .flags(&[LOAD, PREFIX, AUTO_COMPACT, AUTO_DEFRAG])
 };
 
-/// Keys and clients of each load.
+/// The number of keys and of clients for each load.
 const LOADS: [(usize, usize); 4] = [(10_000, 50), (100_000, 200), (1_000_000, 500), (3_000_000, 1000)];
 /// The lengths of the key after the prefix, and of the value.
 const KEY_BYTES: usize = 512;

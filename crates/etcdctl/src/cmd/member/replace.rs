@@ -31,22 +31,22 @@ use crate::print::joining::JoinSettings;
 use crate::print::{Answer, Format};
 use crate::verb::{Verb, arguments};
 
-const NAME: Flag = Flag::text("name", "", "name of the new member (default: that of the old one, or one like it)");
+const NAME: Flag = Flag::text("name", "", "name of the new member (default: the old member's name, made unique)");
 const TIMEOUT: Flag =
     Flag::new("timeout", Kind::Duration, "0s", "how long to wait for the new member (if 0, until interrupted)");
 
 /// The command.
 pub const VERB: Verb = Verb {
     long: "\
-Replaces a member by a new one at other peer URLs, or at the same
+Replaces a member with a new one, at the same or different peer URLs
 
-The old member is given by its id or name, the peer URLs of the new one with commas between them. The command prints
-the settings to start the new member with, and waits until it has all data. An old member that answers is removed last.
-One that does not answer, or whose URLs the new one needs, is removed first.
+Specify the old member by id or name, and the new member's peer URLs as a comma-separated list. The command prints
+the settings for starting the new member, and waits until it has caught up. The old member is removed last,
+unless it does not respond or the new member needs its URLs. In those cases it is removed first.
 
 The command can be interrupted at any point. Run it again within 30 days: it resumes, or prints the remaining steps.
 ",
-    ..Verb::new("replace <memberID or name> <peerURLs> [options]", "Replaces a member by a new one")
+    ..Verb::new("replace <memberID or name> <peerURLs> [options]", "Replaces a member with a new one")
         .flags(&[NAME, TIMEOUT])
 };
 
@@ -189,7 +189,7 @@ impl Replacement {
         Ok(true)
     }
 
-    /// Whether a voter does not answer. A learner may not have started yet.
+    /// Whether the member is an unreachable voter. Learners do not count, because they may not have started yet.
     async fn is_lost(&self, member: &Member) -> bool {
         !member.is_learner && matches!(liveness::probe(&self.client, member).await, Liveness::Unreachable(_))
     }

@@ -12,11 +12,11 @@ pub struct Checksum {
     hash: Context,
     /// The last bytes so far, which may be the checksum.
     last: Vec<u8>,
-    /// Bytes so far.
+    /// The number of bytes received.
     size: u64,
 }
 
-/// Why a snapshot cannot be trusted.
+/// Why a snapshot failed verification.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Mismatch {
     /// A snapshot of this size cannot end with a checksum.
@@ -49,7 +49,7 @@ impl Checksum {
         self.last.extend_from_slice(&chunk[from_chunk..]);
     }
 
-    /// Bytes so far, with the checksum.
+    /// The number of bytes received, including the checksum.
     pub fn size(&self) -> u64 {
         self.size
     }

@@ -7,7 +7,7 @@ use super::plan::describe;
 /// The named member already has the new URLs. Only its id identifies it unambiguously.
 pub fn ambiguous_name(member: &Member, urls: &str) -> String {
     format!(
-        "{} is at {urls} already. To replace it by a new member at the same URLs, give its id: etcdctl member replace \
+        "{} is at {urls} already. To replace it with a new member at the same URLs, give its id: etcdctl member replace \
          {:x} {urls}",
         describe(member),
         member.id

@@ -19,14 +19,14 @@ pub enum Step<'a> {
     Add,
     /// Promote the new member once it has caught up.
     Promote(&'a Member),
-    /// The new member votes: remove the old one.
+    /// The new member is a voter: remove the old one.
     Retire {
         /// The member to remove.
         old: &'a Member,
         /// Its replacement.
         new: &'a Member,
     },
-    /// The new member votes, and the old one is gone.
+    /// The new member is a voter, and the old one has been removed.
     Done(&'a Member),
 }
 
@@ -131,7 +131,7 @@ pub fn describe(member: &Member) -> String {
     }
 }
 
-/// Whether these are all the URLs of a member.
+/// Whether the member has exactly these URLs.
 fn is_at(member: &Member, urls: &[String]) -> bool {
     normalize_all(&member.peer_urls) == normalize_all(urls)
 }
@@ -172,7 +172,7 @@ mod tests {
         line.split_whitespace().map(member).collect()
     }
 
-    /// The step from these members, when member 3 moves to `d`.
+    /// The next step for this member list, when member 3 is being replaced by a member at `d`.
     fn step(line: &str, has_begun: bool) -> String {
         let members = members(line);
         match next(&members, Some(3), &["D".to_owned()], has_begun) {
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn every_state_has_its_step() {
         for (line, without_marker, with_marker) in [
-            // The first step, and states of an interrupted replacement that nothing else leads to.
+            // The initial state, and states that only an interrupted replacement can produce.
             ("1@a 2@b 3@c", "begin with 3", "begin with 3"),
             ("1@a 2@b 3@c 4@d+", "promote 4", "promote 4"),
             ("1@a 2@b 3@d", "free URLs of 3", "free URLs of 3"),
@@ -205,7 +205,7 @@ mod tests {
             ("1@a 2@b 5@e", "refuse", "add"),
             ("1@a 2@b 5@e 6@f", "refuse", "add"),
             ("1@a 2@b 4@d+", "refuse", "promote 4"),
-            // Complete, or both are wrong.
+            // The replacement is complete, or both the name and the URL are wrong.
             ("1@a 2@b 4@d", "refuse", "done with 4"),
             ("1@a 4@d", "refuse", "done with 4"),
             ("4@d", "refuse", "done with 4"),

@@ -1,4 +1,4 @@
-//! The reasons for which a replacement waits, and their reporting.
+//! Reports why a replacement is waiting.
 
 use std::fmt;
 use std::mem::discriminant;

@@ -1,4 +1,4 @@
-//! The file of a snapshot that is not complete yet.
+//! The temporary file of a snapshot download.
 
 use std::fs;
 use std::io;
@@ -64,7 +64,7 @@ impl Part {
             let (from, to) = (self.path.display(), self.target.display());
             failed(format!("could not rename {from} to {to} (rename {from} {to}: {})", system_error(&error)))
         })?;
-        // Not every file system can sync a directory, and the data is safe.
+        // Ignore errors: not every file system can sync a directory, and the file's data is already durable.
         drop(sync_directory(&self.target));
         Ok(())
     }

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_rate_and_what_remains() {
+    fn progress_line_format() {
         let text_of = |done, remaining, seconds| text(done, remaining, Duration::from_secs(seconds));
         assert_eq!(text_of(300_000_000, 6_500_000_000, 3), "300 MB saved, 100 MB/s, 6.5 GB left, about 1m5s");
         assert_eq!(text_of(300_000_000, 0, 3), "300 MB saved, 100 MB/s, 0 B left, about 0s");
