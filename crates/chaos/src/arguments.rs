@@ -17,7 +17,7 @@ pub struct Arguments {
     /// Seed of the fault schedule
     #[arg(long)]
     pub seed: Option<u64>,
-    /// How long all rounds together take, in minutes
+    /// Total duration of all rounds, in minutes
     #[arg(long, default_value_t = 2)]
     pub minutes: u64,
     /// Cluster size, 3 or 5; alternates by default
@@ -35,7 +35,7 @@ pub struct Arguments {
     /// Disables membership changes
     #[arg(long)]
     pub same_members: bool,
-    /// Takes and restores backups in each round; otherwise the seed decides in which
+    /// Takes and restores backups in every round; by default the seed selects the rounds
     #[arg(long)]
     pub backups: bool,
     /// Prints each fault when it starts

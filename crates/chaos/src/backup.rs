@@ -34,7 +34,7 @@ pub struct Image {
     pub path: PathBuf,
     /// The member that sent it.
     pub member: usize,
-    /// When it was requested, and when all of it had arrived.
+    /// The start and end of the download.
     pub during: (Nanos, Nanos),
     /// The revision that the member reported just before the request.
     pub reported: i64,
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_of_the_two_rounds_of_the_check_takes_backups() {
+    fn one_of_the_two_check_rounds_takes_backups() {
         assert_eq!([1940, 4234].map(are_taken).iter().filter(|taken| **taken).count(), 1);
     }
 }

@@ -24,7 +24,7 @@ const COMMIT_SECONDS: u32 = 300;
 pub struct Disk {
     image: Option<PathBuf>,
     mount_point: PathBuf,
-    /// Faults that have filled it.
+    /// The number of active disk-full faults.
     fills: u32,
 }
 
@@ -93,7 +93,7 @@ impl Disk {
     }
 
     fn remove_ballast(&self) {
-        // Whatever was not synced before a loss of power is gone already.
+        // A power loss may already have removed the unsynced file.
         let _ = fs::remove_file(self.ballast());
         let _ = fs::remove_file(self.mount_point.join("ballast-small"));
     }

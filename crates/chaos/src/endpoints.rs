@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Each member listens on both ports. Updates of its peer URL alternate between them.
 pub const PEER_PORTS: [u16; 2] = [2380, 2381];
 
-/// The URL of a node for other members.
+/// The peer URL of a node.
 pub fn peer_url(node: usize, members: usize, port: u16) -> String {
     format!("http://{}:{port}", network::address(node, members))
 }

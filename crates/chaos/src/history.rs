@@ -15,9 +15,9 @@ pub type Nanos = u64;
 pub struct Op {
     /// The number of the client.
     pub client: usize,
-    /// Before it was sent.
+    /// The time just before the request was sent.
     pub begin: Nanos,
-    /// After the response or the timeout.
+    /// The time just after the response or the timeout.
     pub end: Nanos,
     /// The request.
     pub request: Request,
@@ -36,11 +36,11 @@ pub enum Request {
     Txn(TxnRequest),
     /// A read.
     Range(RangeRequest),
-    /// A lease to be granted.
+    /// A lease grant.
     Grant(LeaseGrantRequest),
-    /// A lease to be ended.
+    /// A lease revocation.
     Revoke(i64),
-    /// A lease to be renewed.
+    /// A lease renewal.
     Renew(i64),
 }
 
@@ -49,7 +49,7 @@ pub enum Request {
 pub enum Outcome {
     /// It was answered.
     Answered(Response),
-    /// It was refused: it has no effect, ever.
+    /// The request was refused and never takes effect.
     Refused(String),
     /// The request may take effect, once, at any time after it began.
     Unknown(String),
@@ -58,19 +58,19 @@ pub enum Outcome {
 /// A response as received.
 #[derive(Clone, Debug)]
 pub enum Response {
-    /// To a put.
+    /// A put response.
     Put(PutResponse),
-    /// To a deletion.
+    /// A delete response.
     Delete(DeleteRangeResponse),
-    /// To a transaction.
+    /// A transaction response.
     Txn(TxnResponse),
-    /// To a read.
+    /// A range response.
     Range(RangeResponse),
-    /// To a grant.
+    /// A grant response.
     Grant(LeaseGrantResponse),
-    /// To a revocation: its header.
+    /// The header of a revocation response.
     Revoke(ResponseHeader),
-    /// To a renewal.
+    /// A renewal response.
     Renew(LeaseKeepAliveResponse),
 }
 
@@ -81,11 +81,11 @@ pub struct WatchRecord {
     pub client: usize,
     /// First key.
     pub key: Vec<u8>,
-    /// As in a range.
+    /// The range end, as in a range request.
     pub range_end: Vec<u8>,
-    /// Whether previous values were asked for.
+    /// Whether previous values were requested.
     pub previous: bool,
-    /// The first revision that was asked for.
+    /// The requested start revision.
     pub from: i64,
     /// Whether this is a final replay: a watch that reads a member's stored history after quiescence.
     pub is_replay: bool,
@@ -98,7 +98,7 @@ pub struct WatchRecord {
 /// The history of a round.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// In no order.
+    /// All requests, in no particular order.
     pub ops: Vec<Op>,
     /// Every watch.
     pub watches: Vec<WatchRecord>,
@@ -108,7 +108,7 @@ pub struct History {
     pub compactions_done: usize,
     /// Renewals, each with a read, that were sent to an isolated leader.
     pub isolated_renewals: usize,
-    /// When each process of each member began, in order; the first of a member may be missing.
+    /// The process start times of each member, in order. A member's first start may be missing.
     pub starts: Vec<Vec<Nanos>>,
 }
 
@@ -120,7 +120,7 @@ impl History {
     }
 }
 
-/// All keys, as first key and end of a range.
+/// The key and range end that select all keys.
 pub const ALL: [u8; 1] = [0];
 
 impl WatchRecord {
@@ -145,7 +145,7 @@ pub fn reached(response: &WatchResponse) -> Option<i64> {
 }
 
 impl Op {
-    /// The header of its answer.
+    /// The response header.
     pub fn header(&self) -> Option<&ResponseHeader> {
         let Outcome::Answered(response) = &self.outcome else { return None };
         match response {

@@ -21,7 +21,7 @@ pub struct Member {
     pub netns: Netns,
     /// The disk with its data.
     pub disk: Disk,
-    /// Its wall clock, where one can be moved.
+    /// Its wall clock, if this machine supports moving clocks.
     pub clock: Option<Clock>,
     /// The program, then its arguments.
     pub command: Vec<String>,
@@ -30,24 +30,24 @@ pub struct Member {
     /// The file for its stdout and stderr.
     pub log: PathBuf,
     child: Option<Child>,
-    /// Faults that keep it down.
+    /// The number of active faults that keep it down.
     down: u32,
-    /// Faults that have stopped this process.
+    /// The number of active faults that have stopped this process.
     frozen: u32,
-    /// Faults that have filled its disk. A process may exit when it runs out of space.
+    /// The number of active disk-full faults. A process may exit when it runs out of space.
     full: u32,
     /// It is joining a cluster, which may fail at first.
     is_joining: bool,
     /// When its process last exited without being killed.
     exited: Option<Instant>,
-    /// When each process so far began.
+    /// The start time of each process so far.
     pub starts: Vec<Instant>,
     /// Exits that a full disk or a pending join explains.
     pub expected_exits: u32,
 }
 
 impl Member {
-    /// Without a process yet.
+    /// Creates a member without starting its process.
     pub fn new(
         number: usize,
         netns: Netns,
@@ -75,14 +75,14 @@ impl Member {
         }
     }
 
-    /// Whether there is a process.
+    /// Whether the process is running.
     pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Starts it.
+    /// Starts the process.
     pub fn start(&mut self) -> Result<()> {
-        assert!(self.child.is_none(), "m{} runs already", self.number + 1);
+        assert!(self.child.is_none(), "m{} is already running", self.number + 1);
         let log = File::options().create(true).append(true).open(&self.log)?;
         // `env` also execs the program, so the pid stays the same.
         let mut command = self.netns.enter("env");
@@ -133,7 +133,7 @@ impl Member {
         self.set("--initial-cluster-state", "existing");
     }
 
-    /// Its next process is the only member of a new cluster, on restored data, and writes another log.
+    /// Makes the next process run on restored data as the only member of a new cluster, with a separate log file.
     pub fn use_restored(&mut self, data_dir: &Path, log: PathBuf) {
         let cluster = format!("{}={}", self.value("--name"), self.value("--initial-advertise-peer-urls"));
         self.set("--data-dir", &data_dir.display().to_string());
@@ -178,7 +178,7 @@ impl Member {
         Some(self.starts.len())
     }
 
-    /// SIGCONT, if it is still the process that was stopped.
+    /// Sends SIGCONT, unless the stopped process has since been replaced.
     pub fn thaw(&mut self, generation: usize) {
         if self.starts.len() == generation && self.frozen > 0 {
             self.frozen -= 1;

@@ -51,7 +51,7 @@ pub struct Operator {
 }
 
 impl Membership {
-    /// For a cluster of this size.
+    /// Creates the state for a cluster of this size.
     pub fn new(members: usize) -> Membership {
         let (sender, events) = mpsc::unbounded_channel();
         Membership { members, events, sender, turn: Arc::default(), plans: 0 }
@@ -127,7 +127,7 @@ impl Operator {
         }
     }
 
-    /// Gives a learner its vote as soon as it has caught up.
+    /// Promotes a learner as soon as it has caught up.
     pub async fn promote(&self, node: usize) {
         while let (_, Some(member)) = self.list(node).await
             && member.is_learner
@@ -184,7 +184,7 @@ pub fn differs(listed: &[Member], members: usize) -> Option<String> {
         found.next().is_some_and(is_voter) && found.next().is_none()
     };
     let is_planned = listed.len() == members && (0..members).all(is_listed);
-    (!is_planned).then(|| format!("the cluster should have {members} members that vote, and has {listed:?}"))
+    (!is_planned).then(|| format!("the cluster should have {members} voters, but has {listed:?}"))
 }
 
 #[cfg(test)]
@@ -196,14 +196,14 @@ mod tests {
     }
 
     #[test]
-    fn the_planned_members_are_there_at_either_port() {
+    fn planned_members_match_on_either_port() {
         let all = [member("m1", 0, 2380), member("m2", 1, 2381), member("m3", 2, 2380)];
         assert_eq!(differs(&all, 3), None);
         assert!(differs(&all[..2], 3).is_some(), "one is missing");
         let learner = Member { is_learner: true, ..all[2].clone() };
         assert!(differs(&[all[0].clone(), all[1].clone(), learner], 3).is_some(), "one does not vote");
         let twice = [all[0].clone(), all[1].clone(), all[1].clone()];
-        assert!(differs(&twice, 3).is_some(), "one is there twice");
+        assert!(differs(&twice, 3).is_some(), "one is listed twice");
         let more = [&all[..], &[member("m4", 3, 2380)]].concat();
         assert!(differs(&more, 3).is_some(), "one was not removed");
     }

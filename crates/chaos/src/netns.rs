@@ -12,7 +12,7 @@ pub struct Netns {
 }
 
 impl Netns {
-    /// A namespace with this node's device in it, up, with its address.
+    /// Creates a namespace, moves this node's device into it, and brings the device up with its address.
     pub fn new(node: usize, members: usize) -> Result<Netns> {
         let mut command = Command::new("unshare");
         command.args(["--net", "sh", "-c", "echo ready && exec cat"]);
@@ -76,7 +76,7 @@ fn up(ip: impl Fn() -> Command, node: usize, members: usize) -> Result<()> {
 pub fn run(command: &mut Command) -> Result<()> {
     let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
     if !output.status.success() {
-        bail!("{command:?} ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim());
+        bail!("{command:?} exited with {}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim());
     }
     Ok(())
 }

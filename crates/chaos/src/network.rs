@@ -1,4 +1,4 @@
-//! The network between members and clients: every packet passes here.
+//! The network between members and clients. Every packet passes through this module.
 //!
 //! Each network namespace has one TUN device, and the other end of all of them
 //! is in this process. So the kernel needs no bridge, no packet filter and no
@@ -41,20 +41,21 @@ pub fn address(node: usize, members: usize) -> Ipv4Addr {
 /// What happens to packets on some links.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Action {
-    /// None arrives.
+    /// Drops all packets.
     Cut,
-    /// Each arrives later, by `base` and up to `jitter` more, so that some overtake others.
+    /// Delays each packet by `base` plus up to `jitter`, which reorders some packets.
     Delay {
         /// The minimum delay.
         base: Duration,
         /// The largest additional delay.
         jitter: Duration,
     },
-    /// This percentage is lost.
+    /// Drops this percentage of packets.
     Lost(u8),
-    /// This percentage arrives twice.
+    /// Duplicates this percentage of packets.
     Duplicated(u8),
-    /// Delivers half of a data packet and resets its connection. Applies to the first one, and to this percentage.
+    /// Delivers half of a data packet and resets its connection. Applies to the first data packet and to this
+    /// percentage of the rest.
     Reset(u8),
 }
 
@@ -112,7 +113,7 @@ impl PartialOrd for Packet {
 }
 
 impl Ord for Packet {
-    /// The earliest is the greatest: it is next in a heap.
+    /// The earliest packet compares greatest, because the heap is a max-heap.
     fn cmp(&self, other: &Packet) -> std::cmp::Ordering {
         other.due.cmp(&self.due)
     }
@@ -153,7 +154,7 @@ impl Network {
         Ok(Network { shared })
     }
 
-    /// How many nodes: members and the clients.
+    /// The number of nodes: the members plus one for the clients.
     pub fn nodes(&self) -> usize {
         self.shared.members + 1
     }
@@ -319,7 +320,7 @@ fn deliver_delayed(shared: &Shared, delayed: Receiver<Packet>) {
     }
 }
 
-/// The node that an IPv4 packet is for.
+/// The destination node of an IPv4 packet.
 fn target(packet: &[u8], members: usize) -> Option<usize> {
     if packet.len() < 20 || packet[0] >> 4 != 4 {
         return None;

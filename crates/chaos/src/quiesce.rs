@@ -43,7 +43,7 @@ impl Checkers {
         let began = Instant::now();
         while setup.membership.is_changing() {
             if began.elapsed() > self.timeout {
-                return Ok(Err(format!("the members still change {:?} after the last fault", self.timeout)));
+                return Ok(Err(format!("the membership is still changing {:?} after the last fault", self.timeout)));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
             setup.supervise()?;
@@ -56,7 +56,7 @@ impl Checkers {
             };
             if !poll_until(setup, began, self.timeout, condition).await? {
                 return Ok(Err(format!(
-                    "m{} does not serve {:?} after the last fault: {last}",
+                    "m{} is not serving {:?} after the last fault: {last}",
                     number + 1,
                     self.timeout
                 )));
@@ -96,9 +96,7 @@ impl Checkers {
         })
         .await?
         {
-            findings
-                .inconclusive
-                .push(format!("keys with leases are still there {:?} after the last renewal", self.timeout));
+            findings.inconclusive.push(format!("leased keys still exist {:?} after the last renewal", self.timeout));
         }
         let began = Instant::now();
         if !poll_until(setup, began, self.timeout, async || {

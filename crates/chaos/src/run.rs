@@ -82,7 +82,7 @@ struct Round<'a> {
     directory: &'a Path,
     demand: &'a [String],
     tell: bool,
-    /// Backups are taken whatever the seed is.
+    /// Whether to take backups regardless of the seed.
     backups: bool,
     setup: Setup,
     capabilities: Capabilities,
@@ -248,8 +248,10 @@ impl<'a> Round<'a> {
             return Ok(Findings::default());
         }
         // The kernel may have flushed everything before the power was lost.
-        let mut findings =
-            Findings { violations: verdict.violations, inconclusive: vec!["the checks find no lost write".to_owned()] };
+        let mut findings = Findings {
+            violations: verdict.violations,
+            inconclusive: vec!["the checks found no lost write".to_owned()],
+        };
         findings.add(final_checks);
         Ok(findings)
     }
@@ -360,7 +362,7 @@ async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
             setup.supervise()?;
             let message = || {
                 let (violations, last) = (setup.violations.join("\n"), setup.members[number].log_tail(10));
-                format!("m{} does not serve: {violations}\n{last}", number + 1)
+                format!("m{} is not serving: {violations}\n{last}", number + 1)
             };
             anyhow::ensure!(setup.violations.is_empty(), message());
             if Instant::now() > deadline {

@@ -21,7 +21,7 @@ const ROUND_MAX_MINUTES: u64 = 5;
 const SUCCESS: u8 = 0;
 const FAILURE: u8 = 1;
 
-/// What every round needs.
+/// The tools that every round needs.
 const TOOLS: [(&str, &str); 5] = [
     ("unshare", "util-linux"),
     ("nsenter", "util-linux"),
@@ -114,7 +114,7 @@ fn unsupported_reason() -> Option<String> {
         Ok(output) => {
             let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             Some(format!(
-                "namespaces with a TUN device cannot be made (root, or CAP_SYS_ADMIN and CAP_NET_ADMIN): {stderr}"
+                "cannot create namespaces with a TUN device (needs root, or CAP_SYS_ADMIN and CAP_NET_ADMIN): {stderr}"
             ))
         }
         Err(error) => Some(format!("cannot start unshare: {error}")),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_have_both_sizes_and_a_bound() {
+    fn rounds_cover_both_cluster_sizes_and_have_a_bounded_length() {
         assert_eq!(lengths(&arguments("")), [1, 1]);
         assert_eq!(lengths(&arguments("--minutes 1")), [1]);
         assert_eq!(lengths(&arguments("--minutes 13")), [5, 4, 4]);

@@ -40,8 +40,7 @@ pub struct Planned {
     pub seed: u64,
 }
 
-/// Draws the faults of a run. Every kind that is possible comes once before any
-/// comes twice.
+/// Draws the faults of a run. Every supported kind occurs once before any is repeated.
 pub fn draw(seed: u64, length: Duration, capabilities: &Capabilities) -> Vec<Planned> {
     let mut rng = Rng::with_seed(seed);
     let possible: Vec<&'static Kind> = KINDS.iter().filter(|kind| is_supported(kind.needs, capabilities)).collect();
@@ -64,8 +63,7 @@ pub fn draw(seed: u64, length: Duration, capabilities: &Capabilities) -> Vec<Pla
     plan
 }
 
-/// Schedules required kinds again that had no effect, because other faults masked them. Each now runs alone, with a new
-/// seed.
+/// Reschedules required kinds whose effects were masked by other faults. Each now runs alone, with a new seed.
 pub fn retries(kinds: &[&'static Kind], seed: u64, after: Duration) -> Vec<Planned> {
     let mut rng = Rng::with_seed(seed);
     let times = (0..).map(|number| after + QUIET_PERIOD + SOLO_INTERVAL * number);
@@ -105,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_is_the_same_schedule() {
+    fn the_same_seed_gives_the_same_schedule() {
         let length = Duration::from_secs(60);
         let plan = draw(7, length, &all());
         assert_eq!(summary(&plan), summary(&draw(7, length, &all())));

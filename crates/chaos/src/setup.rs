@@ -24,7 +24,7 @@ const ELECTION: &str = "1000";
 /// Timeout for finding the leader, which delays the start of a fault.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The most unexpected exits that are recorded.
+/// The maximum number of unexpected exits recorded.
 const VIOLATIONS_MAX: usize = 20;
 
 /// The cluster under test and its network.
@@ -37,7 +37,7 @@ pub struct Setup {
     pub membership: Membership,
     /// The network between members and clients.
     pub network: Network,
-    /// The number of the member that leads, as far as is known.
+    /// The index of the last known leader.
     pub leader: Arc<AtomicUsize>,
     /// Leaders that are currently isolated.
     pub isolation: Isolation,
@@ -99,7 +99,7 @@ impl Setup {
             all.push(Member::new(number, netns, disk, clock, command, directory.join(format!("{name}.log"))));
         }
         netns::clients(members)?;
-        let mut spare = all.pop().context("there is a spare one")?;
+        let mut spare = all.pop().context("there is a spare member")?;
         spare.hold_down();
         Ok(Setup {
             members: all,
@@ -152,7 +152,7 @@ impl Setup {
         all
     }
 
-    /// How many are a majority.
+    /// The size of a majority.
     pub fn majority(&self) -> usize {
         self.members.len() / 2 + 1
     }
@@ -162,7 +162,7 @@ impl Setup {
         self.membership.add_plan(&self.runtime, plan);
     }
 
-    /// A member, or the spare one, is killed, and its data is deleted. It stays down until it joins.
+    /// Kills a member, or the spare, and deletes its data. It stays down until it joins.
     fn lose_data(&mut self, number: usize) {
         let member = self.or_spare(number);
         member.end_join();

@@ -18,12 +18,12 @@ fn idle(directory: &Path) -> PathBuf {
     program
 }
 
-/// A run that ends with the test, also when an assertion fails.
+/// A run that is killed when the test ends, even if an assertion fails.
 struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Both have no effect on one that has ended.
+        // Both calls are no-ops if the process has exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -33,7 +33,7 @@ fn run(directory: &Path) -> Running {
     let mut command = Command::new(env!("CARGO_BIN_EXE_chaos"));
     command.arg("--etcd").arg(directory.join("idle")).arg("--directory").arg(directory.join("runs"));
     command.args(["--seed", "1", "--members", "3", "--minutes", "1"]);
-    // What it can do without the tools of all faults is enough here.
+    // This test does not need every fault, so allow those with missing tools to be skipped.
     command.env_remove("CI");
     Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
 }
@@ -51,7 +51,7 @@ fn command_line(pid: u32) -> String {
     String::from_utf8_lossy(&line).into_owned()
 }
 
-/// Loop devices with a file of this directory.
+/// Loop devices backed by a file in this directory.
 fn loops(directory: &Path) -> Vec<String> {
     let wanted = directory.display().to_string();
     let entries = fs::read_dir("/sys/block").unwrap().flatten();
@@ -76,7 +76,9 @@ fn nothing_is_left_of_a_run_that_was_killed() {
     let members = || processes(&program).into_iter().filter(|pid| command_line(*pid).starts_with("/bin/sh")).count();
     let mut first = run(&directory);
     let own = directory.join("runs").join(first.0.id().to_string());
-    until("three members run, or the run has ended", || members() == 3 || first.0.try_wait().unwrap().is_some());
+    until("three members are running or the run has exited", || {
+        members() == 3 || first.0.try_wait().unwrap().is_some()
+    });
     if let Some(status) = first.0.try_wait().unwrap() {
         // Without namespaces all rounds are skipped. CI machines must support them.
         assert!(status.success() && std::env::var("CI").is_err(), "{status}");
@@ -86,7 +88,7 @@ fn nothing_is_left_of_a_run_that_was_killed() {
     assert!(own.is_dir());
     first.0.kill().unwrap();
     first.0.wait().unwrap();
-    until("all processes have ended", || processes(&directory).is_empty());
+    until("all processes have exited", || processes(&directory).is_empty());
     until("no loop device is left", || loops(&directory).is_empty());
     assert!(own.is_dir(), "only the directory is left");
 
@@ -94,6 +96,6 @@ fn nothing_is_left_of_a_run_that_was_killed() {
     until("the directory is removed", || !own.exists());
     second.0.kill().unwrap();
     second.0.wait().unwrap();
-    until("all processes have ended", || processes(&directory).is_empty());
+    until("all processes have exited", || processes(&directory).is_empty());
     fs::remove_dir_all(&directory).unwrap();
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 
-/// Where the two programs are.
+/// The paths of the two programs.
 #[derive(Clone, Debug)]
 pub struct Programs {
     /// Quorate.
@@ -33,8 +33,7 @@ pub struct Cluster {
     _reserved: TcpListener,
 }
 
-/// Ports of a block; the first one only marks the block as taken. They lie
-/// below those that the system gives to outgoing connections.
+/// The number of ports in a block. The first port only reserves the block. All are below the ephemeral range.
 const BLOCK: u16 = 24;
 
 fn reserve() -> Result<(TcpListener, u16)> {
@@ -52,7 +51,7 @@ fn reserve() -> Result<(TcpListener, u16)> {
 }
 
 impl Cluster {
-    /// A running cluster; `ours` says which members are ours.
+    /// Starts a cluster. `ours` selects the members that run Quorate.
     pub fn start(programs: &Programs, scratch: &Path, ours: &[bool], limits: Limits) -> Result<Cluster> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let (reserved, port) = reserve()?;
@@ -127,7 +126,7 @@ impl Cluster {
                 let lines: Vec<&str> = log.lines().collect();
                 let why = lines.iter().find(|line| line.contains("panic")).unwrap_or(&"");
                 let last = lines[lines.len().saturating_sub(8)..].join("\n");
-                return Some(format!("member {at} ({}) ended with {status}: {why}\n{last}", member.command[0]));
+                return Some(format!("member {at} ({}) exited with {status}: {why}\n{last}", member.command[0]));
             }
         }
         None

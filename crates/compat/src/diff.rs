@@ -3,7 +3,7 @@
 use crate::response::Response;
 use std::fmt::Debug;
 
-/// Characters that are shown of one value.
+/// The maximum number of characters shown per value.
 const SHOWN: usize = 3_000;
 
 /// Formats a value, truncated to [`SHOWN`] characters.
@@ -20,12 +20,12 @@ pub fn truncate(value: &impl Debug, limit: usize) -> String {
     }
 }
 
-/// Both answers; of two lists of watch responses only the first that differ.
+/// Formats both responses. For lists of watch responses, shows only the first pair that differs.
 pub fn difference(real: &Response, ours: &Response) -> String {
     if let (Response::Watch(left), Response::Watch(right)) = (real, ours) {
         let at = left.iter().zip(right).take_while(|(left, right)| left == right).count();
         return format!(
-            "of {} and {} responses number {at} differs\netcd:    {}\nQuorate: {}",
+            "{} vs. {} responses; response {at} differs\netcd:    {}\nQuorate: {}",
             left.len(),
             right.len(),
             short(&left.get(at)),
@@ -47,7 +47,7 @@ mod tests {
             Response::Watch(ids.iter().map(response).collect())
         };
         let message = difference(&watch(&[1, 2, 3]), &watch(&[1, 2]));
-        assert!(message.starts_with("of 3 and 2 responses number 2 differs"), "{message}");
+        assert!(message.starts_with("3 vs. 2 responses; response 2 differs"), "{message}");
         assert!(message.contains("watch_id: 3") && !message.contains("watch_id: 1,"), "{message}");
         let long = short(&"x".repeat(10_000));
         assert!(long.len() < SHOWN + 50 && long.ends_with("(10002 bytes in all)"), "{long}");

@@ -7,7 +7,7 @@ use crate::release::Release;
 pub struct Excluded {
     /// The name in COMPAT.md.
     pub name: &'static str,
-    /// The releases that differ from ours.
+    /// The releases that differ from Quorate.
     pub releases: &'static [Release],
     /// What differs.
     pub why: &'static str,

@@ -34,7 +34,7 @@ pub struct Lane {
     pub limits: Limits,
 }
 
-/// Bounds that members are started with.
+/// The request limits that members are started with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// `--max-request-bytes`.

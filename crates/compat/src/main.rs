@@ -124,7 +124,7 @@ async fn main() -> Result<ExitCode> {
         started.elapsed().as_secs_f64(),
     );
     if !differences.is_empty() {
-        println!("the two differ:\n{}", differences.join("\n"));
+        println!("etcd and Quorate differ:\n{}", differences.join("\n"));
         return Ok(ExitCode::FAILURE);
     }
     if !inconclusive.is_empty() {
@@ -148,7 +148,7 @@ fn push<T>(list: &Mutex<Vec<T>>, item: T) {
     list.lock().unwrap_or_else(PoisonError::into_inner).push(item);
 }
 
-/// Runs lane after lane.
+/// Runs lanes one after another.
 async fn runner(arguments: &Arguments, programs: &Programs, started: Instant, totals: &Totals) -> Result<()> {
     loop {
         let stop = totals.differences.lock().is_ok_and(|differences| !differences.is_empty());

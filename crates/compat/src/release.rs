@@ -1,4 +1,4 @@
-//! The releases of etcd that ours is compared with.
+//! The etcd releases that Quorate is compared with.
 
 use anyhow::{Context, Result, bail};
 use std::fmt;

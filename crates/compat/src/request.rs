@@ -40,7 +40,7 @@ pub fn assigned_lease(number: i64) -> i64 {
 pub enum Request {
     /// KV/Range.
     Range(RangeRequest),
-    /// KV/RangeStream, whose parts are put together.
+    /// KV/RangeStream, whose parts are merged.
     RangeStream(RangeRequest),
     /// KV/Put.
     Put(PutRequest),
@@ -82,14 +82,14 @@ pub struct Symbols {
     pub current: i64,
     /// The compacted revision.
     pub compacted: i64,
-    /// Compacted revisions, past ones too, at which HashKV is not compared.
+    /// The current and earlier compacted revisions at which HashKV is not compared.
     pub no_hash_at: Vec<i64>,
     /// Ids the server chose, in the order of their grants.
     pub leases: Vec<i64>,
 }
 
 impl Symbols {
-    /// In a fresh cluster.
+    /// The values for a fresh cluster.
     pub fn new(release: Release) -> Symbols {
         Symbols { release, current: 1, compacted: 0, no_hash_at: Vec::new(), leases: Vec::new() }
     }
@@ -148,7 +148,7 @@ impl Symbols {
 }
 
 impl Request {
-    /// With symbols replaced.
+    /// Returns the request with its symbols replaced by their values.
     pub fn resolve(&self, symbols: &Symbols) -> Request {
         let mut resolved = self.clone();
         match &mut resolved {
@@ -214,7 +214,7 @@ impl Request {
     pub fn is_local(&self) -> bool {
         match self {
             Request::Range(range) | Request::RangeStream(range) => range.serializable,
-            // Headers name the revision of the member that answers.
+            // Headers carry the revision of the responding member.
             Request::Grant(_) | Request::GrantAndRevoke(_) | Request::Revoke(_) | Request::KeepAlive(_) => true,
             Request::TimeToLive(_) | Request::Leases | Request::HashKv(_) | Request::Watch(..) => true,
             Request::Replay(_) => true,

@@ -89,7 +89,7 @@ fn txn(symbols: &Symbols, response: &mut TxnResponse) {
 }
 
 impl Response {
-    /// The revision its header names, if any.
+    /// The revision in its header, if any.
     pub fn revision(&self) -> Option<i64> {
         let header = match self {
             Response::Range(response) => &response.header,
@@ -211,7 +211,7 @@ pub fn is_excluded(release: Release, request: &Request, real: &Response, ours: &
     }
 }
 
-/// Whether a range's order is one of the three.
+/// Whether a range has one of the three defined sort orders.
 fn is_known_order(order: i32) -> bool {
     (0..3).contains(&order)
 }
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_length_of_a_long_message_is_left_out() {
+    fn only_the_length_of_a_long_message_is_removed() {
         let shown = |message: &str| {
             let mut message = message.to_owned();
             without_length(&mut message);

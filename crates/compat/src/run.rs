@@ -27,7 +27,7 @@ pub struct Mismatch {
     pub at: usize,
     /// A description of both responses.
     pub message: String,
-    /// Whether one side only took too long.
+    /// Whether the only difference is a timeout on one side.
     pub timed_out: bool,
 }
 
@@ -51,7 +51,7 @@ struct Pair {
     lane: Lane,
 }
 
-/// What ends a run early.
+/// The reason why a run stops early.
 enum Stop {
     Mismatch(usize, String),
     Interrupted(String),

@@ -48,8 +48,7 @@ where
     .await
 }
 
-/// A range as a stream, merged as clients merge it. How it is cut into parts is
-/// not compared.
+/// Streams a range and merges the parts as clients do. The boundaries between parts are not compared.
 async fn range_stream(channel: &Channel, request: RangeRequest) -> Result<Response, tonic::Status> {
     const PATH: &str = "/etcdserverpb.KV/RangeStream";
     with_timeout(PATH, async {
@@ -110,7 +109,7 @@ impl Side {
                 bail!("{ended}");
             }
             if Instant::now() > deadline {
-                bail!("{TIMED_OUT} for a leader that all members name");
+                bail!("{TIMED_OUT} for all members to agree on a leader");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -136,7 +135,7 @@ impl Side {
         tokio::time::timeout(Duration::from_secs(2), request).await.ok()?.ok()
     }
 
-    /// A member that runs, this one or one after it.
+    /// This member if it is running, otherwise the next one that is.
     pub fn running(&self, at: usize) -> usize {
         let count = self.cluster.len();
         (0..count).map(|offset| (at + offset) % count).find(|&at| self.cluster.is_running(at)).unwrap_or(0)

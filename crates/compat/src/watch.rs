@@ -17,7 +17,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 
-/// Streams of watches in a lane.
+/// The number of watch streams in a lane.
 pub const STREAMS: usize = 3;
 /// Timeout for an event or response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,7 +30,7 @@ pub struct Watched {
     requested: WatchCreateRequest,
     /// The first revision it expects.
     from: i64,
-    /// What was received and not compared yet.
+    /// Events received but not yet compared.
     events: Vec<Event>,
     /// The total number of events received.
     received: usize,
@@ -142,7 +142,7 @@ impl Stream {
         })
     }
 
-    /// Takes the next response. False if none came in time.
+    /// Processes the next response. Returns false on timeout.
     async fn next(&mut self, deadline: Instant) -> Result<bool, String> {
         let Ok(response) = tokio::time::timeout_at(deadline.into(), self.responses.recv()).await else {
             return Ok(false);
@@ -166,7 +166,7 @@ impl Stream {
         Ok(true)
     }
 
-    /// Takes the next response. A timeout here is inconclusive, because the machine may be busy.
+    /// Processes the next response. A timeout here is inconclusive, because the machine may be busy.
     async fn expect_next(&mut self, deadline: Instant) -> Result<(), String> {
         if self.next(deadline).await? { Ok(()) } else { Err(format!("{TIMED_OUT} for a response")) }
     }
@@ -336,7 +336,9 @@ impl Streams {
             match stream.next(Instant::now() + TIMEOUT).await {
                 Ok(true) => {}
                 Ok(false) => {
-                    return Err(format!("revision {current} is written, a watch of all keys ends at {reached}"));
+                    return Err(format!(
+                        "revision {current} is committed, but a watch of all keys stopped at {reached}"
+                    ));
                 }
                 Err(why) => return Err(format!("watching everything up to {current}: {why}")),
             }

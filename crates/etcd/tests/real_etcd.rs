@@ -29,7 +29,7 @@ use tokio::sync::mpsc;
 const TIMEOUT: Duration = Duration::from_secs(20);
 const TOKEN: &str = "etcd-cluster";
 
-/// The first eight bytes of a SHA-1, as etcd makes ids.
+/// The first eight bytes of a SHA-1, which is how etcd derives ids.
 fn id_of(parts: &[&[u8]]) -> u64 {
     let mut hash = Sha1::new();
     parts.iter().for_each(|part| hash.update(part));
@@ -143,7 +143,7 @@ impl RealEtcd {
         RealEtcd { child, directory, client: client.trim_start_matches("http://").to_owned() }
     }
 
-    /// Kills the process, which keeps its directory.
+    /// Kills the process and keeps its directory.
     fn kill(mut self) {
         self.end();
         self.directory = PathBuf::new();
@@ -165,7 +165,7 @@ impl RealEtcd {
                 }
             }
         };
-        let mut stream = tokio::time::timeout(TIMEOUT, dial).await.expect("etcd listens to clients");
+        let mut stream = tokio::time::timeout(TIMEOUT, dial).await.expect("etcd listens for clients");
         let length = body.len();
         let request =
             format!("POST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
@@ -303,7 +303,7 @@ async fn etcd_leads_us_and_a_key_arrives() {
     elect(&mut ours).await;
     assert!(ours.peers.active_since(ours.real).is_some());
     {
-        // "key-of-etcd" and "value". It is answered only once we have acknowledged it.
+        // "key-of-etcd" and "value". etcd responds only after the mock has acknowledged the entry.
         let put = etcd.post("/v3/kv/put", "{\"key\":\"a2V5LW9mLWV0Y2Q=\",\"value\":\"dmFsdWU=\"}");
         tokio::pin!(put);
         loop {
@@ -340,7 +340,7 @@ async fn etcd_follows_us_and_accepts_our_appends() {
             break (term, last);
         }
     };
-    // The first append is a whole message, the following ones are the short frame; one is large.
+    // The first append is a full message. Later ones use the short frame, and one of them is large.
     let mut next = last.index + 1;
     let mut previous = last.term;
     for sizes in [vec![0], vec![0, 0], vec![], vec![300_000], vec![0]] {
@@ -415,7 +415,7 @@ async fn etcd_sends_us_a_snapshot() {
     assert!(meta.index > 10 && meta.conf_state.voters.contains(&id), "{meta:?}");
     let (index, body) = ours.stored.take().expect("the state came before the message");
     assert_eq!(index, meta.index);
-    // bbolt's magic number, after the header of its first page; then whole pages, and the key among them.
+    // bbolt's magic number follows the first page header. The file consists of whole pages and contains the key.
     assert_eq!(body[16..20], 0xED0C_DAED_u32.to_le_bytes());
     assert_eq!(body.len() % 4096, 0);
     assert!(body.windows(11).any(|part| part == b"key-of-etcd"));

@@ -23,17 +23,17 @@ pub enum Fault {
     Heal,
     /// A member's process is suspended for this time.
     Pause(usize, Micros),
-    /// The log of a member takes much longer for a while.
+    /// A member's log writes are much slower for this time.
     SlowDisk(usize, Micros),
     /// Applying is slow for this time, so committed entries accumulate.
     SlowStore(usize, Micros),
     /// A member is cut off from all peers.
     Isolate(usize),
-    /// The next syncs or writes of a member's disk fail; its process must end.
+    /// The next syncs or writes of a member's disk fail; its process must exit.
     BadDisk(usize),
     /// Leadership is transferred to this member.
     Transfer(usize),
-    /// The process is killed at its n-th next output.
+    /// The process is killed after this many more outputs.
     KillSoon(usize, u32),
     /// The link between two members goes down or up this many times.
     Flap(usize, usize, u32),
@@ -55,7 +55,7 @@ pub enum Fault {
     ClockDrift(usize, Micros),
     /// A member's clock stops for this time. Messages still arrive.
     ClockFrozen(usize, Micros),
-    /// The disk is lost with all that is on it; the member is replaced.
+    /// The disk and all its data are lost; the member is replaced.
     DiskLost(usize),
     /// Bits flip in written data until the member is replaced.
     BitFlips(usize),
@@ -63,7 +63,7 @@ pub enum Fault {
     Misdirected(usize),
     /// The NOSPACE alarm is raised or cleared.
     Alarm(usize, bool),
-    /// The machine loses power right after the member has given its next vote.
+    /// The machine loses power right after the member has cast its next vote.
     PowerLossAtVote(usize),
     /// All links add up to half a second of delay for this time.
     SlowNetwork(Micros),
@@ -199,7 +199,7 @@ pub const TICK_MAX: Micros = 110_000;
 /// The maximum delay between a fault and a follow-up fault.
 pub const FOLLOW_UP_MAX: Micros = 300_000;
 
-/// How often faults come in a run.
+/// The frequency and mix of faults in a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Mean time between two faults.
@@ -243,8 +243,7 @@ impl Plan {
         self.weights == [0; KINDS]
     }
 
-    /// Whether a member loses power while it installs the snapshot that has
-    /// just come.
+    /// Whether a member loses power while it installs a snapshot that it has just received.
     pub fn interrupts_snapshot(&self, rng: &mut Rng) -> bool {
         self.weights[1] > 0 && rng.u8(..3) == 0
     }

@@ -58,7 +58,7 @@ impl Default for Mix {
     }
 }
 
-/// Keys of a run: few, so that they collide.
+/// The number of keys in a run. It is small, so that requests conflict.
 const KEYS: u32 = 24;
 
 /// Generates a request. `revision` is the approximate current revision, and `leases` are the ids to choose from.
@@ -99,7 +99,7 @@ pub fn key(rng: &mut Rng) -> Bytes {
     Bytes::from(format!("key/{:02}", rng.u32(..KEYS)))
 }
 
-/// Two keys in order, the second exclusive; sometimes one key, sometimes all.
+/// A key range with an exclusive end; sometimes a single key or all keys.
 pub fn span(rng: &mut Rng) -> (Bytes, Bytes) {
     match rng.u8(..10) {
         0..4 => (key(rng), Bytes::new()),
@@ -128,7 +128,7 @@ fn put(rng: &mut Rng, number: u64, leases: &[i64], filler: usize) -> PutRequest 
 
 fn delete(rng: &mut Rng) -> DeleteRangeRequest {
     let (key, range_end) = span(rng);
-    // Emptying everything every time would leave nothing to collide on.
+    // Always deleting all keys would leave none for requests to conflict on.
     let range_end = if range_end == "\0" && rng.u8(..8) > 0 { Bytes::new() } else { range_end };
     DeleteRangeRequest { key, range_end, prev_kv: rng.bool() }
 }

@@ -76,11 +76,11 @@ fn run_scenario(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
         |wanted: &str| ALL.into_iter().map(|(mutant, ..)| mutant).find(|mutant| format!("{mutant:?}") == wanted);
     let broken = mutant.and_then(known);
     let Some((_, scenario)) = scenario::ALL.into_iter().find(|(known, _)| *known == name) else {
-        eprintln!("no scenario is called {name:?}");
+        eprintln!("unknown scenario {name:?}");
         return ExitCode::from(2);
     };
     if broken.is_none() && mutant.is_some() {
-        eprintln!("no mutant is called {mutant:?}");
+        eprintln!("unknown mutant {mutant:?}");
         return ExitCode::from(2);
     }
     println!("{name} passed: {:?}", scenario(Variant { seed, mutant: broken }));
@@ -144,7 +144,7 @@ fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: 
             });
         }
     });
-    total.into_inner().expect("workers have ended")
+    total.into_inner().expect("workers have exited")
 }
 
 /// Runs a range of seeds, optionally with a time limit, and prints statistics.
@@ -332,7 +332,7 @@ fn run_one(settings: Settings, total: &Mutex<Total>) {
         let outcome = run(settings);
         if seed.is_multiple_of(50) {
             let again = run(settings);
-            assert_eq!(outcome.trace_hash, again.trace_hash, "seed {seed} run twice gives two traces");
+            assert_eq!(outcome.trace_hash, again.trace_hash, "two runs of seed {seed} have different traces");
         }
         outcome
     });

@@ -51,15 +51,15 @@ pub struct Tuning {
     pub slice: (i64, usize),
     /// The size at which the revision log starts a new frame.
     pub frame_bytes: usize,
-    /// Bytes that may wait for Store.
+    /// The limit on bytes queued for Store.
     pub backlog_bytes: u64,
-    /// Bytes that may wait to be committed.
+    /// The limit on uncommitted bytes.
     pub uncommitted_bytes: usize,
     /// Bytes in flight to one member.
     pub in_flight_bytes: usize,
     /// Bytes of entries in one message.
     pub message_bytes: usize,
-    /// Time between two checkpoints of a lease, in milliseconds; none: none are made.
+    /// The interval between lease checkpoints, in milliseconds. `None` disables them.
     pub checkpoint_ms: Option<u64>,
     /// The mutant of this run.
     pub mutant: Option<Mutant>,
@@ -129,7 +129,7 @@ fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
     }
 }
 
-/// A member that runs.
+/// A running member.
 pub struct Member {
     /// The consensus component.
     pub core: Core,

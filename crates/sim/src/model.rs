@@ -18,19 +18,19 @@ type Key = Vec<u8>;
 /// The response to a command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ModelResponse {
-    /// To a put.
+    /// A put response.
     Put(PutResponse),
-    /// To a delete.
+    /// A delete response.
     Delete(DeleteRangeResponse),
-    /// To a transaction.
+    /// A transaction response.
     Txn(TxnResponse),
-    /// To a grant.
+    /// A grant response.
     Grant(LeaseGrantResponse),
-    /// To a compaction.
+    /// A compaction response.
     Compaction(CompactionResponse),
-    /// To a lease revocation.
+    /// A lease revocation response.
     Revoked(LeaseRevokeResponse),
-    /// Nothing that clients see.
+    /// No client-visible response.
     Nothing,
 }
 
@@ -66,8 +66,8 @@ pub struct Model {
     alarms: BTreeSet<(i32, u64)>,
 }
 
-/// Which branch each transaction of a tree takes: this one's, then those of
-/// its nested ones in order. All is decided before anything is changed.
+/// The branch that a transaction takes, followed by those of its nested transactions in order. All branches are chosen
+/// before the first change.
 struct Path {
     succeeded: bool,
     nested: Vec<Path>,
@@ -212,7 +212,7 @@ impl Model {
         keys.filter_map(|key| self.kv_at(key, revision).cloned()).collect()
     }
 
-    /// A key as it was at a revision of the past, compacted or not.
+    /// Returns a key as of a past revision, even a compacted one.
     pub fn kv_at(&self, key: &[u8], revision: i64) -> Option<&KeyValue> {
         let places = self.changes_of.get(key)?;
         let until = places.partition_point(|&place| self.changes[place].revision <= revision);
@@ -229,7 +229,7 @@ impl Model {
         if self.txn_changed { self.revision + 1 } else { self.revision }
     }
 
-    /// Inside a transaction a revision below zero is one that was compacted.
+    /// Inside a transaction, a negative revision counts as compacted.
     fn check_range(&self, revision: i64) -> Result<(), Refusal> {
         match revision {
             0 => Ok(()),
@@ -315,9 +315,9 @@ impl Model {
         let response = match op.request.as_ref().expect("the operation has a request") {
             Q::RequestPut(put) => R::ResponsePut(self.put(put)),
             Q::RequestDeleteRange(delete) => R::ResponseDeleteRange(self.delete(delete)),
-            Q::RequestRange(range) => R::ResponseRange(self.range(range).expect("was checked before")),
+            Q::RequestRange(range) => R::ResponseRange(self.range(range).expect("the operation was validated")),
             Q::RequestTxn(txn) => {
-                let nested = self.txn(txn, paths.next().expect("each nested one has its path"));
+                let nested = self.txn(txn, paths.next().expect("each nested txn has its path"));
                 // Only the outermost header has a revision.
                 R::ResponseTxn(TxnResponse { header: Some(ResponseHeader::default()), ..nested })
             }
@@ -389,7 +389,7 @@ fn taken<'a>(txn: &'a TxnRequest, path: &Path, ops: &mut Vec<&'a RequestOp>) {
     for op in branch(txn, path.succeeded) {
         ops.push(op);
         if let Some(txn) = nested(op) {
-            taken(txn, paths.next().expect("each nested one has its path"), ops);
+            taken(txn, paths.next().expect("each nested txn has its path"), ops);
         }
     }
 }
@@ -433,7 +433,7 @@ fn number(union: Option<&TargetUnion>) -> i64 {
     }
 }
 
-/// Whether a range by etcd's conventions holds a key.
+/// Whether a range contains a key, following etcd's conventions.
 pub fn covers(from: &[u8], end: &[u8], key: &[u8]) -> bool {
     match end {
         b"" => key == from,

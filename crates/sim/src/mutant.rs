@@ -15,7 +15,7 @@ pub enum Mutant {
     AcknowledgesBeforeWriting,
     /// The log writes and never syncs.
     SkipsSync,
-    /// The log writes entries and leaves terms and votes out.
+    /// The log writes entries but omits terms and votes.
     ForgetsVotes,
     /// Entries are reported to Core as durable in Store when they are only applied.
     LogForgetsEarly,
@@ -29,11 +29,11 @@ pub enum Mutant {
     SnapshotUnheard,
     /// A watch resumes one revision late.
     ResumesLate,
-    /// Leases end three seconds early.
+    /// Leases expire three seconds early.
     ExpiresEarly,
-    /// A renewal is answered and does not move the deadline.
+    /// A renewal is confirmed but does not extend the deadline.
     RenewalsUnheard,
-    /// One member leaves one put in fifty out.
+    /// One member skips one put in fifty.
     SkipsEntry,
     /// A snapshot gets its final name before it is synced.
     SnapshotUnsynced,
@@ -49,7 +49,7 @@ pub enum Mutant {
     RestoreUnpublished,
     /// One member applies an entry again in place of the next (etcd #14685).
     RepeatsEntry,
-    /// A renewal of a lease that has ended is answered (etcd #20615).
+    /// A renewal of an expired or revoked lease is confirmed (etcd #20615).
     RenewsTheDead,
     /// Every start uses the same incarnation number, so ids repeat.
     WallStandsStill,
@@ -57,11 +57,11 @@ pub enum Mutant {
     ForgetsChanges,
     /// A snapshot's index is one lower than that of its contents (etcd #13922).
     SnapshotMisplaced,
-    /// One member leaves compactions out (etcd #17780).
+    /// One member skips compactions (etcd #17780).
     SkipsCompaction,
-    /// One member leaves a lease in five out (etcd #13932).
+    /// One member skips one lease grant in five (etcd #13932).
     SkipsGrant,
-    /// One member leaves alarms out (etcd #14429).
+    /// One member skips alarms (etcd #14429).
     SkipsAlarm,
     /// One member flips a bit of one value in fifty.
     FlipsBit,
@@ -69,9 +69,9 @@ pub enum Mutant {
     DropsDeletions,
     /// A write to a full disk counts as successful (etcd #4744).
     FullMeansDone,
-    /// One member leaves leases with negative ids out (etcd #14239).
+    /// One member skips leases with negative ids (etcd #14239).
     DropsNegativeLeases,
-    /// One member leaves the ranges of transactions out (etcd #18667).
+    /// One member skips the ranges in transactions (etcd #18667).
     StripsReads,
     /// A deposed leader keeps revoking leases (etcd #12528).
     DeposedExpires,
@@ -119,7 +119,7 @@ pub enum Mutant {
     SyncsUnwritten,
     /// A late heartbeat response counts for the newest heartbeat (etcd #20418).
     LateAnswersCount,
-    /// A lease ends as soon as its last millisecond has begun.
+    /// A lease expires at the start of its last millisecond.
     EndsWithinItsLast,
     /// A renewal is confirmed regardless of the age of its read round.
     OldProofs,

@@ -177,14 +177,14 @@ impl Net {
         self.lossy = lossy;
     }
 
-    /// Of `count` members each reaches its two neighbours only.
+    /// Cuts links so that each of `count` members reaches only its two neighbours.
     pub fn ring(&mut self, count: usize, by: FaultId) {
         let apart = |a: usize, b: usize| a != b && (a + 1) % count != b && (b + 1) % count != a;
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
         self.cut_all(pairs.filter(|&(a, b)| apart(a, b)), by);
     }
 
-    /// Two halves of `count` members, and one that reaches both.
+    /// Splits `count` members into two halves, with one member that reaches both.
     pub fn bridge(&mut self, middle: usize, count: usize, by: FaultId) {
         let left = |member: usize| (member + count - middle) % count <= count / 2;
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));

@@ -17,11 +17,11 @@ use store::{Entry, EntryKind, Header, Refusal};
 pub struct Record {
     /// The initial index and state. Both are empty unless the cluster was restored from a backup.
     pub initial: (u64, Model),
-    /// Committed entries by index, as the first member to know them saw them.
+    /// Committed entries by index, as first reported by any member.
     pub committed: BTreeMap<u64, Entry>,
-    /// Where a request was committed, by its id.
+    /// The log index of each committed request, by request id.
     pub index_of: BTreeMap<u64, u64>,
-    /// Where each member has applied each request.
+    /// The index at which each member applied each request.
     pub applied: Applied,
     /// Responses to writes by request id.
     pub answers: BTreeMap<u64, Answer>,
@@ -51,7 +51,7 @@ pub struct Record {
     pub raft: Logs,
     /// The state of the revocation checker.
     pub ends: Revocations,
-    /// The hash chain after each entry, as the first member to apply it had it.
+    /// The hash chain after each entry, from the first member that applied it.
     pub links: BTreeMap<u64, Link>,
     /// The peak queue sizes of any member.
     pub peak_queues: QueueSizes,
@@ -157,13 +157,13 @@ pub struct WatchHistory {
     pub runs: Vec<Run>,
     /// Whether it asked for previous values.
     pub previous: bool,
-    /// Whether it asked for no puts.
+    /// Whether it filters out puts.
     pub no_put: bool,
-    /// Whether it asked for no deletions.
+    /// Whether it filters out deletions.
     pub no_delete: bool,
 }
 
-/// A run of contiguous watching.
+/// An uninterrupted period of a watch.
 #[derive(Clone, Debug, Default)]
 pub struct Run {
     /// The first revision that the run must cover.
@@ -194,7 +194,7 @@ impl Record {
         if let Some(first) = self.committed.get(&entry.index) {
             assert!(
                 first.term == entry.term && first.kind == entry.kind && first.data == entry.data,
-                "member {member} commits another entry at index {} (term {}) than others did (term {})",
+                "member {member} commits a different entry at index {} (term {}) than others did (term {})",
                 entry.index,
                 entry.term,
                 first.term
@@ -216,10 +216,10 @@ impl Record {
         self.committed.insert(entry.index, entry.clone());
     }
 
-    /// A member leads.
+    /// Records that a member is the leader of a term.
     ///
     /// # Panics
-    /// If another one has led in the same term.
+    /// If that term already has a different leader.
     pub fn leads(&mut self, term: u64, leader: u64) {
         match self.leaders.insert(term, leader) {
             Some(other) => assert_eq!(other, leader, "two leaders in term {term}"),

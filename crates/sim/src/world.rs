@@ -69,7 +69,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The run of a seed as `cargo x sim` makes it.
+    /// The settings that `cargo x sim` uses for a seed.
     pub fn of(seed: u64) -> Settings {
         Settings { seed, duration: 20 * SECOND, verbose: false, mutant: None, members: None, beyond: false }
     }
@@ -183,7 +183,7 @@ impl World {
     fn with(settings: Settings, mut rngs: Rngs, count: usize, profile: NetProfile, plan: Plan) -> World {
         let mut slots: Vec<Slot> = (0..count).map(|_| Slot::new(&mut rngs.members)).collect();
         if count >= 4 && !plan.is_none() && rngs.members.bool() {
-            let last = slots.last_mut().expect("four or more");
+            let last = slots.last_mut().expect("there are at least four slots");
             (last.joins, last.learner) = (true, rngs.members.bool());
         }
         let mut ids: Vec<u64> = slots.iter().filter(|slot| !slot.joins).map(|slot| slot.id).collect();

@@ -12,5 +12,5 @@ fn every_mutant_is_caught() {
         .map(|(mutant, ..)| mutant)
         .collect();
     drop(std::panic::take_hook());
-    assert_eq!(escaped, [], "not caught within the seeds of the table");
+    assert_eq!(escaped, [], "mutants not detected within their seed limits");
 }

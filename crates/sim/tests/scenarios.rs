@@ -152,12 +152,12 @@ fn a_removed_member_does_not_come_back() {
 }
 
 #[test]
-fn a_segment_is_found_by_its_name_after_a_loss_of_power() {
+fn the_directory_entry_of_a_segment_survives_power_loss() {
     run_seeds(scenario::names_lost::run);
 }
 
 #[test]
-fn a_torn_record_at_the_end_is_cut_and_nothing_acknowledged_is_lost() {
+fn a_torn_tail_is_truncated_without_losing_acknowledged_writes() {
     run_seeds(scenario::torn_tail::run);
 }
 
@@ -179,7 +179,7 @@ fn requests_to_a_follower_take_effect_once_while_leaders_come_and_go() {
 }
 
 #[test]
-fn a_new_leader_reads_nothing_before_its_first_commit() {
+fn a_new_leader_serves_no_reads_before_its_first_commit() {
     run_seeds(scenario::read_at_first_commit::run);
 }
 

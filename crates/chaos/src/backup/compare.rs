@@ -3,7 +3,7 @@
 use proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
 
-/// Differences that are reported in full.
+/// The maximum number of differences reported in full.
 const REPORTED_MAX: usize = 5;
 
 /// Every key that is missing, unexpected or different in any field: value, version, create or mod revision, or lease.
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_less_or_more_is_found() {
+    fn a_missing_or_extra_key_is_found() {
         let (whole, part) = (content(), &content()[1..]);
         assert!(differences(&whole, part)[0].starts_with("missing"));
         assert!(differences(part, &whole)[0].starts_with("unexpected"));

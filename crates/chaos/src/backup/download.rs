@@ -16,7 +16,7 @@ pub enum Download {
     Complete(Vec<u8>),
     /// The bytes received before the error, possibly none.
     Interrupted(Vec<u8>),
-    /// The member reported success, and the bytes do not match their hash.
+    /// The member reported success, but the bytes do not match their hash.
     Damaged(Vec<u8>),
 }
 
@@ -39,7 +39,7 @@ async fn receive(member: &Client, bytes: &mut Vec<u8>) -> client::Result<()> {
     Ok(())
 }
 
-/// Whether the last bytes are the hash of all before them.
+/// Whether the trailing bytes are the hash of the preceding data.
 fn is_complete(bytes: &[u8]) -> bool {
     bytes.split_last_chunk::<HASH_BYTES>().is_some_and(|(data, hash)| Sha256::digest(data)[..] == hash[..])
 }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_all_bytes_are_a_complete_snapshot() {
+    fn a_snapshot_is_complete_only_with_all_its_bytes() {
         let data = vec![7; 1024];
         let mut whole = [&data[..], &Sha256::digest(&data)[..]].concat();
         assert!(is_complete(&whole));

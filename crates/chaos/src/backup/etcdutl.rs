@@ -1,22 +1,22 @@
-//! `etcdutl`: the program under test acts as such when it is started by that name.
+//! Runs `etcdutl`, which is the program under test started under that name.
 
 use anyhow::{Context, Result, bail};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-/// The new member, and by how much its revision rises above that of the snapshot.
+/// The parameters of a restore: the new member and its revision bump.
 #[derive(Debug)]
 pub struct Restore<'a> {
     /// The snapshot.
     pub image: &'a Path,
-    /// Does not exist yet.
+    /// The data directory, which does not exist yet.
     pub data_dir: &'a Path,
     /// The name of the only member of the new cluster.
     pub name: &'a str,
-    /// Its URL for other members.
+    /// Its peer URL.
     pub peer_url: &'a str,
-    /// For `--bump-revision`; 0: the revisions continue where the snapshot ends.
+    /// The value of `--bump-revision`. With 0, revisions continue from the snapshot's revision.
     pub bump: i64,
 }
 
@@ -28,7 +28,7 @@ pub fn revision(program: &Path, image: &Path) -> Result<i64> {
     status["revision"].as_i64().with_context(|| format!("there is no revision in {out}"))
 }
 
-/// Makes the data directory.
+/// Creates the data directory.
 pub fn restore(program: &Path, restore: &Restore) -> Result<()> {
     let Restore { image, data_dir, name, peer_url, bump } = restore;
     let (image, data_dir) = (image.display().to_string(), data_dir.display().to_string());
@@ -47,7 +47,7 @@ fn run(program: &Path, arguments: &[&str]) -> Result<String> {
     let output = output.with_context(|| format!("cannot start {}", program.display()))?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        bail!("etcdutl {} ended with {}: {}", arguments.join(" "), output.status, stderr.trim());
+        bail!("etcdutl {} exited with {}: {}", arguments.join(" "), output.status, stderr.trim());
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

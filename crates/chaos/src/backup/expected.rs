@@ -8,7 +8,7 @@ use proto::mvccpb::KeyValue;
 /// All keys at one revision, and their hash.
 #[derive(Debug)]
 pub struct Expected {
-    /// In the order of keys.
+    /// In key order.
     pub kvs: Vec<KeyValue>,
     /// The hash also depends on the compacted revision in this response.
     pub hash: HashKvResponse,

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::{JoinHandle, block_in_place};
 
-/// Complete snapshots that stay on disk. Each is restored in the place of one member, and no cluster has fewer.
+/// The number of complete snapshots kept on disk. Each is restored in place of one member, and every cluster has at
+/// least this many members.
 const KEPT: usize = 3;
 /// Interval between kept snapshots. Together they cover the last faults of a round.
 const KEEP_INTERVAL: Duration = Duration::from_secs(6);
@@ -29,7 +30,7 @@ const SALT: u64 = 0xbac0;
 /// The saved snapshots.
 #[derive(Debug, Default)]
 pub struct Backups {
-    /// The last complete ones, the latest at the end.
+    /// The most recent complete snapshots, oldest first.
     pub images: VecDeque<Image>,
     /// How many were complete.
     pub complete: usize,

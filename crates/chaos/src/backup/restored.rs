@@ -26,21 +26,21 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Readiness of a process can only be polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// One snapshot that is restored in one way.
+/// One snapshot and the options for restoring it.
 struct Trial<'a> {
     image: &'a Image,
     /// The snapshot, or a changed copy of it.
     file: PathBuf,
     bump: i64,
-    /// One value was changed, to see that the comparison finds it.
+    /// Whether one value was changed, to verify that the comparison detects it.
     is_changed: bool,
     data_dir: PathBuf,
     log: PathBuf,
 }
 
-/// Restores all snapshots, the last one also with a higher revision, and once with a changed value. The members of the round
-/// are stopped, and the restored ones run in their namespaces. `starts` are the starts of the processes of each member,
-/// `model` is the replayed history.
+/// Restores all snapshots. The last one is also restored with a revision bump, and again with a changed value. The
+/// round's members are stopped, and the restored ones run in their namespaces. `starts` holds each member's process
+/// start times, and `model` is the replayed history.
 pub fn check(
     setup: &mut Setup,
     program: &Path,
@@ -60,7 +60,7 @@ pub fn check(
         findings.inconclusive.push(format!("no snapshot was complete, and {interrupted} were interrupted"));
         return Ok(findings);
     };
-    // Most downloads are over before a fault can break them.
+    // Most downloads finish before a fault can interrupt them.
     let part = part.map_or_else(|| changed::cut(&last.path), Ok)?;
     if restore_as(&setup.members[0], program, &part, &directory.join("images/part"), 0).is_ok() {
         findings.violations.push(format!("an incomplete snapshot was restored without an error: {}", part.display()));
@@ -73,7 +73,7 @@ pub fn check(
         is_changed: file != image.path,
         file,
         bump,
-        // In memory, as the data of the other members is.
+        // The data is kept in memory, like that of the other members.
         data_dir: directory.join(format!("images/restored-{number}")),
         log: directory.join(format!("restored-{number}.log")),
     });
@@ -89,7 +89,7 @@ pub fn check(
     Ok(findings)
 }
 
-/// Runs a member for each of these, all at the same time. Returns how many could be compared by HashKV.
+/// Runs one member per trial, concurrently. Returns how many could be compared by HashKV.
 fn run(setup: &mut Setup, program: &Path, trials: &[Trial], model: &Model, findings: &mut Findings) -> Result<usize> {
     let (count, mut hashes) = (setup.members.len(), 0);
     for (trial, member) in trials.iter().zip(&mut setup.members) {
@@ -132,7 +132,8 @@ impl Trial<'_> {
     }
 }
 
-/// Why a snapshot is older than what its member had reported before, if it is. After a restart a member may be behind.
+/// Reports a snapshot that is older than the revision its member had already reported. A member may be behind after a
+/// restart.
 fn is_behind(image: &Image, starts: &[Vec<Nanos>]) -> Option<String> {
     let (from, to) = image.during;
     let restarted = starts[image.member].iter().any(|start| (from..=to).contains(start));
@@ -158,11 +159,11 @@ async fn wait_until_serving(member: &mut Member, client: &Client, name: &str, fi
     let deadline = Instant::now() + START_TIMEOUT;
     while let Err(error) = client.range(all_at(0)).await {
         if let Some(Ok(message) | Err(message)) = member.exited() {
-            findings.violations.push(format!("{name} does not start: {message}"));
+            findings.violations.push(format!("{name} failed to start: {message}"));
             return false;
         }
         if Instant::now() > deadline {
-            findings.inconclusive.push(format!("{name} does not serve within {START_TIMEOUT:?}: {error}"));
+            findings.inconclusive.push(format!("{name} did not start serving within {START_TIMEOUT:?}: {error}"));
             return false;
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -31,7 +31,7 @@ impl Committed {
                 let first = events.entry(revision).or_insert_with(|| received.clone());
                 if *first != received {
                     violations.push(format!(
-                        "revision {revision} is {received:?} to the witness on m{}, and {first:?} to one before it",
+                        "revision {revision} is {received:?} for the witness on m{}, but {first:?} for an earlier one",
                         watch.client + 1
                     ));
                 }

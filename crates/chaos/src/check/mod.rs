@@ -21,7 +21,7 @@ use committed::Committed;
 use owners::Owners;
 use sim::model::Model;
 
-/// Violations that are reported in full.
+/// The maximum number of violations reported in full.
 const REPORTED_MAX: usize = 12;
 
 /// The result of checking a history.
@@ -33,7 +33,7 @@ pub struct Verdict {
     pub lost: usize,
     /// The last revision.
     pub revisions: i64,
-    /// Events received by all watches together.
+    /// The total number of events that watches received.
     pub events: usize,
     /// Reads that were compared with the model.
     pub reads: usize,

@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 pub enum Owner {
     /// The request with this index in the history.
     Op(usize),
-    /// A lease that ended, or was revoked.
+    /// A lease that expired or was revoked.
     Lease(i64),
 }
 
-/// Owners by revision, as far as they are known before anything is replayed.
+/// The owners that are known before the replay, by revision.
 #[derive(Debug, Default)]
 pub struct Owners {
     /// By revision.

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// The result of a replay.
 pub struct Replayed {
-    /// The model, as far as could be replayed.
+    /// The model at the point where the replay stopped.
     pub model: Model,
     /// The revision at which the keys of each lease were deleted.
     pub ends: BTreeMap<i64, i64>,
@@ -134,7 +134,7 @@ fn apply(
     }
 }
 
-/// Compares reads with the state that the model is in.
+/// Compares reads with the model's current state.
 fn read_all(replayed: &mut Replayed, ops: Vec<&Op>, violations: &mut Vec<String>) {
     let model = &mut replayed.model;
     let revision = model.revision;

@@ -25,7 +25,7 @@ pub fn check(history: &History, model: &Model, last: i64, violations: &mut Vec<S
         previous_values(watch, history, model, violations);
         let (watched, run) = as_run(watch);
         if let Err(cause) = catch_unwind(AssertUnwindSafe(|| check_run(&watched, &run, &rules))) {
-            let message = cause.downcast_ref::<String>().cloned().unwrap_or_else(|| "a broken rule".to_owned());
+            let message = cause.downcast_ref::<String>().cloned().unwrap_or_else(|| "a watch check failed".to_owned());
             let message: String = message.chars().take(2_000).collect();
             violations.push(format!("{}: {message}", name(watch)));
         }
@@ -51,7 +51,7 @@ fn response_boundaries(watch: &WatchRecord, violations: &mut Vec<String>) {
                     violations.push(format!("{}: revision {first} comes after {reached} was complete", name(watch)));
                 }
                 if header < last {
-                    violations.push(format!("{}: revision {last} comes under a header of {header}", name(watch)));
+                    violations.push(format!("{}: revision {last} arrived with header revision {header}", name(watch)));
                 }
                 reached = reached.max(last);
             }

@@ -1,4 +1,4 @@
-//! Disks that are full or lose their power, and wall clocks that jump.
+//! Disks that are full or lose power, and wall clocks that jump.
 
 use super::fault::{Fault, FollowUps, leader, then};
 use crate::setup::Setup;

@@ -5,11 +5,11 @@ use super::fault::{Fault, FollowUps};
 use crate::membership::Action;
 use crate::setup::Setup;
 
-/// A member loses all its data, and a new one takes its place: the old one is removed, the new one is added as a learner,
-/// starts with an empty directory, and gets a vote when it has caught up.
+/// Replaces a member that has lost all its data. The old member is removed. The new one is added as a learner, starts
+/// with an empty directory, and is promoted once it has caught up.
 ///
-/// That is safe whatever happens to the others meanwhile: what was acknowledged is held by a majority of the members before,
-/// and at least one of those is in each majority of the others.
+/// This is safe regardless of faults on the other members: every acknowledged write is on a majority of the old
+/// configuration, which intersects every majority of the remaining members.
 pub fn replace(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let (victim, effects) = (setup.any(&mut fault.rng), fault.effects.clone());
     let others: Vec<usize> = (0..setup.members.len()).filter(|&number| number != victim).collect();

@@ -18,7 +18,7 @@ pub fn move_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
             Client::new(config)
         };
         let (Ok(leader), Ok(target)) = (at(leader), at(target)) else { return };
-        // Either may be down just now, or be no leader any more: then nothing moves.
+        // The transfer fails if either member is down or the leader has changed.
         if let Ok(status) = target.status().await
             && let Some(header) = status.header
         {

@@ -9,14 +9,14 @@ use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Renewals of one lease, at most.
+/// The maximum number of renewals per lease.
 const RENEWALS_MAX: u32 = 8;
 /// Pause after a failed grant.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// How long a renewal may take: the library repeats it until it is answered.
+/// Limits a renewal, which the client library retries until it gets a response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Holds lease after lease until the load ends.
+/// Holds one lease at a time until the load stops.
 pub async fn hold(number: usize, client: Client, recorder: Arc<Recorder>, seed: u64) {
     let mut rng = Rng::with_seed(seed ^ (number as u64) << 48);
     let mut count = 0;

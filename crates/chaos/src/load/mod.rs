@@ -59,7 +59,7 @@ impl Load {
             watchers.spawn(watches::witness(number, client, recorder.clone()));
         }
         for number in 0..WRITERS {
-            // Some know all members, some only one or two.
+            // Some clients have the endpoints of all members, others only one or two.
             let known = match number % 3 {
                 0 => all.clone(),
                 1 => vec![number % members],
@@ -116,7 +116,7 @@ impl Load {
     pub async fn run_for(&mut self, length: Duration) -> Result<()> {
         let Ok(ended) = tokio::time::timeout(length, self.requesters.join_next()).await else { return Ok(()) };
         ended.context("a load has clients")?.context("a client of the load")?;
-        bail!("a client ended before the load did")
+        bail!("a client exited before the load was stopped")
     }
 
     /// Stops the clients after their current requests. Watches stay open.
@@ -136,7 +136,7 @@ impl Drop for Load {
     }
 }
 
-/// Compacts what all witnesses have seen.
+/// Compacts the revisions that all witnesses have received.
 async fn compact(client: Client, recorder: Arc<Recorder>) {
     loop {
         recorder.pause(COMPACTION_INTERVAL).await;

@@ -16,16 +16,16 @@ use std::time::Duration;
 
 /// The number of keys that the writers share.
 const KEYS: u8 = 10;
-/// Between two requests of one client, at most, in milliseconds.
+/// The longest pause between two requests of a client, in milliseconds.
 const PAUSE_MAX_MS: u64 = 15;
-/// A value is at most this much longer than it must be, in bytes.
+/// The maximum padding of a value, in bytes.
 const PADDING_MAX: usize = 400;
 
 struct Writer {
     number: usize,
     rng: Rng,
     written: u64,
-    /// The revision at which each key was last seen to change; 0 for a key that was not there.
+    /// The last observed mod revision of each key; 0 if the key did not exist.
     seen: HashMap<Bytes, i64>,
 }
 
@@ -93,7 +93,7 @@ impl Writer {
         }
     }
 
-    /// Two keys written, one deleted, all read: in one revision or not at all.
+    /// Atomically writes two keys, deletes one and reads all.
     fn multi_key_txn(&mut self) -> TxnRequest {
         let first = self.rng.u8(0..KEYS);
         let key = |step: u8| Bytes::from(format!("r/{}", (first + step) % KEYS));

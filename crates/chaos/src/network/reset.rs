@@ -4,7 +4,7 @@
 /// Lengths of headers without options, in bytes.
 const IP_BYTES: usize = 20;
 const TCP_BYTES: usize = 20;
-/// The number of TCP in IP's header.
+/// The IP protocol number of TCP.
 const TCP: u8 = 6;
 const SYN: u8 = 2;
 const RST: u8 = 4;
@@ -21,7 +21,7 @@ pub struct ResetPackets {
     pub to_sender: Vec<u8>,
 }
 
-/// Breaks the connection of this packet. None unless it is a segment of TCP with at least two bytes of data.
+/// Breaks the connection of this packet. None unless it is a TCP segment with at least two bytes of data.
 pub fn within(packet: &[u8]) -> Option<ResetPackets> {
     let (&first, &protocol) = (packet.first()?, packet.get(9)?);
     let ip_bytes = usize::from(first & 15) * 4;

@@ -33,7 +33,7 @@ fn actions_are_combined() {
     assert!((400..600).contains(&half), "{half} of 1000");
 }
 
-/// A segment of TCP with two bytes of data; its checksums are not looked at.
+/// A TCP segment with two bytes of data. Its checksums are not verified.
 const DATA: [u8; 42] = {
     let mut packet = [0; 42];
     (packet[0], packet[3], packet[9]) = (0x45, 42, 6);

@@ -17,7 +17,7 @@ const LEADER_FAULTS: [&str; 3] = ["leader killed", "leader stopped (SIGSTOP)", "
 const DURATION: Duration = Duration::from_secs(3);
 /// Minimum requests through the other members per fault: a twentieth of what two busy cores manage.
 const REQUESTS_MIN: usize = 10;
-/// Failed requests that are reported in full.
+/// The maximum number of failed requests reported in full.
 const REPORTED_MAX: usize = 12;
 
 /// The time from a fault until its member served again.
@@ -36,7 +36,7 @@ impl Round<'_> {
         let members = load.add_pinned_writers(&self.setup, seed)?;
         let (began, mut outages, mut injected) = (Instant::now(), Vec::new(), Injected::default());
         for (number, name) in (0..count).zip(LEADER_FAULTS.iter().cycle()) {
-            let kind = KINDS.iter().find(|kind| kind.name == *name).expect("there is such a kind");
+            let kind = KINDS.iter().find(|kind| kind.name == *name).expect("the fault kind exists");
             let from = load.recorder.now();
             let planned = Planned { at: began.elapsed(), kind, duration: DURATION, seed: seed ^ u64::from(number) };
             let verbose = self.tell;

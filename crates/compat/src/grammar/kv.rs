@@ -61,7 +61,7 @@ impl Grammar {
         range
     }
 
-    /// A bound of a filter by revision; mostly none.
+    /// A bound for a revision filter; usually unset.
     fn bound(&mut self) -> i64 {
         match self.rng.u32(0..10) {
             0..6 => 0,

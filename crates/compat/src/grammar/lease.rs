@@ -6,7 +6,7 @@ use crate::excluded::LEASE_IDS_AT_RESTART;
 use crate::request;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest};
 
-/// Ids that clients choose: few, so that most of them are granted, with several keys.
+/// The number of client-chosen ids. It is small, so that most ids are granted and have several keys.
 const IDS: i64 = 4;
 
 impl Grammar {
@@ -56,7 +56,7 @@ impl Grammar {
         LeaseRevokeRequest { id: self.any_lease() }
     }
 
-    /// Several on one stream.
+    /// Several renewals on one stream.
     pub(super) fn keep_alives(&mut self) -> Vec<i64> {
         let count = self.rng.usize(1..5);
         (0..count).map(|_| self.any_lease()).collect()

@@ -153,7 +153,7 @@ impl Grammar {
             return Bytes::from(vec![b'v'; self.rng.usize(100..3000)]);
         }
         if self.lane.limits.tight && self.one_in(60) {
-            // Just let in, just refused, and more than a member reads.
+            // Just below the request limit, just above it, and above the gRPC message limit.
             let limit = self.lane.limits.request_bytes;
             let sizes = [limit - 200, limit + 1, limit + (512 << 10) + 1_000];
             return Bytes::from(vec![b'V'; sizes[self.rng.usize(0..sizes.len())]]);
@@ -178,7 +178,7 @@ impl Grammar {
         EXTREME[self.rng.usize(0..EXTREME.len())]
     }
 
-    /// A number of an enum with `known` values, occasionally unknown.
+    /// A value of an enum with `known` variants, occasionally out of range.
     fn number(&mut self, known: i32) -> i32 {
         if self.one_in(50) {
             return [known, known + 1, -1, i32::MAX, i32::MIN][self.rng.usize(0..5)];

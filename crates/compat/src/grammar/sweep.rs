@@ -14,10 +14,10 @@ const REVISIONS: usize = 3;
 const COMBINATIONS: usize = SPANS.len() * LIMITS.len() * FILTERS * REVISIONS * 3 * 5 * 2 * 2 * 2;
 /// Coprime to [`COMBINATIONS`], and large so that consecutive requests differ in many options.
 const STRIDE: usize = 7_919;
-/// Each lane sends at least this many.
+/// Each lane sends at least this many combinations.
 const PER_LANE: usize = 1_800;
 
-/// Where the lane of this seed begins.
+/// The first combination for this seed's lane.
 pub(super) fn first(seed: u64) -> usize {
     (seed as usize).wrapping_mul(PER_LANE) % COMBINATIONS
 }

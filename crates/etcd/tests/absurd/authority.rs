@@ -30,7 +30,7 @@ const AUTHORITIES: [&str; 10] = [
 
 /// `:authority` as a literal with incremental indexing (RFC 7541, section 6.2.1).
 fn indexed(text: &str) -> Vec<u8> {
-    assert!(text.len() < 127, "one byte of length");
+    assert!(text.len() < 127, "the length fits in one byte");
     [&[0x41, text.len() as u8], text.as_bytes()].concat()
 }
 const LAST_INDEXED: [u8; 1] = [0x80 | 62];

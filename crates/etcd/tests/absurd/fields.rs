@@ -25,7 +25,7 @@ use crate::wire;
 const MARKER: i64 = 4242;
 /// The prefix of the error for undecodable bytes: in a unary call, and in a stream.
 const UNREADABLE: [&str; 2] = ["grpc: error unmarshalling request", "grpc: failed to unmarshal the received message"];
-/// Codes that any of the cases may be answered with.
+/// The status codes that are allowed for any case.
 const CODES: [&str; 9] = ["0", "2", "3", "5", "8", "9", "11", "12", "13"];
 /// The nesting depth that `--max-txn-ops` allows: each txn may have one operation fewer than its parent.
 const NESTED_MAX: usize = 127;
@@ -113,7 +113,7 @@ async fn attack(
     wanted: impl Fn(&Method, &Case) -> bool,
 ) -> (BTreeMap<String, Answer>, Vec<String>) {
     let schema = Schema::read();
-    // One connection for all of it: no case may break it.
+    // All cases share one connection, which none may break.
     let mut client = server.client().await;
     let (mut answers, mut wrong) = (BTreeMap::new(), Vec::new());
     for method in &schema.methods {

@@ -167,7 +167,7 @@ async fn attempt(client: &mut Client, attempt: &Attempt) -> Answer {
         );
     }
     let mut call = client.send(request.body(()).expect("a request"), false);
-    // The response may come, and end the stream, before all of it is sent.
+    // The response may end the stream before the whole request is sent.
     let _sent = call.send.send_data(Bytes::from(attempt.body.clone()), true);
     timeout(TIMEOUT, call.answer()).await.unwrap_or_else(|_| panic!("{} is not answered", attempt.title))
 }
@@ -209,7 +209,7 @@ async fn etcd_treats_malformed_frames_alike() {
     assert!(wrong.is_empty(), "{} attempts failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// Every method reads a compressed request as a plain one.
+/// Every method treats a compressed request like an uncompressed one.
 #[tokio::test]
 async fn every_method_accepts_gzip() {
     let server = TestServer::start("absurd-gzip", harness::our_program()).await;

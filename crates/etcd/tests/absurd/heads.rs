@@ -120,6 +120,6 @@ async fn unusual_headers_affect_only_their_own_call() {
 
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
-async fn etcd_serves_and_resets_the_same() {
+async fn etcd_serves_and_resets_the_same_calls() {
     only_the_call_is_affected("absurd-heads-real", harness::real_program()).await;
 }

@@ -22,7 +22,7 @@ const CONTINUATION: u8 = 9;
 const PADDED: u8 = 8;
 /// The payload of the ping that probes the connection.
 const ALIVE: &[u8] = b"alive?!?";
-/// Frames of a flood.
+/// The number of frames in a flood.
 const FLOOD: usize = 20_000;
 
 /// The headers of a range request.
@@ -163,7 +163,8 @@ async fn send_and_probe(server: &TestServer, title: &str, bytes: &[u8]) -> Outco
         Closed
     };
     let known = timeout(TIMEOUT, async { tokio::join!(sent, received) }).await;
-    let (writer, outcome) = known.unwrap_or_else(|_| panic!("{title}: the member neither answers nor ends it"));
+    let (writer, outcome) =
+        known.unwrap_or_else(|_| panic!("{title}: the member neither responds nor closes the connection"));
     drop(writer);
     ends(title, reader).await;
     outcome
@@ -184,7 +185,7 @@ async fn ends(title: &str, mut reader: OwnedReadHalf) -> Vec<u8> {
     let mut rest = Vec::new();
     let ended = timeout(TIMEOUT, reader.read_to_end(&mut rest)).await;
     // A reset counts as closed.
-    let _how = ended.unwrap_or_else(|_| panic!("{title}: the connection does not end"));
+    let _how = ended.unwrap_or_else(|_| panic!("{title}: the connection was not closed"));
     rest
 }
 

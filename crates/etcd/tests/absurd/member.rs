@@ -45,7 +45,7 @@ impl TestServer {
         TestServer::start_with(title, program, &[]).await
     }
 
-    /// The same with more flags.
+    /// Like [`start`], with additional flags.
     pub async fn start_with(title: &str, program: PathBuf, flags: &[&str]) -> TestServer {
         let mut cluster = Cluster::plan_of(title, vec![program], &[&QUICK, flags].concat());
         cluster.start_all();

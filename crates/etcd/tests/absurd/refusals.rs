@@ -31,9 +31,9 @@ pub fn compare(actual: &Refusals) -> Vec<String> {
     }
     let written = read();
     let gone = written.iter().filter(|(title, _)| !actual.contains_key(*title));
-    let gone = gone.map(|(title, refusal)| format!("{title}: written as {refusal:?}, answered with OK"));
+    let gone = gone.map(|(title, refusal)| format!("{title}: recorded as {refusal:?}, answered with OK"));
     let other = actual.iter().filter(|(title, refusal)| written.get(*title) != Some(refusal));
-    let other = other.map(|(title, refusal)| format!("{title}: {refusal:?}, written as {:?}", written.get(title)));
+    let other = other.map(|(title, refusal)| format!("{title}: {refusal:?}, recorded as {:?}", written.get(title)));
     gone.chain(other).collect()
 }
 

@@ -1,4 +1,4 @@
-//! Protobuf by hand, because no library writes what these tests send.
+//! Encodes protobuf by hand, because no library produces the messages that these tests send.
 
 use prost::encoding::{WireType, encode_key, encode_varint};
 
@@ -34,7 +34,7 @@ pub fn endless_varint(number: u32) -> Vec<u8> {
     out
 }
 
-/// A key alone, of any of the eight wire types.
+/// A field key without a value, with any of the eight wire types.
 pub fn key(number: u64, wire_type: u8) -> Vec<u8> {
     let mut out = Vec::new();
     encode_varint(number << 3 | u64::from(wire_type), &mut out);

@@ -104,15 +104,21 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
 
     harness::disappears(&client, &key(1)).await;
     let lifetime = granted.elapsed();
-    assert!(lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lifetime:?}");
+    assert!(
+        lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50),
+        "the lease expired early, after {lifetime:?}"
+    );
     // Without the checkpoint, it would last 8 + 12 seconds.
-    assert!(lifetime < Duration::from_secs(TTL + 5), "the checkpoint was not used: it ended after {lifetime:?}");
-    assert!(exists(&client, 2).await, "the renewed one lives on");
+    assert!(
+        lifetime < Duration::from_secs(TTL + 5),
+        "the checkpoint was not used: the lease expired after {lifetime:?}"
+    );
+    assert!(exists(&client, 2).await, "the renewed lease still exists");
     harness::disappears(&client, &key(2)).await;
     let lifetime = asked.elapsed();
     assert!(
         lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50),
-        "it ended early, {lifetime:?} after its renewal"
+        "the lease expired early, {lifetime:?} after its renewal"
     );
     cluster.members[leader].start();
     cluster.leader().await;
@@ -137,8 +143,14 @@ async fn the_remaining_ttl_survives_a_leader_change() {
     cluster.leader().await;
     harness::disappears(&client, &key(3)).await;
     let lifetime = granted.elapsed();
-    assert!(lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50), "it ended early, after {lifetime:?}");
-    assert!(lifetime < Duration::from_secs(TTL + 6), "the checkpoint was not used: it ended after {lifetime:?}");
+    assert!(
+        lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50),
+        "the lease expired early, after {lifetime:?}"
+    );
+    assert!(
+        lifetime < Duration::from_secs(TTL + 6),
+        "the checkpoint was not used: the lease expired after {lifetime:?}"
+    );
 }
 
 /// etcd 3.5.1 honours Quorate's checkpoints, and all members stay consistent.

@@ -5,7 +5,7 @@ use crate::harness::{self, Cluster};
 use crate::load::{self, Load};
 use proto::etcdserverpb::RangeRequest;
 
-/// What a member logs when it replaces its state by a leader's.
+/// The log message of a member that installs a leader's snapshot.
 const INSTALLED: &str = "applied snapshot";
 
 /// Kills one member, waits for `missed` writes, restarts it, and checks that it catches up under load. Returns its log
@@ -48,14 +48,14 @@ async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
 }
 
 #[tokio::test]
-async fn by_the_log() {
+async fn from_the_log() {
     let _guard = harness::shared_lock().await;
     let output = miss("catch-up-log", "20000", 1_200).await;
     assert!(!output.contains(INSTALLED), "the log was long enough, yet a snapshot was sent");
 }
 
 #[tokio::test]
-async fn by_a_snapshot_when_the_log_is_gone() {
+async fn from_a_snapshot_when_the_log_is_truncated() {
     let _guard = harness::shared_lock().await;
     let output = miss("catch-up-snapshot", "10", 600).await;
     assert!(output.contains(INSTALLED), "the log was too short, yet no snapshot was installed");
@@ -74,7 +74,7 @@ async fn killed_while_catching_up() {
         load.wait_for_writes(150).await;
         let offset = cluster.members[away].output().len();
         cluster.members[away].start();
-        harness::until("the member is being caught up", async || {
+        harness::until("the member is catching up", async || {
             cluster.members[away].output()[offset..].contains("applying snapshot").then_some(())
         })
         .await;

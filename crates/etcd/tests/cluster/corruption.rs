@@ -7,7 +7,7 @@ use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use std::path::Path;
 
-/// Where the items of a frame of the revision log begin.
+/// The offset of the first item in a revision log frame.
 const PRELUDE_BYTES: usize = 36;
 
 fn number(bytes: &[u8]) -> u32 {
@@ -38,12 +38,12 @@ fn forge(path: &Path, old: &[u8], new: &[u8]) {
         }
         writer.append(&[(frame.kind, &[&body])]).expect("the frame is appended");
     }
-    writer.sync().expect("a disk that syncs");
+    writer.sync().expect("the sync succeeds");
     assert_eq!(forged, 1, "one item is forged");
     std::fs::rename(directory.join("forged"), path).expect("the segment is replaced");
 }
 
-/// The revision log of a member, as long as it is one segment.
+/// A member's revision log, which must consist of a single segment.
 fn revisions(cluster: &Cluster, member: usize) -> std::path::PathBuf {
     let entries = std::fs::read_dir(cluster.members[member].data.join("member/store")).expect("a store");
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();

@@ -15,7 +15,7 @@ fn newest(directory: &Path) -> PathBuf {
     paths.pop().expect("the directory has files")
 }
 
-/// A cluster that has been killed after some writes that every member has.
+/// Returns a cluster that was killed after replicating some writes to every member.
 async fn all_dead(title: &str) -> (Cluster, load::Acknowledged) {
     let mut cluster = Cluster::start(title, 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
@@ -55,7 +55,7 @@ fn read_to_the_end(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
     (disk, reader)
 }
 
-/// The bytes of a segment up to its end.
+/// The bytes of a segment up to the end of its last frame.
 fn written(path: &Path) -> Vec<u8> {
     let (_, reader) = read_to_the_end(path);
     let mut bytes = std::fs::read(path).expect("the file is there");
@@ -63,8 +63,7 @@ fn written(path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// Writes one more frame, as the member would have, and returns the segment up
-/// to its end with the offset where that frame begins.
+/// Appends a frame as the member would. Returns the segment's bytes and the offset of that frame.
 fn one_more_frame(path: &Path) -> (Vec<u8>, usize) {
     let (disk, reader) = read_to_the_end(path);
     let name = path.file_name().expect("a name").to_string_lossy();
@@ -76,7 +75,7 @@ fn one_more_frame(path: &Path) -> (Vec<u8>, usize) {
 
 /// The last frame was only partly written when the machine stopped.
 #[tokio::test]
-async fn half_a_frame_at_the_end_of_the_log_is_cut() {
+async fn half_a_frame_at_the_end_of_the_log_is_truncated() {
     let _guard = harness::shared_lock().await;
     let tear = |path: &Path| {
         let (bytes, start) = one_more_frame(path);
@@ -85,9 +84,9 @@ async fn half_a_frame_at_the_end_of_the_log_is_cut() {
     torn("torn-frame", tear).await;
 }
 
-/// The file had its length, but one sector of the last frame never arrived.
+/// The file has its full length, but one sector of the last frame never reached the disk.
 #[tokio::test]
-async fn a_lost_sector_at_the_end_of_the_log_is_cut() {
+async fn a_lost_sector_at_the_end_of_the_log_is_truncated() {
     let _guard = harness::shared_lock().await;
     let tear = |path: &Path| {
         let (mut bytes, start) = one_more_frame(path);
@@ -100,7 +99,7 @@ async fn a_lost_sector_at_the_end_of_the_log_is_cut() {
 
 /// The write-ahead log has everything that the revision log lacks, so the truncation need not be logged.
 #[tokio::test]
-async fn half_a_frame_at_the_end_of_the_revision_log_is_cut() {
+async fn half_a_frame_at_the_end_of_the_revision_log_is_truncated() {
     let _guard = harness::shared_lock().await;
     let (mut cluster, acknowledged) = all_dead("torn-revisions").await;
     let path = newest(&cluster.members[1].data.join("member/store"));
@@ -147,7 +146,7 @@ fn frame_start(path: &Path, offset: usize) -> usize {
     starts.take_while(|start| *start <= offset).last().expect("a frame")
 }
 
-/// One bit in the middle of a file: no crash does that.
+/// Flips one bit in the middle of a file, which no crash can do.
 async fn a_flipped_bit(title: &str, directory: &str) {
     let (mut cluster, dead, acknowledged) = one_dead(title).await;
     let path = newest(&cluster.members[dead].data.join(directory));
@@ -160,7 +159,7 @@ async fn a_flipped_bit(title: &str, directory: &str) {
     let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
     let status = cluster.members[dead].ended().await;
-    assert!(!status.success(), "it stops with {status}");
+    assert!(!status.success(), "the member exited with {status}");
     let output = cluster.members[dead].output()[output_before..].to_owned();
     let plain: Vec<&str> = output.lines().filter(|line| !line.starts_with('{')).collect();
     assert_eq!(plain.len(), 1, "one plain line: {plain:#?}");
@@ -173,7 +172,7 @@ async fn a_flipped_bit(title: &str, directory: &str) {
     let place = place.unwrap_or_else(|| panic!("no offset in {:?}", plain[0]));
     // A frame holds a whole batch, so it can be long on a follower that lagged.
     let is_near = place == frame || (place <= middle && middle - place < 512);
-    assert!(is_near, "byte {middle} was flipped, {place} is named");
+    assert!(is_near, "byte {middle} was flipped, but the error reports {place}");
     assert!(std::fs::read(&path).unwrap() == bytes, "the damaged file was changed");
 
     // The other members are unaffected.
@@ -210,7 +209,7 @@ async fn a_log_that_lost_acknowledged_entries_stops_the_member() {
     let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
     let status = cluster.members[dead].ended().await;
-    assert!(!status.success(), "it stops with {status}");
+    assert!(!status.success(), "the member exited with {status}");
     let output = cluster.members[dead].output()[output_before..].to_owned();
     assert!(output.contains("must be removed and added again"), "{output}");
     let client = cluster.client_of(&cluster.others(dead));

@@ -4,7 +4,7 @@ use crate::harness::{self, Cluster};
 use std::path::Path;
 use tokio::process::Command;
 
-/// Blocks of commands with what they print.
+/// The command blocks and their expected output.
 fn blocks(text: &str) -> Vec<(String, String)> {
     let fenced: Vec<(&str, &str)> = text
         .split("```")

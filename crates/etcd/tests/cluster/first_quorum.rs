@@ -60,7 +60,7 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
 
     cluster.members[1].start();
     cluster.leader().await;
-    // The log is in the order of time.
+    // The log is in chronological order.
     let output = cluster.members[0].output();
     assert!(output.rfind("elected leader") > output.rfind(NO_QUORUM), "{output}");
 }

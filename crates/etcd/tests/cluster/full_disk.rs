@@ -202,7 +202,7 @@ async fn a_member_killed_on_a_full_disk_loses_nothing() {
     }
 }
 
-/// The others do not need it, and it catches up once it can.
+/// The other members continue without the full one, which catches up once it has space.
 #[tokio::test]
 async fn one_full_disk_of_three_does_not_block_the_cluster() {
     let _guard = harness::shared_lock().await;

@@ -23,15 +23,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-/// The election timeout that clusters here run with unless a test says otherwise.
+/// The default election timeout of test clusters.
 pub const ELECTION: Duration = Duration::from_millis(500);
-/// A heartbeat interval that fits it.
+/// The matching heartbeat interval.
 pub const HEARTBEAT: Duration = Duration::from_millis(50);
 /// The timeout for operations whose duration is not under test.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which conditions are polled.
 pub const POLL: Duration = Duration::from_millis(10);
-/// A member of etcd deletes what a compaction drops within this time.
+/// An etcd member deletes compacted revisions within this time.
 const COMPACTED_WITHIN: Duration = Duration::from_secs(20);
 /// Lines of a log that are printed when a test fails.
 const LOG_LINES_SHOWN: usize = 60;
@@ -89,7 +89,11 @@ pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) ->
     };
     if tokio::time::timeout(TIMEOUT, listen).await.is_err() {
         let stored = client.range(range).await.expect("a range").kvs;
-        assert_ne!(stored.len(), count, "the watch of {key} has not sent all events: {keys:?}, stored are {stored:?}");
+        assert_ne!(
+            stored.len(),
+            count,
+            "the watch of {key} has not sent all events: {keys:?}, the store has {stored:?}"
+        );
         panic!("timed out after {TIMEOUT:?} waiting until there are {count} keys at {key}: {stored:?}");
     }
     keys.into_values().collect()
@@ -228,7 +232,7 @@ impl Member {
     }
 
     pub fn start(&mut self) {
-        assert!(self.child.is_none(), "{} runs already", self.name);
+        assert!(self.child.is_none(), "{} is already running", self.name);
         self.child = Some(self.command().spawn().expect("the program starts"));
     }
 
@@ -302,8 +306,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster of `count` members that has not been started. `flags` are for
-    /// every member.
+    /// A cluster of `count` members that has not been started. `flags` apply to every member.
     pub fn plan(title: &str, count: u16, flags: &[&str]) -> Cluster {
         let programs = vec![our_program(); usize::from(count)];
         Cluster::plan_of(title, programs, flags)
@@ -362,8 +365,7 @@ impl Cluster {
         Client::new(config).expect("the endpoints are well-formed")
     }
 
-    /// Waits until all running members serve and name the same leader, one of
-    /// them. Returns its index.
+    /// Waits until all running members serve and agree on a running leader. Returns its index.
     pub async fn leader(&self) -> usize {
         until("all running members agree on a leader", async || {
             let mut leader = None;
@@ -408,7 +410,7 @@ impl Cluster {
     /// be written to meanwhile.
     pub async fn wait_until_consistent(&self) {
         let mut differed = None;
-        until("all members have applied the same", async || {
+        until("all members have applied the same entries", async || {
             let mut answers = Vec::new();
             for member in self.members.iter().filter(|member| member.is_running()) {
                 let client = member.client().with_timeout(Some(Duration::from_secs(5)));

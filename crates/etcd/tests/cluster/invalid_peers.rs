@@ -60,7 +60,7 @@ pub async fn first_line(mut stream: TcpStream) -> String {
     answer.lines().next().unwrap_or_default().to_owned()
 }
 
-/// The number of files of received snapshots on the member's disk.
+/// The number of received snapshot files on the member's disk.
 fn snapshots(member: &Member) -> usize {
     std::fs::read_dir(member.data.join("member/snap")).map_or(0, |files| files.count())
 }
@@ -90,7 +90,7 @@ async fn snapshots_from_non_members_leave_no_files() {
     let elsewhere = ResponseHeader { member_id: header.member_id ^ 1, ..header };
     let refused = first_line(begin_snapshot(member, &elsewhere, 0x57a2, 1 << 30).await).await;
     assert!(refused.starts_with("HTTP/1.1 403"), "for another member: {refused}");
-    assert_eq!(snapshots(member), 0, "nothing of it was stored");
+    assert_eq!(snapshots(member), 0, "no part of the snapshot was stored");
 }
 
 /// A committed entry that cannot be applied would crash every member at every start.

@@ -1,11 +1,11 @@
-//! The leader is killed while clients write: another leads within two election
-//! timeouts, and nothing that was acknowledged is lost.
+//! The leader is killed while clients write. A new leader is elected within two election timeouts, and no acknowledged
+//! write is lost.
 
 use crate::harness::{self, Cluster, ELECTION, POLL};
 use crate::load::{self, Load};
 use std::time::{Duration, Instant};
 
-/// Leaders killed one after the other.
+/// The number of leaders killed in turn.
 const KILLS: usize = 5;
 
 /// A follower campaigns after a random silence of one to two election timeouts, in whole ticks, so the first of several
@@ -25,7 +25,7 @@ async fn a_new_leader_within_two_election_timeouts() {
         let lost_id = cluster.id(lost).await;
         cluster.members[lost].kill();
         let killed = Instant::now();
-        harness::until("a survivor names another leader", async || {
+        harness::until("a survivor reports a new leader", async || {
             for other in cluster.others(lost) {
                 let status = cluster.members[other].status().await?;
                 if status.leader != 0 && status.leader != lost_id {

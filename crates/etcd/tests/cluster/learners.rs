@@ -19,7 +19,7 @@ async fn with_learner(title: &str, program: PathBuf) -> Cluster {
     cluster
 }
 
-/// A cluster of all but the last of these programs, which is ready to join it.
+/// Starts a cluster of all these programs except the last, which is configured to join it.
 async fn without_last(title: &str, programs: Vec<PathBuf>) -> Cluster {
     let mut cluster = Cluster::plan_of(title, programs, &[]);
     let (last, first) = cluster.members.split_last_mut().expect("there are members");
@@ -41,7 +41,7 @@ async fn add_last(cluster: &mut Cluster, through: usize) {
     let voter = raw::channel(&cluster.members[through]);
     // With several voters, etcd refuses until they have been connected for five seconds.
     let added = async || raw::unary::<_, MemberAddResponse>(&voter, path::MEMBER_ADD, add.clone()).await.ok();
-    harness::until("it is added", added).await;
+    harness::until("the learner is added", added).await;
     cluster.wait_for_membership().await;
     cluster.members[last].start();
     cluster.leader().await;
@@ -108,7 +108,8 @@ async fn a_learner_refuses_most_calls() {
     let id = cluster.id(1).await;
     let voter = raw::channel(&cluster.members[0]);
     let remove = MemberRemoveRequest { id };
-    let _: MemberRemoveResponse = raw::unary(&voter, path::MEMBER_REMOVE, remove).await.expect("it is removed");
+    let _: MemberRemoveResponse =
+        raw::unary(&voter, path::MEMBER_REMOVE, remove).await.expect("the learner is removed");
     assert_eq!(cluster.members[1].ended().await.code(), Some(0));
     assert!(cluster.members[1].output().contains("permanently removed from the cluster"));
 
@@ -159,7 +160,7 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
                     }
                 }
             };
-            let members = harness::until("it is promoted", promoted).await;
+            let members = harness::until("the learner is promoted", promoted).await;
             assert_eq!(members.iter().filter(|member| !member.is_learner).count(), 3);
         } else {
             let promoted = async || match raw::promote(&cluster.members[0], &learner.to_string()).await {
@@ -169,7 +170,7 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
                     None
                 }
             };
-            let members = harness::until("it is promoted", promoted).await;
+            let members = harness::until("the learner is promoted", promoted).await;
             assert!(members.starts_with("[{\"id\":") && members.ends_with("]}]\n"), "{members}");
             assert!(!members.contains("isLearner"), "{members}");
         }

@@ -16,7 +16,7 @@ async fn put(client: &Client, key: &str, lease: i64) {
     client.put(put).await.expect("a put");
 }
 
-/// Keys below `prefix` as this member has them now.
+/// Counts the keys under `prefix` in this member's local state.
 async fn count_local(client: &Client, prefix: &str) -> i64 {
     let range = RangeRequest {
         key: prefix.to_owned().into(),
@@ -57,8 +57,8 @@ async fn expires_everywhere_and_is_renewed_through_a_follower() {
         harness::keys_below(client, "ends/", 0).await;
     }
     let took = granted.elapsed();
-    assert!(took >= Duration::from_millis(1500), "a lease of 2 s ended after {took:?}");
-    assert!(took <= Duration::from_secs(5), "a lease of 2 s ended after {took:?}");
+    assert!(took >= Duration::from_millis(1500), "a lease of 2 s expired after {took:?}");
+    assert!(took <= Duration::from_secs(5), "a lease of 2 s expired after {took:?}");
     renewer.await.expect("all renewals succeed");
     for (number, client) in clients.iter().enumerate() {
         assert_eq!(count_local(client, "kept/").await, 2, "through member {number}");
@@ -102,10 +102,10 @@ async fn outlives_its_leader() {
     harness::keys_below(&client, "leased/", 0).await;
     assert!(
         kept.elapsed() >= Duration::from_millis(2_500),
-        "a lease of 3 s ended {:?} after it was renewed",
+        "a lease of 3 s expired {:?} after it was renewed",
         kept.elapsed()
     );
-    assert!(granted.elapsed() < Duration::from_secs(12), "it ended after {:?}", granted.elapsed());
+    assert!(granted.elapsed() < Duration::from_secs(12), "the lease expired after {:?}", granted.elapsed());
     // The old leader applies the expiry after its restart.
     cluster.members[leader].start();
     cluster.leader().await;

@@ -16,7 +16,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a write that failed.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Key and the revision it was acknowledged with. The value is the key.
+/// Maps each key to its acknowledged revision. Each key is also its own stored value.
 pub type Acknowledged = BTreeMap<String, i64>;
 
 /// Running writers.
@@ -63,7 +63,7 @@ impl Load {
         assert!(reached.is_ok(), "fewer than {more} writes were acknowledged within {TIMEOUT:?}");
     }
 
-    /// A copy of what was acknowledged so far.
+    /// A copy of the writes acknowledged so far.
     pub fn so_far(&self) -> Acknowledged {
         self.acknowledged.lock().expect("no writer panics").clone()
     }
@@ -102,12 +102,12 @@ async fn write(
     }
 }
 
-/// Reads all keys that begin with `title` and compares.
+/// Reads all keys that begin with `title` and compares them with the acknowledged writes.
 pub async fn expect_all(client: &Client, title: &str, acknowledged: &Acknowledged) {
     expect_since(client, title, acknowledged, 0).await;
 }
 
-/// The same for what was written after revision `seen`.
+/// Like [`expect_all`], for the writes after revision `seen`.
 pub async fn expect_since(client: &Client, title: &str, acknowledged: &Acknowledged, seen: i64) {
     let prefix = format!("{title}/");
     let range = RangeRequest {

@@ -20,7 +20,7 @@ async fn grant(client: &Client, id: i64) {
     client.lease_grant(LeaseGrantRequest { id, ttl: 600 }).await.expect("a lease");
 }
 
-/// When the key was created, as this member knows it now.
+/// The key's create revision in this member's local state.
 async fn created(client: &Client, key: &str) -> Option<i64> {
     let range = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
     let found = client.range(range).await.expect("a range");
@@ -98,8 +98,8 @@ async fn locks_are_granted_in_arrival_order() {
     let mut last = 0;
     let mut waiting = waiting.into_iter();
     for (number, (lease, created)) in positions.into_iter().enumerate() {
-        let (key, revision) = held(waiting.next().expect("one for each place")).await;
-        assert!(waiting.as_slice().iter().all(|later| !later.is_finished()), "one at a time");
+        let (key, revision) = held(waiting.next().expect("one waiter per position")).await;
+        assert!(waiting.as_slice().iter().all(|later| !later.is_finished()), "one holder at a time");
         assert_eq!(key, format!("order/{lease:x}"));
         assert!(revision >= created && revision > last, "held at {revision}, created at {created}");
         last = revision;
@@ -257,9 +257,9 @@ async fn compactions_disturb_no_waiter() {
     assert_eq!(held(waiting).await.0, "compacted/2");
 }
 
-/// Hundreds wait for one lock. Their keys and leases are deleted when their client disconnects.
+/// Hundreds of calls wait for one lock. Their keys and leases are deleted when their client disconnects.
 #[tokio::test]
-async fn many_wait() {
+async fn many_waiters_for_one_lock() {
     const WAITERS: i64 = 500;
     let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("locks-many", 3, &[]).await;

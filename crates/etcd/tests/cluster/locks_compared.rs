@@ -324,7 +324,7 @@ async fn elections(member: &Member) -> Vec<String> {
     let more = side.leases().await - leases;
     side.note("proclaimed without a lease", format!("{more} lease more, the key has one: {}", kv.lease != 0));
 
-    // Waiting, and one leader after the other.
+    // Candidates wait and become leader in turn.
     let second: Waiting<CampaignResponse> = side.begin(path::ELECTION_CAMPAIGN, campaign("e", 0x3000, "two"));
     side.appears("e/3000").await;
     let third: Waiting<CampaignResponse> = side.begin(path::ELECTION_CAMPAIGN, campaign("e", 0x4000, "three"));

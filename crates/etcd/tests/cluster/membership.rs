@@ -15,7 +15,7 @@ async fn members(client: &Client) -> Option<Vec<proto::etcdserverpb::Member>> {
     client.member_list(MemberListRequest { linearizable: true }).await.ok().map(|list| list.members)
 }
 
-/// A cluster of the first of `count` members. The others are ready to join it.
+/// Starts a cluster with only the first of `count` members. The others are configured to join it.
 async fn of_one(title: &str, count: u16, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::plan(title, count, flags);
     let first = cluster.members[0].pair();
@@ -147,7 +147,7 @@ async fn invalid_and_unsafe_changes_are_refused_as_in_etcd() {
     let votes = (Code::FailedPrecondition, "etcdserver: can only promote a learner member".to_owned());
     assert_eq!(outcome(promote(&cluster, 0, id).await.unwrap_err()), votes);
 
-    // Voters that have not started count for the majority: with two of them, all others are needed.
+    // Unstarted voters count towards the quorum size. With two of them, all other voters are needed.
     harness::until("a voter is added", async || add_voter(&cluster, 1).await.ok()).await;
     add_voter(&cluster, 2).await.expect("three of five have started");
     let few = (Code::Unknown, "etcdserver: re-configuration failed due to not enough started members".to_owned());
@@ -173,7 +173,7 @@ async fn a_member_moves_to_another_address() {
     let (id, new) = (cluster.id(2).await, cluster.members[3].peer_url());
     cluster.members[2].kill();
     let request = MemberUpdateRequest { id, peer_urls: vec![new.clone()] };
-    // The leader may be the one that is gone.
+    // The stopped member may have been the leader.
     let updated = harness::until("it is updated", async || {
         let channel = raw::channel(&cluster.members[0]);
         raw::unary::<_, MemberUpdateResponse>(&channel, path::MEMBER_UPDATE, request.clone()).await.ok()

@@ -111,7 +111,7 @@ impl Watchers {
     }
 }
 
-/// The present revision, once this member has applied it.
+/// The current revision, once this member has applied it.
 async fn present(client: &Client) -> i64 {
     let range = RangeRequest { key: "any".into(), count_only: true, ..RangeRequest::default() };
     client.range(range).await.expect("a range").header.expect("a header").revision
@@ -136,7 +136,7 @@ async fn agree_at(clients: &[Client], revisions: &[i64]) {
     }
 }
 
-/// `ours` of three members are ours, the others are the real etcd.
+/// Tests three members, of which `ours` run Quorate and the rest run etcd.
 async fn three(title: &str, ours: usize) {
     let _guard = harness::shared_lock().await;
     let programs = (0..3).map(|number| if number < ours { harness::our_program() } else { harness::real_program() });
@@ -258,7 +258,7 @@ async fn a_snapshot_from_ours_to_etcd() {
     snapshot("mixed-to-etcd", [true, true, false], 0, 2).await;
 }
 
-/// What the cluster version of this member is now.
+/// The current cluster version on this member.
 async fn cluster_version(member: &Member) -> String {
     let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/version", TIMEOUT).await;
     let page: serde_json::Value = serde_json::from_slice(&page.expect("a response").body).expect("JSON");

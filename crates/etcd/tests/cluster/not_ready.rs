@@ -11,7 +11,7 @@ async fn calls_wait_for_the_first_quorum() {
     let _guard = harness::shared_lock().await;
     let mut cluster = Cluster::plan("not-ready", 3, &[]);
     cluster.members[0].start();
-    harness::until("the member has its port", async || {
+    harness::until("the member has bound its port", async || {
         tokio::net::TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.ok()
     })
     .await;

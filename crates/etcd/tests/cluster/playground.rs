@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 /// A running `etcd playground`, stopped when dropped.
 struct Playground {
     directory: PathBuf,
-    /// None when it has ended.
+    /// None after the process has exited.
     child: Option<Child>,
 }
 
@@ -67,7 +67,7 @@ impl Drop for Playground {
     }
 }
 
-/// The members of the playground in this directory that run, by number.
+/// The running members of the playground in this directory, by number.
 fn running(directory: &Path) -> Vec<(u16, Pid)> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir("/proc").expect("there is /proc").flatten() {
@@ -324,7 +324,7 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
     let error = refused(&directory, other, &["--members", "1"]);
     assert!(error.starts_with("playground: ") && error.contains("is in use by another playground"), "{error}");
     assert!(!error.contains("stopping"), "{error}");
-    assert!(log() >= before, "the log was cut");
+    assert!(log() >= before, "the log was truncated");
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
 
     let made = format!("was made with --members 1 --base-port {port}, not with");

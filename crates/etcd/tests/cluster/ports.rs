@@ -10,7 +10,7 @@ pub struct Ports {
     first: u16,
 }
 
-/// Ports of a block; the first one only marks the block as taken.
+/// The number of ports in a block. The first port only reserves the block.
 const BLOCK: u16 = 24;
 
 impl Ports {

@@ -45,7 +45,7 @@ async fn a_normal_start_or_restart_logs_no_warnings() {
         member.ended().await;
         member.start();
         cluster.leader().await;
-        // The others warn that it has gone, as etcd's do.
+        // The other members warn about the lost peer, as in etcd.
         let member = &cluster.members[follower];
         assert_eq!(warnings(&member.output()), Vec::<Value>::new(), "{} in round {round}, restarted", member.name);
     }

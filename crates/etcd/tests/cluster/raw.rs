@@ -12,7 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-/// A connection to this member, made with the first call.
+/// A connection to this member, established on the first call.
 pub fn channel(member: &Member) -> Channel {
     Endpoint::from_shared(member.client_url()).expect("a URL").connect_lazy()
 }
@@ -26,7 +26,7 @@ where
     request(channel, path, Request::new(message)).await
 }
 
-/// As [`unary`], with metadata of its own.
+/// Like [`unary`], with custom metadata.
 pub async fn request<M, R>(channel: &Channel, path: &'static str, request: Request<M>) -> Result<R, Status>
 where
     M: Message + 'static,

@@ -32,7 +32,7 @@ async fn refused_by(program: &str, arguments: &[String]) -> (i32, Vec<String>) {
     let output = output.expect("the process has exited");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let plain = stderr.lines().filter(|line| !line.starts_with('{')).map(str::to_owned).collect();
-    (output.status.code().expect("no signal ended it"), plain)
+    (output.status.code().expect("the process was not killed by a signal"), plain)
 }
 
 /// Everything below a directory; files with their contents.
@@ -100,7 +100,7 @@ async fn a_name_that_is_not_in_the_cluster() {
 }
 
 #[tokio::test]
-async fn a_url_twice() {
+async fn a_duplicate_url() {
     let mut fixture = Fixture::new("refused-url");
     let cluster = [fixture.pair("m1", 1), fixture.pair("m2", 3), fixture.pair("m3", 3)].join(",");
     fixture.member.flags(&["--initial-cluster", &cluster]);
@@ -109,7 +109,7 @@ async fn a_url_twice() {
 
 /// With its name listed twice, a member would have a peer URL that it does not advertise.
 #[tokio::test]
-async fn a_name_twice() {
+async fn a_duplicate_name() {
     let mut fixture = Fixture::new("refused-names");
     let cluster = [fixture.pair("m1", 1), fixture.pair("m1", 3)].join(",");
     fixture.member.flags(&["--initial-cluster", &cluster]);

@@ -10,7 +10,7 @@ use proto::methods::path;
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// Any request that has one response.
+/// Any unary request.
 #[derive(Clone)]
 enum Call {
     Range(RangeRequest),
@@ -74,7 +74,7 @@ fn many_puts(count: usize) -> Vec<RequestOp> {
         .collect()
 }
 
-/// Revision 2 to 6 are puts of `key`; the history before 4 is compacted; lease 7 exists.
+/// Revisions 2 to 6 are puts of `key`; the history before 4 is compacted; lease 7 exists.
 async fn prepare(channel: &Channel) {
     for _ in 2..=6 {
         send(channel, Call::Put(put("key"))).await.expect("a put");
@@ -212,7 +212,7 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
     ]
 }
 
-/// A member's responses to all of them, as (title, code, message).
+/// A member's responses to all invalid requests, as (title, code, message).
 async fn answers(member: &Member) -> Vec<(&'static str, i32, String)> {
     let channel = raw::channel(member);
     prepare(&channel).await;

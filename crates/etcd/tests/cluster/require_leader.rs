@@ -41,7 +41,7 @@ async fn calls_that_require_a_leader_fail_immediately_without_one() {
     cluster.members[1].kill();
     cluster.members[2].kill();
     let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
-    harness::until("the member that is left knows of no leader", gone).await;
+    harness::until("the remaining member has no leader", gone).await;
     let begun = Instant::now();
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) };
     let refused: [Option<Status>; 5] = [

@@ -1,5 +1,5 @@
-//! All members are killed at once, a hundred times in a row, while clients
-//! write. Whatever was acknowledged is there after every restart.
+//! All members are killed at once, a hundred times in a row, while clients write. Every acknowledged write survives
+//! every restart.
 
 use crate::harness::{self, Cluster};
 use crate::load::{self, Load};
@@ -8,8 +8,8 @@ use std::time::Instant;
 const ROUNDS: usize = 100;
 /// Acknowledged writes between two kills.
 const WRITES: usize = 30;
-/// Rounds after which everything ever acknowledged is read again; in between
-/// it is what was acknowledged since the last kill.
+/// All acknowledged writes are verified once in this many rounds. Other rounds verify only the writes acknowledged
+/// since the last kill.
 const ALL_EVERY: usize = 10;
 
 #[tokio::test]
@@ -17,7 +17,7 @@ async fn killed_all_at_once_a_hundred_times() {
     let _guard = harness::shared_lock().await;
     // Small numbers, so that segments are released and the two logs cover different entries.
     let mut flags = vec!["--snapshot-count", "100", "--snapshot-catchup-entries", "50"];
-    // Half of a round is the election.
+    // The election takes half of each round.
     flags.extend(["--heartbeat-interval", "20", "--election-timeout", "150"]);
     let mut cluster = Cluster::start("restarts", 3, &flags).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);

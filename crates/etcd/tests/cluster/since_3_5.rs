@@ -145,8 +145,8 @@ async fn hash_while_compacting() {
     }
     let (ours, at_last) = (clusters.pop().expect("ours is the last").1, first.pop().expect("it has a hash"));
     for ((side, cluster), early) in clusters.iter().zip(first) {
-        assert_ne!(early, at_last, "{side:?} has rows that are compacted in its hash");
-        harness::until("the real one has deleted what was compacted", async || {
+        assert_ne!(early, at_last, "{side:?} includes compacted rows in its hash");
+        harness::until("etcd has deleted the compacted rows", async || {
             let hash = cluster.client().hash_kv(0).await.expect("a hash").hash;
             (hash == at_last).then_some(())
         })
@@ -196,7 +196,7 @@ async fn watch_negative_start() {
     }
 }
 
-/// A watcher that waits for the future is not synced.
+/// A watcher that waits for a future revision is not synced.
 #[tokio::test]
 async fn progress_unsynced() {
     let _guard = harness::shared_lock().await;
@@ -230,7 +230,7 @@ async fn sort_ties() {
     });
     for (side, found) in results.await {
         assert!(found.is_sorted_by_key(|(version, _)| *version), "{side:?}");
-        assert_eq!(found.is_sorted(), side == Ours, "{side:?}: etcd lets equal keys lose their order");
+        assert_eq!(found.is_sorted(), side == Ours, "{side:?}: etcd reorders keys that compare equal");
         assert_eq!(found.len(), 40, "{side:?}");
     }
 }
@@ -287,7 +287,7 @@ async fn txn_range_refused() {
         put(&clients[0], "after", 0).await;
         let mut present = Vec::new();
         for client in &clients {
-            // Linearizable, so all before it is applied.
+            // The read is linearizable, so all earlier entries are applied.
             client.range(all_keys()).await.expect("a range");
             let written = RangeRequest { key: "written".into(), serializable: true, ..RangeRequest::default() };
             present.push(client.range(written).await.expect("a range").count);
@@ -404,7 +404,7 @@ async fn token_while_auth_off() {
 async fn text_no_utf8() {
     let _guard = harness::shared_lock().await;
     for (side, cluster) in sides("utf8", 1, no_flags).await {
-        // On the wire as an AuthenticateRequest with name and password.
+        // Has the wire format of an AuthenticateRequest with a name and password.
         let request = PutRequest { key: b"\xff"[..].into(), value: "x".into(), ..PutRequest::default() };
         let channel = raw::channel(&cluster.members[0]);
         let answer = raw::unary::<_, AuthenticateResponse>(&channel, path::AUTHENTICATE, request).await;
@@ -474,7 +474,7 @@ async fn txn_refusal_order() {
     }
 }
 
-/// A NOSPACE alarm refuses puts; 3.5.1 does not find those of nested txns.
+/// A NOSPACE alarm blocks puts, but 3.5.1 misses those in nested txns.
 #[tokio::test]
 async fn txn_nested_no_space() {
     let _guard = harness::shared_lock().await;

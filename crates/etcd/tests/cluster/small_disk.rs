@@ -85,9 +85,9 @@ impl SmallDisk {
         std::fs::remove_dir_all(self.filler()).expect("the filler can be removed");
     }
 
-    /// How many segments there are in a directory of the member.
+    /// The number of segments in one of the member's directories.
     pub fn segments(&self, directory: &str) -> usize {
-        std::fs::read_dir(self.root().join(directory)).expect("the member has made it").count()
+        std::fs::read_dir(self.root().join(directory)).expect("the member has created the directory").count()
     }
 }
 

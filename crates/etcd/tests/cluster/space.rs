@@ -19,7 +19,7 @@ async fn put(client: &Client, key: &str) -> Result<i64, client::Error> {
     client.put(put).await.map(|answer| answer.header.expect("a header").revision)
 }
 
-/// Puts until the quota refuses.
+/// Puts keys until the quota is exceeded.
 async fn fill(client: &Client) -> i64 {
     let mut revision = 0;
     for number in 0..1_000 {
@@ -41,9 +41,9 @@ async fn alarms(client: &Client) -> usize {
 /// Deletes everything and its history.
 async fn empty(client: &Client) {
     let all = DeleteRangeRequest { key: "big/".into(), range_end: "big0".into(), ..DeleteRangeRequest::default() };
-    let revision = client.delete(all).await.expect("a deletion passes").header.expect("a header").revision;
+    let revision = client.delete(all).await.expect("a deletion succeeds").header.expect("a header").revision;
     let compaction = CompactionRequest { revision, physical: true };
-    client.compact(compaction).await.expect("a compaction passes");
+    client.compact(compaction).await.expect("a compaction succeeds");
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn the_quota_blocks_writes_until_space_is_free() {
     assert!(alarms(&client).await > 0);
     empty(&client).await;
     harness::until("the alarms are disarmed", async || (alarms(&client).await == 0).then_some(())).await;
-    // A member may still be counting what the compaction has dropped.
+    // A member's usage may still include the compacted data.
     harness::until("writes are accepted again", async || put(&client, "after").await.ok()).await;
 }
 
@@ -80,7 +80,7 @@ async fn the_alarm_stays_without_auto_disarm() {
 
 const RAISED: &str = "raised the NOSPACE alarm";
 
-/// A write that the alarm refused may find it disarmed afterwards. That does not mean that the quota is reached.
+/// The alarm may be disarmed just after it has blocked a write. That does not mean that the quota is reached.
 #[tokio::test]
 async fn writers_do_not_raise_an_alarm_that_is_disarmed() {
     let _guard = harness::shared_lock().await;
@@ -154,7 +154,7 @@ async fn a_downgrade_is_checked_begun_and_cancelled() {
     let _guard = harness::shared_lock().await;
     let cluster = Cluster::start("downgrade", 1, &[]).await;
     let channel = raw::channel(&cluster.members[0]);
-    harness::until("the cluster has its version", async || {
+    harness::until("the cluster version is set", async || {
         (cluster.members[0].status().await?.storage_version == "3.7.0").then_some(())
     })
     .await;
@@ -230,7 +230,7 @@ async fn the_ninth_snapshot_at_once_is_refused() {
     let begin = async || {
         let channel = raw::channel(&cluster.members[0]);
         let mut stream = raw::stream::<_, SnapshotResponse>(&channel, path::SNAPSHOT, SnapshotRequest {}).await?;
-        let first = tokio::time::timeout(TIMEOUT, stream.message()).await.expect("it begins, or is refused")?;
+        let first = tokio::time::timeout(TIMEOUT, stream.message()).await.expect("the stream starts or is refused")?;
         Ok::<_, tonic::Status>((first.expect("a piece"), stream))
     };
     let mut unread = Vec::new();

@@ -58,7 +58,7 @@ async fn a_shutdown_of_all_members_loses_nothing() {
     cluster.wait_until_consistent().await;
 }
 
-/// Puts one after the other until `stop` is set. None of them may fail.
+/// Sends puts sequentially until `stop` is set. None may fail.
 async fn put_all(client: Client, prefix: String, count: Arc<AtomicUsize>, stop: Arc<AtomicBool>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
     while !stop.load(Ordering::Relaxed) {

@@ -25,7 +25,7 @@ fn put(channel: &Channel) -> Waiting {
 /// Waits until this member has a pending proposal.
 async fn is_pending(cluster: &Cluster, number: usize) {
     let port = cluster.members[number].client_port;
-    harness::until("a proposal waits", async || {
+    harness::until("a proposal is pending", async || {
         let page = etcd::ask::get(&format!("127.0.0.1:{port}"), "/metrics", harness::TIMEOUT).await.ok()?;
         String::from_utf8_lossy(&page.body).contains("\netcd_server_proposals_pending 1\n").then_some(())
     })
@@ -63,7 +63,7 @@ async fn a_proposal_lost_with_the_leader_is_applied_once() {
     assert_eq!(versions(&cluster, leader).await, 2);
 }
 
-/// The same when a majority comes back only after a while.
+/// A proposal is also applied once if the majority returns only after a while.
 #[tokio::test]
 async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
     let _guard = harness::shared_lock().await;
@@ -78,7 +78,7 @@ async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
     assert_eq!(versions(&cluster, follower).await, 2, "two puts were sent");
 }
 
-/// How often the key was put, as this member reads it.
+/// The key's version, as read through this member.
 async fn versions(cluster: &Cluster, number: usize) -> i64 {
     let channel = raw::channel(&cluster.members[number]);
     let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };

@@ -12,7 +12,7 @@ async fn put(client: &Client, key: &str) {
     client.put(put).await.expect("a put");
 }
 
-/// Starts the member, and looks for these keys.
+/// Starts the member and checks that it has these keys.
 async fn start_and_expect(cluster: &mut Cluster, keys: &[&str]) {
     cluster.start_all();
     cluster.leader().await;
@@ -39,7 +39,7 @@ fn unset_wal_dir(member: &mut Member) -> PathBuf {
     PathBuf::from(dir)
 }
 
-/// Whether a command of the shell succeeds.
+/// Whether a shell command succeeds.
 fn run(command: &str) -> bool {
     Command::new("sh").args(["-ec", command]).output().expect("a shell").status.success()
 }
@@ -58,7 +58,7 @@ async fn from_the_first_start() {
     put(&cluster.client(), "first").await;
     assert_eq!(files(&wal.join("log")), 1);
 
-    // A copy of the data directory leads to the same log.
+    // A copy of the data directory refers to the same log.
     let copy = cluster.directory.join("copy");
     let copied = Command::new("cp").arg("-a").arg(&cluster.members[0].data).arg(&copy).status();
     assert!(copied.expect("cp starts").success());
@@ -69,7 +69,7 @@ async fn from_the_first_start() {
     let output = refuses(&mut other.members[0]).await;
     assert!(output.contains("cannot use the write-ahead log in") && output.contains("already in use"), "{output}");
 
-    // Without the flag, the log is found where it is.
+    // Without the flag, the member still finds the log.
     cluster.members[0].kill();
     unset_wal_dir(&mut cluster.members[0]);
     start_and_expect(&mut cluster, &["first"]).await;
@@ -113,7 +113,7 @@ async fn moved_as_the_error_says() {
         let output = refuses(&mut cluster.members[0]).await;
         assert!(!wal.exists(), "nothing was written");
         let command = output.split('`').nth(1).unwrap_or_else(|| panic!("no command: {output}"));
-        // Interrupted while it copies, and repeated.
+        // The move is interrupted during the copy, then repeated.
         let (begun, _) = command.split_once(" && sync").expect("it syncs the copy");
         assert!(run(begun), "{begun}");
         assert_eq!(refuses(&mut cluster.members[0]).await, output);

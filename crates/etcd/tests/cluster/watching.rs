@@ -32,7 +32,7 @@ async fn next(stream: &mut WatchStream) -> WatchResponse {
     response.expect("the stream is open").expect("the stream is open")
 }
 
-/// One event, flattened: revision, kind, key, value, value before.
+/// One event, flattened: revision, kind, key, value, previous value.
 type FlatEvent = (i64, EventType, String, String, String);
 
 fn flatten(response: WatchResponse) -> Vec<FlatEvent> {

@@ -19,7 +19,7 @@ pub async fn in_time<T>(what: &str, awaited: impl IntoFuture<Output = T>) -> T {
     waited.unwrap_or_else(|_| panic!("timed out after {RESPONSE_TIMEOUT:?} waiting for {what}"))
 }
 
-/// A stream of bytes to a server, over TCP or anything else.
+/// A byte stream to a server, over any transport.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Connection for S {}
 
@@ -67,7 +67,7 @@ impl Client {
         Client { h2: in_time("the connection to be ready", h2.ready()).await.unwrap() }
     }
 
-    /// Begins a gRPC call with more headers.
+    /// Starts a gRPC call with additional headers.
     pub fn begin(&mut self, path: &str, fields: &[(&str, &str)]) -> Call {
         let mut request = Request::post(format!("http://localhost{path}"))
             .header("te", "trailers")
@@ -83,7 +83,7 @@ impl Client {
         Call { response, send }
     }
 
-    /// A call of one message.
+    /// A call with a single request message.
     pub async fn call(&mut self, path: &str, fields: &[(&str, &str)], body: Vec<u8>) -> Answer {
         let mut call = self.begin(path, fields);
         call.send.send_data(Bytes::from(body), true).unwrap();
@@ -125,7 +125,7 @@ pub async fn data(body: &mut RecvStream) -> Option<Bytes> {
     Some(piece)
 }
 
-/// Reads one message of a body after the other.
+/// Reads the messages of a body one at a time.
 pub struct Reader {
     body: RecvStream,
     bytes: BytesMut,

@@ -23,7 +23,7 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 /// A literal field without indexing (RFC 7541, section 6.2.2).
 pub fn literal(name: &str, value: &str) -> Vec<u8> {
     let text = |text: &str| {
-        assert!(text.len() < 127, "one byte of length");
+        assert!(text.len() < 127, "the length fits in one byte");
         [&[text.len() as u8], text.as_bytes()].concat()
     };
     [vec![0], text(name), text(value)].concat()

@@ -48,7 +48,7 @@ async fn next(reading: &mut OwnedReadHalf) -> (u8, u8, u32) {
     (head[3], head[4], stream)
 }
 
-/// Begins a call of one message on each odd stream and ends none.
+/// Starts a call with one message on each odd stream, and leaves all streams open.
 fn begun(path: &str, calls: u32) -> Vec<u8> {
     let mut out = Vec::new();
     for call in 0..calls {
@@ -84,7 +84,7 @@ async fn requests_may_end_after_their_responses() {
     let mut answered = 0;
     while answered < CALLS {
         let (kind, flags, stream) = next(&mut reading).await;
-        assert_ne!(kind, RST_STREAM, "of stream {stream}, whose request may still end");
+        assert_ne!(kind, RST_STREAM, "stream {stream} was reset before its request could finish");
         answered += u32::from(kind == HEADERS && flags & END_STREAM != 0);
     }
     let mut ends: Vec<u8> = (0..CALLS).flat_map(|call| raw(DATA, END_STREAM, 2 * call + 1, &[])).collect();

@@ -30,7 +30,7 @@ async fn many_calls_at_once_on_one_connection() {
 }
 
 #[tokio::test]
-async fn a_message_far_above_every_window_passes() {
+async fn a_message_larger_than_every_window_is_delivered() {
     let server = Server::new(Limits::default()).await;
     let mut client = Client::new(server.connect().await).await;
     let message = vec![b'm'; 2_000_000];
@@ -50,7 +50,7 @@ async fn a_stalled_reader_blocks_only_its_stream() {
     let mut body = call.body().await;
     in_time("the flood to block", server.service.flood_waits.notified()).await;
 
-    // It waits with the window full and at most one message more than fits.
+    // The handler blocks with a full window and at most one extra message.
     let flooded = server.service.flooded.load(Ordering::SeqCst);
     assert!((flooded - 1) * FLOOD_BYTES <= 100_000, "{flooded} messages");
     let answer = client.call("/test.Echo/Unary", &[], frame(b"me too")).await;
@@ -247,7 +247,7 @@ async fn calls_above_the_number_of_streams_wait_for_one_to_end() {
     let limits = Limits { streams_max: 3, ..Limits::default() };
     let mut server = Server::new(limits).await;
     let mut client = Client::new(server.connect().await).await;
-    // With its first response the client knows the server's settings.
+    // After its first response, the client has the server's settings.
     assert_eq!(client.call("/test.Echo/Unary", &[], frame(b"a")).await.body, frame(b"a"));
     assert_eq!(client.h2.current_max_send_streams(), 3);
     let mut hanging = Vec::new();

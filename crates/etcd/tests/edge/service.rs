@@ -187,7 +187,7 @@ impl Server {
         in_time("a hanging call that begins or ends", self.hanging.recv()).await.expect("the service is there")
     }
 
-    /// A connection that is served; the caller holds the client's end.
+    /// Serves a new connection and returns the client's end.
     pub async fn connect(&self) -> TcpStream {
         let near = TcpStream::connect(self.listener.local_addr().unwrap()).await.unwrap();
         let (far, _) = self.listener.accept().await.unwrap();

@@ -43,7 +43,7 @@ pub async fn ask(member: &Member, request: Request<Bytes>) -> Answer {
     Answer { status: head.status, headers: head.headers, body }
 }
 
-/// A request with a `Host`, as HTTP/1 demands it.
+/// A request with the `Host` header that HTTP/1 requires.
 pub fn request(method: &str, path: &str, body: &str) -> Request<Bytes> {
     let request = Request::builder().method(method).uri(path).header("host", "localhost");
     request.body(Bytes::copy_from_slice(body.as_bytes())).expect("a request")
@@ -76,7 +76,7 @@ impl Lines {
                 return Some(serde_json::from_slice(&line).expect("a line is JSON"));
             }
             let Some(frame) = in_time("the next line", self.body.frame()).await else {
-                assert!(self.read.is_empty(), "the last line has no end: {:?}", self.read);
+                assert!(self.read.is_empty(), "the last line is unterminated: {:?}", self.read);
                 return None;
             };
             self.read.extend_from_slice(frame.expect("the response continues").data_ref().expect("no trailers"));

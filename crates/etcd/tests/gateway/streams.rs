@@ -61,7 +61,7 @@ async fn a_watch_sends_one_line_per_response() {
     }
 }
 
-/// etcd reads the whole request before it responds, so there this needs a WebSocket.
+/// etcd reads the whole request before it responds, so it needs a WebSocket for this.
 #[tokio::test]
 async fn a_request_can_continue_during_its_response() {
     let member = Member::start().await;
@@ -177,7 +177,7 @@ async fn a_long_response_arrives_whole() {
 async fn clients_that_do_not_read_cost_little_memory() {
     const VALUES: usize = 32;
     const STREAMS: usize = 10;
-    /// Far below what each of them is sent.
+    /// Far less than the data sent to each client.
     const HELD_BYTES_MAX: usize = 4 << 20;
     let member = Member::start().await;
     for number in 0..VALUES {

@@ -20,7 +20,7 @@ fn ports(member: &Member) -> [u16; 3] {
 
 pub struct Page {
     text: String,
-    /// The port for clients, members and metrics of each member.
+    /// The client, peer and metrics ports of each member.
     ports: Vec<[u16; 3]>,
     /// The working directory of commands. Its `bin` has the programs.
     directory: PathBuf,
@@ -90,7 +90,8 @@ impl Page {
     /// Like `try_run`, with `entry` as the command prefix of the shell.
     pub async fn try_run_in(&self, entry: &[String], commands: &str) -> Result<String, String> {
         let mut shell = self.shell(entry, commands);
-        let ended = tokio::time::timeout(TIMEOUT, shell.output()).await.expect("it ends in time").expect("a shell");
+        let ended =
+            tokio::time::timeout(TIMEOUT, shell.output()).await.expect("the commands finish in time").expect("a shell");
         let output = [&ended.stdout[..], &ended.stderr[..]].map(|output| String::from_utf8_lossy(output).into_owned());
         if ended.status.success() { Ok(output.concat()) } else { Err(output.concat()) }
     }
@@ -128,14 +129,14 @@ pub struct Running {
 }
 
 impl Running {
-    /// All lines up to the first one that contains this.
+    /// Returns all lines up to the first one that contains `fragment`.
     pub async fn until(&mut self, fragment: &str) -> String {
         let mut output = String::new();
         while !output.lines().next_back().is_some_and(|line| line.contains(fragment)) {
             let line = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await;
             let line =
                 line.unwrap_or_else(|_| panic!("no {fragment:?} in time: {output}")).expect("a pipe can be read");
-            output += &line.unwrap_or_else(|| panic!("it ended without {fragment:?}: {output}"));
+            output += &line.unwrap_or_else(|| panic!("the commands exited without printing {fragment:?}: {output}"));
             output.push('\n');
         }
         output

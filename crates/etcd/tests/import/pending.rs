@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// The maximum number of attempts to catch the follower with a pending snapshot.
 const STARTS_MAX: usize = 20;
-/// How long a follower may take to be sent a snapshot.
+/// The timeout for a follower to receive a snapshot.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn snapshot_in(dir: &Path) -> Option<PathBuf> {
@@ -17,7 +17,7 @@ fn snapshot_in(dir: &Path) -> Option<PathBuf> {
     files.into_iter().find(|path| path.to_string_lossy().ends_with(".snap.db"))
 }
 
-/// Copies a snapshot that the member has received. None if the member was faster and has put it in place.
+/// Copies a snapshot that the member has received. None if the member has already installed it.
 fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
     let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
@@ -41,7 +41,7 @@ async fn with_an_uninstalled_leader_snapshot() {
     let away = 2;
     let mut cluster = Cluster::plan_of("import-pending", vec![real; 3], &["--snapshot-catchup-entries", "10"]);
     for (number, member) in cluster.members.iter_mut().enumerate() {
-        // The follower makes no snapshot of its own, which it could not do before the leader's is in place.
+        // The follower takes no snapshot of its own. It could not take one before the leader's is installed.
         member.flags(&["--snapshot-count", if number == away { "1000000" } else { "100" }]);
     }
     cluster.start_all();

@@ -1,4 +1,4 @@
-//! Backups of a real etcd, restored by its etcdutl or ours, and started as ours or as etcd.
+//! Backups of a real etcd, restored with either etcdutl and served by either Quorate or etcd.
 
 use crate::harness::{self, Cluster, TIMEOUT};
 use crate::load::{Load, expect_all};
@@ -29,7 +29,7 @@ async fn backup(real: &Path, path: &Path) -> i64 {
     revision
 }
 
-/// Restores the backup for one member of a cluster that is planned, with etcd's etcdutl or ours.
+/// Restores the backup for one member of an unstarted cluster, with etcd's or Quorate's etcdutl.
 fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Option<&Path>, bump: u64) {
     let member = &cluster.members[number];
     let pairs: Vec<String> = cluster.members.iter().map(|member| member.pair()).collect();
@@ -103,7 +103,7 @@ async fn members_of_both_kinds_form_one_cluster() {
     one_cluster("restored-by-both", &[(true, true), (false, false), (true, false)]).await;
 }
 
-/// Backup scripts for etcd 3.5 restore with etcdctl. Its flags are among those of etcdutl.
+/// Backup scripts for etcd 3.5 restore with etcdctl. Its flags are a subset of etcdutl's.
 #[tokio::test]
 async fn by_etcdctl() {
     let Some(real) = harness::newest_program() else { return };

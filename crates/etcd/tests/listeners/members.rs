@@ -30,7 +30,7 @@ async fn three_members_form_a_cluster_over_tls() {
     cluster.start_all();
     cluster.leader().await;
     let put = PutRequest { key: "key".into(), ..PutRequest::default() };
-    cluster.client().put(put).await.expect("a majority has it");
+    cluster.client().put(put).await.expect("a majority has the write");
     cluster.wait_until_consistent().await;
     let port = cluster.members[0].peer_port;
     let asked = handshake(tcp(port).await, &["h2", "http/1.1"], Some(&pair)).await.expect("a handshake");
@@ -47,7 +47,7 @@ async fn members_form_a_cluster_over_unix_sockets() {
         cluster.start_all();
         cluster.leader().await;
         let put = PutRequest { key: "key".into(), ..PutRequest::default() };
-        cluster.client().put(put).await.expect("a majority has it");
+        cluster.client().put(put).await.expect("a majority has the write");
         cluster.wait_until_consistent().await;
     }
 }

@@ -57,7 +57,7 @@ async fn a_long_answer_arrives_whole_over_tls() {
     let value = vec![b'v'; 1 << 20];
     for number in 0..8 {
         let put = PutRequest { key: number.to_string().into(), value: value.clone().into(), ..PutRequest::default() };
-        cluster.client().put(put).await.expect("it is put");
+        cluster.client().put(put).await.expect("the put succeeds");
     }
     let range = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
     let answer = client.call("/etcdserverpb.KV/Range", &[], frame(&range.encode_to_vec())).await;

@@ -19,8 +19,8 @@ async fn sockets_are_created_at_start_and_removed_at_shutdown() {
     member.flags(&flags("", &pair).each_ref().map(String::as_str));
     let urls = format!("http://127.0.0.1:{port},unix://{},unixs://{}", plain.display(), secure.display());
     member.flags(&["--listen-client-urls", &urls, "--listen-metrics-urls", &format!("unix://{}", metrics.display())]);
-    // A stale socket, as a crashed process leaves it.
-    drop(UnixListener::bind(&plain).expect("a socket can be made"));
+    // A stale socket, like one left by a crashed process.
+    drop(UnixListener::bind(&plain).expect("a socket can be created"));
     cluster.start_all();
     cluster.leader().await;
 

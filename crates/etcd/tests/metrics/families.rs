@@ -59,7 +59,7 @@ async fn busy() -> Cluster {
     client.range(RangeRequest { key: "k1".into(), ..RangeRequest::default() }).await.expect("a range");
     cluster.members[away].start();
     cluster.leader().await;
-    harness::until("the member was caught up by a snapshot", async || {
+    harness::until("the member has caught up from a snapshot", async || {
         cluster.members[away].output().contains("applied snapshot").then_some(())
     })
     .await;

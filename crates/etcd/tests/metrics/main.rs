@@ -1,4 +1,4 @@
-//! What `/metrics` shows, compared with what was observed of etcd 3.7.4. Real processes on loopback.
+//! Compares `/metrics` with the recorded output of etcd 3.7.4, using real processes on loopback.
 
 #[path = "../edge/client.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]

@@ -1,4 +1,4 @@
-//! The metrics exist that etcd's alerts and dashboards (`contrib/mixin`) use.
+//! Checks that all metrics used by etcd's alerts and dashboards (`contrib/mixin`) exist.
 
 use crate::page::{Page, labels};
 

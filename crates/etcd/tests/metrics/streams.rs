@@ -12,7 +12,7 @@ async fn an_undecodable_stream_counts_as_failed() {
     let member = &cluster.members[0];
     let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("the member is listening");
     let mut client = Client::new(stream).await;
-    // Its client resets it.
+    // The client resets this stream.
     drop(client.begin(path::WATCH, &[]));
     let unreadable = client.call(path::WATCH, &[], frame(&[0xff])).await;
     assert_eq!(unreadable.grpc().0, "13", "{unreadable:?}");

@@ -1,4 +1,4 @@
-//! Every path of every listener, with several methods: `pages.txt` has what etcd 3.7.4 answers.
+//! Requests every path of every listener with several methods. `pages.txt` holds the responses of etcd 3.7.4.
 //!
 //! With the feature `real-etcd`, `PAGES_UPDATE=1` regenerates that file.
 
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 const RECORDED: &str = include_str!("pages.txt");
 
-/// Paths of the listeners of clients and of `--listen-metrics-urls`.
+/// Paths of the client listeners and of `--listen-metrics-urls`.
 const CLIENT_PATHS: [&str; 21] = [
     "/",
     "/unknown",
@@ -70,7 +70,7 @@ const MAY_DIFFER: [&str; 5] = [
 const REFUSED_DIFFERENTLY: [&str; 4] =
     ["/livez/linearizable_read", "/readyz/unknown", "/raft/probing", "POST /leases/internal"];
 
-/// A page in one line: status, headers, body. What differs from member to member is replaced.
+/// Formats a page as one line: status, headers, body. Member-specific values are masked.
 fn shown(page: &Page, path: &str) -> String {
     let mut line = page.status.as_u16().to_string();
     let headers: BTreeMap<&str, &str> =
@@ -102,8 +102,8 @@ async fn answers(program: PathBuf) -> BTreeMap<String, String> {
     cluster.start_all();
     cluster.leader().await;
     let member = &cluster.members[0];
-    // Etcd raises the version of its storage some time after that of the cluster.
-    harness::until("the storage has its version", async || {
+    // etcd raises its storage version some time after the cluster version.
+    harness::until("the storage version is set", async || {
         let page = try_ask(member.client_port, "GET", "/version").await?;
         page.text().contains("\"storage\":\"3.7.0\"").then_some(())
     })

@@ -63,7 +63,7 @@ async fn a_profile_names_functions() {
         )
     };
     let (one, other) = tokio::select! {
-        () = load => unreachable!("the load has no end"),
+        () = load => unreachable!("the load never finishes"),
         profiles = profiles => profiles,
     };
     let (taken, refused) = if one.status.is_success() { (one, other) } else { (other, one) };
@@ -77,7 +77,7 @@ async fn a_profile_names_functions() {
     assert!(ask(port, "GET", "/debug/pprof/profile?seconds=1").await.status.is_success());
 }
 
-/// Records of the log with this message.
+/// The log records with this message.
 fn records(member: &Member, message: &str) -> Vec<Value> {
     let records = member.output();
     let records = records.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());

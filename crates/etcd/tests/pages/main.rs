@@ -1,4 +1,5 @@
-//! The pages of every listener, compared with what etcd 3.7.4 answers, and those for debugging. Real processes on loopback.
+//! Compares the HTTP pages of every listener with those of etcd 3.7.4, and tests the debug pages. Uses real processes
+//! on loopback.
 
 #[path = "../cluster/harness.rs"]
 #[allow(dead_code, reason = "each test program uses its own part")]

@@ -49,7 +49,7 @@ async fn the_quota_is_enforced() {
             break outcome;
         }
         fitted += 1;
-        assert!(fitted < 100, "200,000 bytes hold no {fitted} puts of 10,000");
+        assert!(fitted < 100, "200,000 bytes cannot hold {fitted} puts of 10,000");
     };
     assert_eq!(outcome, no_space);
     assert!(fitted > 5, "{fitted} puts fit");

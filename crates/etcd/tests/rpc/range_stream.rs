@@ -1,4 +1,4 @@
-//! RangeStream: the same as a Range, in parts.
+//! RangeStream returns the same result as Range, in parts.
 
 use prost::Message;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -116,7 +116,7 @@ async fn refused_with_etcds_messages() {
     }
 }
 
-/// A target without an order is an ascending order, over all parts.
+/// A sort target without an order sorts ascending, across all parts.
 #[tokio::test]
 async fn a_target_alone_orders_the_whole_answer() {
     let member = Member::start().await;

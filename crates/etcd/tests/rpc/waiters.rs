@@ -37,7 +37,7 @@ async fn listen(watching: &mut Watching, before: usize, count: usize) {
 #[tokio::test]
 async fn a_waiter_is_small_and_is_removed_with_its_connection() {
     const WAITERS: usize = 2_000;
-    /// A stream of HTTP/2, a task, a watch on two keys, a lease and a key.
+    /// Covers an HTTP/2 stream, a task, a watch on two keys, a lease and a key.
     const WAITER_BYTES_MAX: usize = 24 * 1024;
     let member = Member::start().await;
     let mut holder = member.client().await;

@@ -97,7 +97,7 @@ async fn read_pages(client: &Client, keys: usize) {
     );
 }
 
-/// Everything in one response, within the budget of all long responses.
+/// Reads all keys in one response, within the shared budget for long responses.
 async fn read_whole(member: &Member, keys: usize) {
     memory::reset_peak(member);
     let before = memory::resident(member);
@@ -182,7 +182,7 @@ async fn leave_ranges_unread(member: &Member, client: &Client, keys: usize) {
     check_peak(member, before, "reading some of them");
 }
 
-/// 80 answers, 560 MB together, from txns that write, and from txns that do not.
+/// 80 responses of 560 MB in total, from writing and read-only txns.
 async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let txns = memory::number("TXNS", TXNS);
     let mut connections = connections(member).await;

@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const LEASES: usize = 100_000;
-/// Their memory limit, with one key each (docs/operating.md).
+/// The memory limit for all leases, with one key each (docs/operating.md).
 const LEASES_BYTES: u64 = 128 * MIB;
 /// Seconds from the first grant until all expire, if granting takes no longer than that.
 const EXPIRY_SECONDS: u64 = 30;
-/// No lease is granted for less.
+/// The shortest TTL that is granted.
 const TTL_MIN: u64 = 3;
 
 fn key(number: usize) -> String {
@@ -113,7 +113,7 @@ async fn many_leases_expire_in_the_same_second() {
             let key = event.kv.expect("an event has a key").key;
             let number: usize = std::str::from_utf8(&key[7..]).expect("a number").parse().expect("a number");
             let promise = u128::from(promised[number].load(Ordering::Relaxed));
-            assert!(now.as_millis() >= promise, "lease {number} ended {} ms early", promise - now.as_millis());
+            assert!(now.as_millis() >= promise, "lease {number} expired {} ms early", promise - now.as_millis());
             assert!(!std::mem::replace(&mut gone[number], true), "key {number} was deleted twice");
             first_end.get_or_insert(now);
             last_end = now;

@@ -45,5 +45,5 @@ pub fn number(name: &str, usual: usize) -> usize {
 /// Prints the memory use and asserts its limit.
 pub fn check(what: &str, bytes: u64, bytes_max: u64) {
     println!("{what}: {} MiB", bytes / MIB);
-    assert!(program().1 || bytes <= bytes_max, "{what} took {} MiB, not {}", bytes / MIB, bytes_max / MIB);
+    assert!(program().1 || bytes <= bytes_max, "{what} used {} MiB, but the limit is {}", bytes / MIB, bytes_max / MIB);
 }

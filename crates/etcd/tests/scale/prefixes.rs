@@ -1,4 +1,4 @@
-//! Ten thousand watchers of prefixes in which nothing happens, while others write as fast as they can.
+//! Ten thousand watchers of idle prefixes, while other clients write as fast as they can.
 
 use crate::edge_client::in_time;
 use crate::harness::{self, TIMEOUT};
@@ -10,7 +10,7 @@ use std::time::Instant;
 
 const CONNECTIONS: usize = 4;
 const STREAMS: usize = 100;
-/// Keys that are written, each again and again.
+/// The number of keys, each of which is written repeatedly.
 const KEYS: usize = 10_000;
 const WRITERS: usize = 64;
 const PUTS_PER_WRITER: usize = 400;

@@ -24,7 +24,7 @@ pub async fn get(settings: ClientSettings, port: u16, path: &str) -> Result<Stri
 pub async fn first_line(stream: &mut (impl AsyncReadExt + Unpin)) -> Result<String, String> {
     let mut answer = Vec::new();
     let read = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await;
-    let read = read.map_err(|_| "no answer and no end".to_owned())?;
+    let read = read.map_err(|_| "no response, and the connection is still open".to_owned())?;
     match (String::from_utf8_lossy(&answer).lines().next(), read) {
         (Some(line), _) => Ok(line.to_owned()),
         (None, Err(error)) => Err(error.to_string()),

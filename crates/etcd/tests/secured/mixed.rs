@@ -1,4 +1,4 @@
-//! Members of ours and of the real etcd in one cluster, with TLS between them.
+//! Quorate and etcd members in one cluster, with peer TLS.
 
 use crate::certificates::Certificates;
 use crate::harness::{self, Cluster, appears, new_directory, newest_program, our_program, real_program};
@@ -18,7 +18,7 @@ fn secure(cluster: &mut Cluster, flags: &[&str]) {
     }
 }
 
-/// A put through any member reaches all, also after a leader change, and all end with the same data.
+/// A put through any member reaches all members, even after a leader change, and they end up with the same data.
 async fn works(mut cluster: Cluster) {
     cluster.start_all();
     let leader = cluster.leader().await;

@@ -17,7 +17,7 @@ const FILES: [(&str, &str, &str); 4] = [
     ("by an operator", "etcd.json", include_str!("files/operator.json")),
 ];
 
-/// A member that is started with nothing but its file.
+/// A member that is configured only by its file.
 struct Configured {
     cluster: Cluster,
     file: PathBuf,

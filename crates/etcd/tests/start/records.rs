@@ -4,7 +4,7 @@ use crate::harness::{self, Cluster};
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// Records of a start and a stop, in their order, each with fields that it has.
+/// The startup and shutdown records in order, each with its expected fields.
 const RECORDS: [(&str, &str); 15] = [
     ("Running: ", "args"),
     ("configuring peer listeners", "listen-peer-urls"),
@@ -27,7 +27,7 @@ const RECORDS: [(&str, &str); 15] = [
     ("closed etcd server", "name data-dir advertise-peer-urls advertise-client-urls"),
 ];
 
-/// Fields of the record with which a member of 3.7.4 starts.
+/// The fields of etcd 3.7.4's startup record.
 const START: &str = "etcd-version git-sha go-version go-os go-arch max-cpu-set max-cpu-available member-initialized name \
     data-dir wal-dir wal-dir-dedicated member-dir force-new-cluster heartbeat-interval election-timeout \
     initial-election-tick-advance snapshot-count max-wals max-snapshots snapshot-catchup-entries \

@@ -24,7 +24,7 @@ use runner::Runner;
 use script::Story;
 use tokio::task::LocalSet;
 
-/// Members that run at once.
+/// The number of members that run concurrently.
 const AT_ONCE: usize = 3;
 
 /// Short timeouts, so that a single member elects itself quickly.
@@ -38,7 +38,7 @@ fn stories() -> Vec<Story> {
     let wanted = std::env::var("STORY").unwrap_or_default();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "txt"));
     paths.retain(|path| path.file_stem().is_some_and(|stem| stem.to_string_lossy().contains(&wanted)));
-    assert!(!paths.is_empty(), "no story is named like {wanted}");
+    assert!(!paths.is_empty(), "no story name matches {wanted}");
     let compat = folder.join("../../../COMPAT.md");
     let excluded = std::fs::read_to_string(compat).expect("COMPAT.md can be read");
     paths.into_iter().map(|path| Story::read(path, &excluded)).collect()

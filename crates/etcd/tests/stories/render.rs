@@ -8,7 +8,7 @@ use proto::mvccpb::{Event, KeyValue};
 /// Longer values are shown by their length.
 const SHOWN_MAX: usize = 60;
 
-/// The revision of a header that names cluster, member and term.
+/// Formats the revision of a header that should also have a cluster id, member id and term.
 pub fn at(header: &Option<ResponseHeader>) -> String {
     match header {
         None => "without header".to_owned(),
@@ -19,7 +19,7 @@ pub fn at(header: &Option<ResponseHeader>) -> String {
     }
 }
 
-/// The revision of a header inside a txn, which names nothing else.
+/// Formats the revision of a header inside a txn, which should have no other fields.
 fn inner(header: &Option<ResponseHeader>) -> String {
     match header {
         None => "without header".to_owned(),

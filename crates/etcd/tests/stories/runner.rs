@@ -36,7 +36,7 @@ const WINDOW_BYTES: u32 = 16 << 20;
 pub struct Runner {
     port: u16,
     client: Client,
-    /// By name; the one without a name is "".
+    /// The watch streams by name. The default stream is "".
     streams: BTreeMap<String, Stream>,
 }
 
@@ -232,7 +232,7 @@ impl Runner {
             let opened = Stream { _client: client, send: call.send, head: Some(call.response), received: None };
             self.streams.insert(stream.to_owned(), opened);
         }
-        let stream = self.streams.get_mut(stream).expect("it was just made");
+        let stream = self.streams.get_mut(stream).expect("the stream was just created");
         let listen = match name {
             "watch" => {
                 stream.send(RequestUnion::CreateRequest(parse::watch(tokens)));

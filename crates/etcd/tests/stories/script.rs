@@ -49,7 +49,7 @@ pub struct Command {
 }
 
 impl Story {
-    /// `excluded` holds the names of what is not compared with 3.5.
+    /// `excluded` holds the names of the known differences from 3.5.
     pub fn read(path: PathBuf, excluded: &str) -> Story {
         let text = std::fs::read_to_string(&path).expect("a story can be read");
         let name = path.file_stem().expect("a file has a name").to_string_lossy().into_owned();

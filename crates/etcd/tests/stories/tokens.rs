@@ -70,7 +70,7 @@ fn number(token: &str, text: &str) -> i64 {
     token.parse().unwrap_or_else(|_| panic!("{text}: {token} is not a number"))
 }
 
-/// `""` is empty, `\0` and `\xff` are bytes, `x*9` is nine x.
+/// `""` is empty, `\0` and `\xff` are bytes, `x*9` is `x` repeated nine times.
 pub fn bytes_of(token: &str) -> Bytes {
     if token == "\"\"" {
         return Bytes::new();

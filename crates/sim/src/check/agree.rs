@@ -12,7 +12,7 @@ pub fn check(views: &[View<SimDisk>]) {
     let hash = first.hash_kv(0).expect("a healthy disk is readable");
     let leases: Vec<_> = first.leases().map(|(id, lease)| (id, lease.ttl_seconds())).collect();
     for view in views {
-        assert_eq!(view.applied(), first.applied(), "members have applied the same");
+        assert_eq!(view.applied(), first.applied(), "members have applied the same entries");
         assert_eq!(view.revision(), first.revision(), "members are at the same revision");
         assert_eq!(view.compacted(), first.compacted(), "members have compacted to the same revision");
         assert_eq!(view.hash_kv(0).expect("a healthy disk is readable"), hash, "members hold the same keys");

@@ -5,10 +5,10 @@
 use crate::record::Record;
 use store::chain::Link;
 
-/// A member has applied, replayed or installed the entry at `index`.
+/// Records that a member has applied, replayed or installed the entry at `index`.
 ///
 /// # Panics
-/// If another member had another chain there.
+/// If another member had a different chain at that index.
 pub fn applied(record: &mut Record, member: usize, index: u64, link: Link) {
     let first = *record.links.entry(index).or_insert(link);
     assert_eq!(first.keys, link.keys, "member {member} differs in its keys after index {index}");

@@ -35,7 +35,7 @@ fn min_lifetime(record: &Record, ttl_seconds: i64) -> Micros {
     ttl_seconds as u64 * 1_000_000 * record.fastest_tick / TICK
 }
 
-/// A member has applied a change of a lease, at `now`.
+/// Records that a member has applied a lease change at `now`.
 ///
 /// # Panics
 /// If a lease ends early.

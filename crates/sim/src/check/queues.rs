@@ -7,13 +7,13 @@ use member::{boot, limits};
 /// The sizes of a member's queues and of its data in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueSizes {
-    /// Entries for Store.
+    /// Entries queued for Store.
     pub entries: usize,
     /// Their size in bytes.
     pub entry_bytes: usize,
-    /// Writes for the log.
+    /// Writes queued for the log.
     pub appends: usize,
-    /// Bytes of entries in those.
+    /// The size of their entries in bytes.
     pub append_bytes: usize,
     /// Proposals that wait for a leader.
     pub held: usize,
@@ -36,7 +36,7 @@ pub struct QueueSizes {
 pub struct Bounds {
     /// Bytes queued for Store beyond which new entries are rejected.
     pub backlog_bytes: usize,
-    /// Bytes that may wait to be committed.
+    /// The limit on uncommitted bytes.
     pub uncommitted_bytes: usize,
     /// Bytes in flight to one member.
     pub in_flight_bytes: usize,

@@ -34,7 +34,8 @@ pub struct DurableLog {
     terms: Vec<u64>,
     term: u64,
     vote: u64,
-    /// The highest index that it held while the last batch was written: a later append of a batch may replace an earlier one.
+    /// The highest index that the log held while the last batch was written. A later append in a batch may replace an
+    /// earlier one.
     reached: u64,
     /// The first index that an interrupted write may have changed.
     torn_from: Option<u64>,
@@ -79,7 +80,7 @@ pub fn begins(logs: &mut Logs, entries: usize) {
     logs.committed = vec![(1, 0); entries];
 }
 
-/// A write of the log begins.
+/// Records the start of a log write.
 pub fn writes(logs: &mut Logs, member: u64, batch: &[Append]) {
     let first = |append: &Append| match &append.snapshot {
         Some(_) => Some(0),
@@ -106,7 +107,7 @@ pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
         let known = entries.entry((entry.index, entry.term)).or_insert_with(|| (entry.kind, entry.data.clone()));
         assert!(
             known.0 == entry.kind && known.1 == entry.data,
-            "{member:x} has another entry at index {} of term {} than others",
+            "{member:x} differs from other members in the entry at index {} of term {}",
             entry.index,
             entry.term
         );
@@ -165,8 +166,8 @@ pub fn sends(logs: &Logs, member: u64, message: &Message) {
         MessageKind::VoteResp if !message.reject => message.to,
         MessageKind::Vote => member,
         MessageKind::AppResp if !message.reject => {
-            // An acknowledgement to a leader of an earlier term may leave after one of a later term has replaced the entries. It
-            // does no harm: this member held them before it entered the later term, and voted accordingly.
+            // An acknowledgement to an old leader may be sent after a newer leader has replaced the entries. This is
+            // safe: the member held them before it entered the later term, and voted accordingly.
             let last = if durable.term > message.term { durable.reached } else { durable.last() };
             assert!(
                 message.index <= last,

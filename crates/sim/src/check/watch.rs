@@ -30,7 +30,7 @@ pub fn check(record: &Record, model: &Model) {
 /// Checks one run of the watch that `watched` describes.
 ///
 /// # Panics
-/// If an event is missing, comes twice, out of order or with another value.
+/// If an event is missing, duplicated, out of order or has the wrong value.
 pub fn check_run(watched: &WatchHistory, run: &Run, model: &Model) {
     let first = model.changes.partition_point(|change| change.revision < run.from);
     let expected: Vec<&Change> = model.changes[first..]
@@ -65,7 +65,7 @@ fn check_event(watched: &WatchHistory, event: &WatchEvent, change: &Change, mode
             assert!(!required || before.is_none(), "the previous value of {change:?} is missing");
         }
         Some(previous) => {
-            assert!(watched.previous, "previous values come only if asked for");
+            assert!(watched.previous, "previous values are sent only on request");
             let previous = KeyValue::decode(previous.clone()).expect("a previous value is a key-value");
             assert_eq!(Some(&previous), before, "the previous value of {change:?}");
         }

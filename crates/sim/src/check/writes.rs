@@ -71,7 +71,7 @@ pub fn same_bytes<M: HasHeader>(place: &str, expected: &M, by: &Header, bytes: &
         return;
     }
     assert_eq!(M::decode(bytes).expect("the response decodes"), expected, "{place}");
-    panic!("{place}: the message has the expected contents but another encoding: {bytes:?}");
+    panic!("{place}: the message has the expected contents but a different encoding: {bytes:?}");
 }
 
 /// Checks that every answered request is committed.

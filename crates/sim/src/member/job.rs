@@ -9,7 +9,7 @@ use store::chain::Link;
 
 /// Work for Store.
 pub enum Job {
-    /// From Core.
+    /// Work from Core to apply.
     Apply(Apply),
     /// This much of the revision log is durable.
     Synced(Sync<SimFile>),

@@ -33,7 +33,7 @@ impl Leases {
         Leases { driver, renewed: Vec::new(), rejected: Vec::new(), mutant }
     }
 
-    /// Store was replaced.
+    /// Resets the driver after Store was replaced.
     pub fn reset(&mut self, view: &View<SimDisk>, now: Micros) {
         self.driver.reset(leases_of(view), now / 1_000);
     }
@@ -51,12 +51,12 @@ impl Leases {
         self.driver.set_leader_term(term, now / 1_000);
     }
 
-    /// Store has applied a change of a lease.
+    /// Handles a lease change that Store has applied.
     pub fn changed(&mut self, change: LeaseChange, now: Micros) {
         self.driver.changed(change, now / 1_000);
     }
 
-    /// A client renews a lease.
+    /// Handles a client's renewal request.
     pub fn keep_alive(&mut self, request: u64, lease: LeaseId, now: Micros) {
         let now_ms = now / 1_000;
         if self.mutant == Some(Mutant::RenewalsUnheard) {
@@ -124,7 +124,7 @@ impl Leases {
         Some(request)
     }
 
-    /// A proposal is about to be made under this id.
+    /// Records the id of a proposal that is about to be submitted.
     pub fn proposed(&mut self, request: u64, what: Proposed, now: Micros) {
         let is_end = matches!(what, Proposed::Revocation(_));
         self.driver.proposed(request, what, now / 1_000);

@@ -149,7 +149,7 @@ impl Member {
     }
 }
 
-/// Leaves the ranges of a transaction out.
+/// Removes the ranges from a transaction.
 fn strip_reads(txn: &mut TxnRequest) {
     for operations in [&mut txn.success, &mut txn.failure] {
         operations.retain(|operation| !matches!(operation.request, Some(Request::RequestRange(_))));

@@ -1,5 +1,4 @@
-//! etcd #14429: some requests about alarms did not move the applied index, and a
-//! member did not start after a power loss.
+//! etcd #14429: some alarm requests did not advance the applied index, and a member failed to start after a power loss.
 //!
 //! In Quorate every entry advances the applied index, in the frame that holds its change.
 

@@ -1,5 +1,5 @@
-//! etcd #13766: the applied index was saved apart from the data; a crash in
-//! between made a member apply entries twice and differ from the others.
+//! etcd #13766: the applied index was saved separately from the data. A crash in between made a member apply entries
+//! twice and diverge.
 //!
 //! Quorate stores both in one checksummed frame. The scenario cuts the power at each disk operation in turn.
 
@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Each member loses power at its next, second next, ... operation.
+/// Members lose power in turn, each time at a later disk operation.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy(variant, 3);
     for operation in 1..24 {

@@ -1,5 +1,5 @@
-//! etcd #13508 and #14253, with the gate LeaseCheckpoint: a lease's remaining time came from a checkpoint older than
-//! its last renewal.
+//! etcd #13508 and #14253, with the LeaseCheckpoint feature gate: a lease's remaining time came from a checkpoint older
+//! than its last renewal.
 //!
 //! Quorate confirms a renewal only after the checkpoint is cleared.
 
@@ -27,7 +27,7 @@ pub fn run(variant: Variant) -> Outcome {
     let mix = Mix { grants: 30, keep_alives: 120, revocations: 0, ..Mix::default() };
     world.set_load(mix, SECOND / 50, None);
     for round in 0..20 {
-        // Long enough for a checkpoint, and short enough that the next one does not come before the change.
+        // Long enough for one checkpoint before the leader change, but too short for a second.
         world.run_for(4 * SECOND + SECOND / 2);
         world.inject(Fault::Transfer(round % 3));
     }

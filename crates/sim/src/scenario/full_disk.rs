@@ -33,7 +33,7 @@ pub fn run(variant: Variant) -> Outcome {
     world.run_for(2 * SECOND);
     assert!(world.counts().answered > before + 50, "the cluster recovers once there is free space");
     let outcome = world.finish();
-    assert_eq!(outcome.counts.crashes, 0, "a full disk ends no process: {outcome:?}");
+    assert_eq!(outcome.counts.crashes, 0, "no process exits on a full disk: {outcome:?}");
     assert!(outcome.counts.answered > 100 && outcome.counts.snapshots > 0, "{outcome:?}");
     outcome
 }

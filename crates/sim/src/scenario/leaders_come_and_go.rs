@@ -1,4 +1,4 @@
-//! Clients ask a follower, and the member to which it forwards their requests is killed, paused or cut off.
+//! Clients send requests to a follower, and the leader that it forwards them to is killed, paused or isolated.
 //!
 //! In etcd such a request is lost with the leader, and its client times out. In Quorate none fails.
 
@@ -54,7 +54,7 @@ pub fn run(variant: Variant) -> Outcome {
     let counts = outcome.counts;
     assert!(counts.elections > ROUNDS / 2 && counts.answered > 1_000, "{outcome:?}");
     let failed = counts.asked - counts.answered;
-    assert_eq!(failed, 0, "requests to a member that serves have failed, or had no response in time");
+    assert_eq!(failed, 0, "requests to a healthy member failed or timed out");
     outcome
 }
 

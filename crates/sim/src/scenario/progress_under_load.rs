@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Many writes, members whose store is slow by turns, and slow watches.
+/// Many writes and slow watches, while each member's store is slowed in turn.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy(variant, 3);
     world.set_watch_delay(3 * SECOND);

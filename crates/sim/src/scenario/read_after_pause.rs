@@ -24,6 +24,6 @@ pub fn run(variant: Variant) -> Outcome {
         world.set_load(Mix::default(), SECOND / 100, None);
         leader = await_leader(&mut world);
     }
-    assert!(world.counts().elections >= before + 4, "each pause made another leader: {:?}", world.counts());
+    assert!(world.counts().elections >= before + 4, "each pause caused a leader change: {:?}", world.counts());
     world.finish()
 }

@@ -9,7 +9,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Nothing but grants and renewals, while applying is slow by turns.
+/// Only grants and renewals, while each member's store is slowed in turn.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy(variant, 3);
     let mix = Mix { grants: 60, keep_alives: 120, ..Mix::default() };

@@ -40,7 +40,7 @@ pub fn run(variant: Variant) -> Outcome {
         world.grant(leader, first + 9, 60);
         world.run_for(10 * SECOND);
         let ended: Vec<i64> = leases.filter(|&lease| world.has_ended(lease)).collect();
-        assert!(ended.is_empty(), "leases {ended:?} were renewed and have ended");
+        assert!(ended.is_empty(), "leases {ended:?} expired despite renewals");
         world.run_for(4 * SECOND);
     }
     let outcome = world.finish();

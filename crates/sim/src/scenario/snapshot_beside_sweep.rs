@@ -1,4 +1,4 @@
-//! etcd #20271: a snapshot was installed while the file it replaced was defragmented.
+//! etcd #20271: a snapshot was installed while the file it replaced was being defragmented.
 //!
 //! In Quorate both are jobs of Store and run sequentially.
 

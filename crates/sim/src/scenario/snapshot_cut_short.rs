@@ -1,5 +1,4 @@
-//! etcd #13922: after a crash while a snapshot was installed, the applied index of
-//! the snapshot was overwritten by the older one of the member.
+//! etcd #13922: after a crash during snapshot installation, the member's older applied index overwrote the snapshot's.
 //!
 //! In Quorate a snapshot atomically replaces the whole state, including the applied index.
 

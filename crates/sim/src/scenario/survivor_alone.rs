@@ -1,7 +1,7 @@
 //! A majority is permanently lost. The operator restarts one member with `--force-new-cluster`, and the cluster grows
 //! again.
 //!
-//! etcd #3710 and others: members that were removed this way were there again after a restart.
+//! etcd #3710 and others: members that were removed this way reappeared after a restart.
 
 use super::Variant;
 use super::setup::busy;

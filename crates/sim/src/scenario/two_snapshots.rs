@@ -10,7 +10,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// A member whose store is slow is cut off again right after it was healed.
+/// A member with a slow store is isolated again right after its partition heals.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, leader) = busy(variant, 3);
     let isolated = (leader + 1) % 3;

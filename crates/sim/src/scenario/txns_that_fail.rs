@@ -10,7 +10,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Nearly nothing but transactions, with ranges of past and future revisions.
+/// Mostly transactions, with ranges at past and future revisions.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy(variant, 5);
     let mix = Mix { txns: 120, compactions: 10, ..Mix::default() };

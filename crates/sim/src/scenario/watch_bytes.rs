@@ -8,7 +8,7 @@ use crate::load::Mix;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// Large values for watches of everything that take up to ten seconds to read a response.
+/// Large values, and watchers of all keys that take up to ten seconds to read a response.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy_after(variant, 3, |world| world.watch_all_keys());
     world.set_watch_delay(10 * SECOND);

@@ -1,4 +1,4 @@
-//! etcd #15271, #15220 and similar bugs: watches received other events than they requested. This scenario combines
+//! etcd #15271, #15220 and similar bugs: watches received different events than they requested. This scenario combines
 //! past, current and future start revisions, filters, previous values, fragments, shared streams, cancellations and
 //! progress requests.
 //!

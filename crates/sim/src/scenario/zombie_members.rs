@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
-/// One member after the other is replaced, with snapshots in between.
+/// Members are replaced one at a time, with snapshots in between.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, mut leader) = busy(variant, 5);
     for round in 0..4 {

@@ -23,7 +23,7 @@ pub struct Backup {
 }
 
 impl World {
-    /// A client saves a snapshot of a member that runs.
+    /// Saves a snapshot of a running member, as a client would.
     pub fn back_up(&self, slot: usize) -> Backup {
         let member = self.slots[slot].alive.as_ref().expect("the member is running");
         let (position, content) = member.snapshot().expect("a healthy disk can be read");
@@ -54,7 +54,7 @@ impl World {
         // Leases restart with their full TTL.
         self.record.leases = model.leases.iter().map(|(&lease, &ttl)| (lease, (self.now, ttl))).collect();
         self.record.initial = (index, model);
-        // Ids of leases come from this number, and none is used twice.
+        // Lease ids are derived from this number and never reused.
         self.record.counts.asked = backup.asked;
     }
 }

@@ -1,4 +1,4 @@
-//! Runs beyond the fault model: any number of disks is corrupted or lost, and no member is replaced.
+//! Runs beyond the fault model: any number of disks are corrupted or lost, and no member is replaced.
 //!
 //! The cluster may continue correctly or halt. It must give no wrong response, serving members must not diverge, and
 //! acknowledged writes must not change. A process that exits on a corrupt disk stays down. After a restart it could

@@ -257,7 +257,7 @@ struct Dispatcher<'a> {
 }
 
 impl Dispatcher<'_> {
-    /// The member, if it has not died at an earlier output.
+    /// Returns the member, unless it crashed at an earlier output.
     fn member(&mut self) -> Option<&mut Member> {
         self.world.slots[self.slot].alive.as_deref_mut()
     }

@@ -1,6 +1,5 @@
-//! The operator: replaces members whose disk is lost, adds those that join,
-//! promotes those that have caught up, and raises alarms. One change at a time,
-//! proposed to the leader, as a person with `etcdctl` would.
+//! The operator replaces members with lost disks, adds joining members, promotes learners that have caught up, and
+//! raises alarms. It proposes one change at a time to the leader, as a person with `etcdctl` would.
 
 use super::{Event, World};
 use crate::ledger::FaultId;
@@ -16,7 +15,7 @@ use store::AlarmKind;
 /// The interval at which the operator checks the membership.
 const POLL_INTERVAL: Micros = SECOND / 2;
 
-/// Entries that a learner may be behind when it is promoted.
+/// The maximum lag of a learner at its promotion, in entries.
 const CAUGHT_UP: u64 = 20;
 
 impl World {
@@ -158,7 +157,7 @@ impl World {
         }
     }
 
-    /// Whether the process of a member dies right here, between two outputs.
+    /// Whether a member's process crashes at this point between two outputs.
     pub(super) fn dies_at_output(&mut self, slot: usize) -> bool {
         let Some((left, by)) = self.slots[slot].outputs_left.as_mut() else { return false };
         *left -= 1;

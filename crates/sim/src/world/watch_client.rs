@@ -81,7 +81,7 @@ enum State {
     Ending(i64),
 }
 
-/// What a client does because of a response.
+/// A client's reaction to a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reaction {
     Nothing,
@@ -91,7 +91,7 @@ pub(super) enum Reaction {
     Create(usize),
 }
 
-/// Watchers of a run.
+/// Draws the watchers of a run.
 pub(super) fn draw(rng: &mut Rng) -> Vec<Watcher> {
     let count = rng.usize(1..6);
     draw_more(rng, count, 0)
@@ -214,7 +214,7 @@ impl Watcher {
         Some(id)
     }
 
-    /// Takes a response.
+    /// Handles a response.
     ///
     /// # Panics
     /// If the response is invalid on its own. Its contents are compared with the log later.
@@ -240,7 +240,7 @@ impl Watcher {
         if response.canceled {
             return watch.canceled(number, &response);
         }
-        assert!(watch.fragment || !response.fragment, "fragments come only if asked for");
+        assert!(watch.fragment || !response.fragment, "fragments are sent only on request");
         let run = record.watches[watch.record].runs.last_mut().expect("an active watch has a run");
         if response.events.is_empty() {
             assert!(watch.progress_notify, "progress notifications are sent only on request: {response:?}");
@@ -281,7 +281,7 @@ impl Watcher {
         );
         let taken =
             |watch: &Watch| matches!(watch.state, State::Active(id) | State::Ending(id) if id == response.watch_id);
-        assert!(!self.watches.iter().any(taken), "watch {} is there already", response.watch_id);
+        assert!(!self.watches.iter().any(taken), "watch {} already exists", response.watch_id);
         let watch = &mut self.watches[number];
         assert!(watch.chosen == 0 || watch.chosen == response.watch_id, "the id is the one that was chosen");
         (watch.state, watch.has_begun) = (State::Active(response.watch_id), true);
@@ -327,7 +327,7 @@ impl Watch {
                 assert!(response.compact_revision > 0, "only a compaction ends a valid watch: {response:?}");
                 assert!(
                     response.compact_revision > self.next,
-                    "revision {} was there, but the watch was cancelled for {}",
+                    "revision {} was not compacted, but the watch was cancelled for {}",
                     self.next,
                     response.compact_revision
                 );

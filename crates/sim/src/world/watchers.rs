@@ -9,7 +9,7 @@ use bytes::Bytes;
 use member::hub::Response;
 use proto::etcdserverpb::WatchCreateRequest;
 
-/// A lost stream is opened again after this.
+/// The delay before a lost stream is reopened.
 const RECONNECT: Micros = 150_000;
 /// The longest interval between two actions of a watching client. While the cluster quiesces, the interval is half of
 /// this.

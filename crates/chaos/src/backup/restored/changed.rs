@@ -28,7 +28,7 @@ pub fn with_other_value(image: &Image, model: &Model) -> Result<Option<PathBuf>>
     Ok(Some(path))
 }
 
-/// Changes the last byte of `row`, wherever that is in a snapshot.
+/// Finds `row` in a snapshot and changes its last byte.
 fn with_other_end(snapshot: &[u8], row: &[u8]) -> Option<Vec<u8>> {
     let mut data = snapshot[..snapshot.len().checked_sub(HASH_BYTES)?].to_vec();
     let index = data.windows(row.len()).position(|bytes| bytes == row)?;
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_byte_differs_and_the_hash() {
+    fn only_one_byte_and_the_hash_differ() {
         let data = b"one row, another row, a third".to_vec();
         let snapshot = [&data[..], &Sha256::digest(&data)[..]].concat();
         let changed = with_other_end(&snapshot, b"another row").unwrap();

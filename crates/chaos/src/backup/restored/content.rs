@@ -1,4 +1,4 @@
-//! What one restored member holds, compared with the history and with the cluster.
+//! Compares the data of a restored member with the history and with the cluster.
 
 use crate::backup::Image;
 use crate::backup::compare::differences;
@@ -22,7 +22,7 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Whether one key, and no other, differs from the history.
+    /// Whether exactly one key differs from the history.
     pub fn finds_one_difference(&self) -> bool {
         let differences = self.violations.iter().filter(|message| message.starts_with(HISTORY));
         differences.count() == 1
@@ -74,14 +74,14 @@ pub async fn check(member: &Client, image: &Image, bump: i64, model: &Model) -> 
     Ok(checked)
 }
 
-/// A hash depends on the last compaction, so the member compacts as the cluster had.
+/// A hash depends on the last compaction, so the member is compacted to the same revision as the cluster.
 async fn compare_hash(member: &Client, expected: &HashKvResponse, revision: i64, checked: &mut Checked) -> Result<()> {
     let mut found = member.hash_kv(revision).await?;
     if found.compact_revision < expected.compact_revision {
         member.compact(CompactionRequest { revision: expected.compact_revision, physical: true }).await?;
         found = member.hash_kv(revision).await?;
     }
-    // The member that was asked may have been behind with its compaction.
+    // Compaction may have lagged on the queried member.
     checked.has_hash = found.compact_revision == expected.compact_revision;
     if checked.has_hash && found.hash != expected.hash {
         checked.violations.push(format!("HashKV at revision {revision} is {found:?}, in the cluster {expected:?}"));

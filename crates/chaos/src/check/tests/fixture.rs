@@ -85,7 +85,7 @@ impl Fixture {
         let before = self.model.changes.len();
         let response = match request {
             Request::Range(request) => {
-                let mut response = self.model.range(request).expect("a read of the present");
+                let mut response = self.model.range(request).expect("a read of the current revision");
                 response.header = header(self.model.revision);
                 Response::Range(response)
             }

@@ -81,7 +81,7 @@ fn with_ttl(ttl: i64, renewal: bool) -> Fixture {
 }
 
 #[test]
-fn a_lease_granted_or_renewed_for_another_time() {
+fn a_lease_granted_or_renewed_with_the_wrong_ttl() {
     with_ttl(1, false).assert_violation("lease 4d was granted for 1 s, less than requested");
     with_ttl(1, true).assert_violation("lease 4d was granted for 5 s, but renewed with another TTL");
     with_ttl(6, true).assert_violation("lease 4d was granted for 5 s, but renewed with another TTL");
@@ -115,7 +115,7 @@ fn a_revocation_that_deletes_only_some_keys() {
     fixture.assert_violation("the end of lease 4d");
 }
 
-/// A lease of five seconds is revoked; it has keys or not.
+/// A five-second lease is revoked, with and without keys.
 #[test]
 fn a_lease_that_is_renewed_after_it_was_revoked() {
     for keys in [true, false] {

@@ -41,7 +41,7 @@ fn observed_writes_are_lost() {
     let mut fixture = valid();
     let mut replay = WatchRecord { is_replay: true, ..fixture.history.watches[0].clone() };
     replay.responses.retain(|(_, response)| response.header.as_ref().is_some_and(|header| header.revision < 7));
-    // Another write has got the revision of a lost one.
+    // Another write reuses the revision of a lost one.
     let kv =
         KeyValue { key: "r/4".into(), value: "f".into(), mod_revision: 7, create_revision: 7, version: 1, lease: 0 };
     let event = Event { kv: Some(kv), ..Event::default() };

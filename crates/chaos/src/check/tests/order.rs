@@ -37,7 +37,7 @@ fn a_read_of_a_wrong_value() {
 #[test]
 fn a_comparison_that_should_have_succeeded() {
     let mut fixture = valid();
-    // The one that failed is answered at the revision at which it would have succeeded.
+    // The failed comparison reports a revision at which it would have succeeded.
     let Outcome::Answered(Response::Txn(response)) = &mut fixture.history.ops[4].outcome else { unreachable!("a txn") };
     response.header.as_mut().unwrap().revision = 3;
     fixture.assert_violation("differs from the model");
@@ -71,7 +71,7 @@ fn a_transaction_that_compares_with_stale_state() {
 
 /// A serializable read may be stale, but not older than an earlier response of the same process.
 #[test]
-fn a_member_that_goes_back() {
+fn a_member_whose_revision_decreases() {
     let mut fixture = Fixture::new();
     fixture.request(put("r/1", "a"));
     let index = fixture.request(serializable("r/1"));

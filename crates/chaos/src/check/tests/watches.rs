@@ -9,7 +9,7 @@ fn a_gap_in_a_watch() {
     let mut fixture = valid();
     fixture.history.watches[2].responses.remove(2);
     fixture.assert_violation("the watch of client 2 on \"r/\" from revision 1");
-    // And one that all witnesses share.
+    // A gap that all witnesses share.
     let mut fixture = valid();
     fixture.history.watches.iter_mut().for_each(|watch| drop(watch.responses.remove(2)));
     fixture.assert_violation("no witness received 1 revisions, the first of them 4");
@@ -109,7 +109,7 @@ fn a_watch_that_receives_nothing() {
     fixture.assert_violation(
         "the watch of client 2 on \"r/\" from revision 1 reached 0 by the end, and the last revision is 9",
     );
-    // Some of the events are not enough either.
+    // Receiving only some of the events is a violation too.
     fixture.history.watches[2] = WatchRecord { is_open: true, ..valid().history.watches[2].clone() };
     fixture.history.watches[2].responses.truncate(3);
     fixture.assert_violation("reached 4 by the end");
@@ -141,7 +141,7 @@ fn events_out_of_order() {
     let mut fixture = valid();
     fixture.history.watches[2].responses.swap(2, 3);
     fixture.assert_violation("revision 4 comes after 5 was complete");
-    // In one response, between two that are in order.
+    // The misordered events are in one response, between two that are in order.
     let mut fixture = valid();
     let responses = &mut fixture.history.watches[2].responses;
     let (_, second) = responses.remove(2);

@@ -79,10 +79,10 @@ fn witnesses_that_differ() {
     let mut fixture = valid();
     let event = &mut fixture.history.watches[1].responses[2].1.events[0];
     event.kv.as_mut().unwrap().version = 77;
-    fixture.assert_violation("to the witness on m2, and");
+    fixture.assert_violation("for the witness on m2, but");
 }
 
-/// Both halves are there, in a revision each.
+/// Both halves are committed, each in its own revision.
 #[test]
 fn a_transaction_in_two_revisions() {
     let mut fixture = Fixture::new();
