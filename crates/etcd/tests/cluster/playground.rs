@@ -214,7 +214,6 @@ async fn sigusr1_restarts_killed_members() {
     let again = || {
         kill_process(Pid::from_raw(me as i32).expect("a process"), Signal::USR1).expect("the process can be signalled")
     };
-    again();
     for number in [2, 3] {
         kill(&directory, number);
         playground.wait_for("err", &format!("member m{number} exited with signal 9 (SIGKILL)")).await;
@@ -227,6 +226,8 @@ async fn sigusr1_restarts_killed_members() {
         let member = Member::new("m", harness::our_program(), &directory, port, port + 1);
         harness::until("the member accepts writes", async || member.client().put(put()).await.ok()).await;
     }
+    // With all members running, the signal has no effect.
+    again();
     let after = running(&directory);
     assert_eq!(after.len(), 3);
     assert!(after[0] == before[0] && after[1] != before[1] && after[2] != before[2], "{before:?} {after:?}");
