@@ -145,7 +145,7 @@ async fn the_playground_runs_until_its_last_member_exits() {
     let first = Member::new("m", harness::our_program(), &directory, ports.port(0), ports.port(1));
     harness::until("a majority accepts writes", async || first.client().put(put()).await.ok()).await;
     kill(&directory, 3);
-    playground.wait_for("err", "1 of 3 members still up, 2 needed: too few").await;
+    playground.wait_for("err", "1 of 3 members still up, 2 needed: quorum lost").await;
     kill(&directory, 1);
     let ended = harness::wait_for_exit(playground.child.take().expect("it was started")).expect("the process exits");
     assert_eq!(ended.code(), Some(1));

@@ -24,7 +24,7 @@ const CASES: [Case; 7] = [
     (
         "other name",
         |_, client| client.server_name = Some("other.example".to_owned()),
-        "it does not accept the certificate",
+        "it does not accept the local certificate",
         "not for other.example",
     ),
     (
