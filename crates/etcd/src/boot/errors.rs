@@ -38,8 +38,8 @@ pub fn unreadable(config: &Config, fault: &Fault) -> String {
 /// (docs/decisions/006-lost-data.md).
 pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
     format!(
-        "member {:x} has already been bootstrapped: {url} reports that it has run before, but --data-dir {} had no log of \
-         it (member/log). If this is another member, correct its --name. If its data is elsewhere (a volume that is not \
+        "member {:x} has already been bootstrapped: {url} reports that it has run before, but --data-dir {} contains no \
+         write-ahead log (member/log). If this is another member, correct its --name. If its data is elsewhere (a volume that is not \
          mounted?), give that directory. If its data is lost \
          it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
          writes could be lost: replace it while a majority is left (docs/operating.md, \"A member has lost its data\"): \

@@ -49,7 +49,7 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 {first} endpoint health --cluster\n\
          \x20 {first} watch name\n\n\
          Kill a member with kill -9 and its pid: the others keep running. If it was the leader, requests to the others\n\
-         wait for the next one, about a second. kill -USR1 {} restarts it.\n\
+         wait about a second for a new leader. kill -USR1 {} restarts the killed member.\n\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",
         endpoints.join(","),
         members.iter().map(process_of).collect::<Vec<_>>().join(", "),

@@ -68,7 +68,7 @@ impl Workspace {
             Ok(text) => match Layout::parse(&text) {
                 Some(before) if before == layout => Ok(workspace),
                 Some(before) => Err(format!(
-                    "{shown} was made with {before}, not with {layout}: give {before}, or another --data-dir"
+                    "{shown} was created with {before}, not with {layout}: give {before}, or another --data-dir"
                 )),
                 None => Err(format!(
                     "{file} should contain flags such as \"{layout}\", but contains {text:?}: fix it, or give another --data-dir"
@@ -78,7 +78,7 @@ impl Workspace {
                 let count = members_in(directory)?;
                 if count > 0 && count != layout.members {
                     return Err(format!(
-                        "{shown} was made with --members {count}, not with --members {}: give --members {count}, or another --data-dir",
+                        "{shown} was created with --members {count}, not with --members {}: give --members {count}, or another --data-dir",
                         layout.members
                     ));
                 }

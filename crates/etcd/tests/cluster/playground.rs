@@ -328,7 +328,7 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
     assert!(log() >= before, "the log was truncated");
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
 
-    let made = format!("was made with --members 1 --base-port {port}, not with");
+    let made = format!("was created with --members 1 --base-port {port}, not with");
     for (base_port, flags) in [(port, ["--members", "3"]), (other, ["--members", "1"])] {
         let error = refused(&directory, base_port, &flags);
         assert!(error.contains(&made) && error.contains(&format!("give --members 1 --base-port {port}")), "{error}");
@@ -336,7 +336,7 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
     // Without the file `made-with`, the number of members is still checked.
     std::fs::remove_file(directory.join("data/made-with")).expect("it was written");
     let error = refused(&directory, port, &["--members", "5"]);
-    assert!(error.contains("was made with --members 1, not with --members 5: give --members 1"), "{error}");
+    assert!(error.contains("was created with --members 1, not with --members 5: give --members 1"), "{error}");
     let mut playground = Playground::start(&directory, &ports, &["--members", "1"]);
     playground.wait_for_banner().await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
