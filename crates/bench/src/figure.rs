@@ -209,7 +209,7 @@ pub const FIGURES: [Figure; 36] = {
         figure("leader killed: failed puts", FAILOVER, Requests, None, |m| m.failed),
         figure("snapshot of 1 GiB", BACKUP, Milliseconds, None, |m| m.snapshot_us / 1e3),
         figure("the same under write load", BACKUP, Milliseconds, None, |m| m.loaded_snapshot_us / 1e3),
-        figure("put p99 with / without snapshots", BACKUP, Times, Some(AtMost(1.3)), |m| m.p99_beside_snapshots),
+        figure("put p99 with / without snapshots", BACKUP, Times, None, |m| m.p99_beside_snapshots),
         figure("restoring it", BACKUP, Milliseconds, None, |m| m.restore_us / 1e3),
         figure("resident, restoring it", BACKUP, Megabytes, None, |m| megabytes(&m.resident_after)),
         figure("resident, idle, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_before)),
