@@ -227,7 +227,7 @@ mod tests {
         let header = Some(ResponseHeader { revision: 23, ..Default::default() });
         let events = vec![fixture.event(2, 9, 22), fixture.event(1, 10, 23)];
         assert_eq!(fixture.check_response(WatchResponse { header, watch_id: 11, events, ..Default::default() }), Ok(2));
-        assert!(fixture.checker.check_end().unwrap_err().contains("of 3 puts 2"));
+        assert!(fixture.checker.check_end().unwrap_err().contains("3 puts were sent, but 2"));
         assert_eq!(fixture.put(10, 1, 10, 23), Ok(1));
         for (number, revision) in [(0, 21), (1, 23)] {
             fixture.checker.record_reply(number, revision);
