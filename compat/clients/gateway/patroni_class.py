@@ -5,6 +5,7 @@ import time
 
 from fixture import assert_equal, wait_until
 from patroni.dcs.etcd3 import Etcd3
+from patroni.exceptions import DCSError
 from patroni.postgresql.mpp import Null
 
 
@@ -26,7 +27,10 @@ def wait_for(one, condition, what):
     """Waits until the node's copy of the cluster, which a watch updates, fulfils a condition; returns the copy."""
 
     def found():
-        cluster = one.get_cluster()
+        try:
+            cluster = one.get_cluster()
+        except DCSError:
+            return []  # The watch is reconnecting. Patroni retries in its next cycle too.
         # An empty cluster is false.
         return [cluster] if condition(cluster) else []
 
