@@ -3,17 +3,20 @@
 //! It assigns request ids, registers waiters, enforces the request timeout and maps failures to etcd's errors. All
 //! decisions about keys are left to Store.
 
+mod auth;
 pub mod budget;
 mod error;
 mod lease;
 mod maintenance;
 mod members;
 mod retry_buffer;
+mod settings;
 
 pub use error::{Error, Unavailable};
 pub use retry_buffer::RetryBuffer;
+pub use settings::Settings;
 
-use crate::config::Config;
+use crate::auth::{Passwords, Tokens};
 use crate::metrics;
 use crate::peer::Peers;
 use crate::run::fail::Fatal;
@@ -44,76 +47,6 @@ const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An immutable snapshot of this member's store.
 pub type View = store::View<OsDisk>;
-
-/// The immutable settings that the edge needs.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// This member.
-    pub member_id: MemberId,
-    /// Its cluster.
-    pub cluster_id: u64,
-    /// `--name`
-    pub name: String,
-    /// `--max-request-bytes`
-    pub max_request_bytes: usize,
-    /// `--max-txn-ops`
-    pub max_txn_ops: usize,
-    /// `--max-concurrent-streams`
-    pub max_concurrent_streams: u32,
-    /// `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`
-    pub keepalive: (Duration, Duration),
-    /// `--cors`: origins whose scripts may read responses. Empty allows all.
-    pub cors: Vec<String>,
-    /// `--host-whitelist`: host names allowed in HTTP requests without TLS. Empty allows all.
-    pub host_whitelist: Vec<String>,
-    /// `--enable-grpc-gateway`
-    pub enable_grpc_gateway: bool,
-    /// `--enable-pprof`
-    pub enable_pprof: bool,
-    /// `--warning-unary-request-duration`
-    pub warning_unary_request_duration: Duration,
-    /// `--warning-apply-duration`
-    pub warning_apply_duration: Duration,
-    /// The database size at which writes are refused. `None` means no limit.
-    pub quota_bytes: Option<u64>,
-    /// The election timeout.
-    pub election_timeout: Duration,
-    /// The heartbeat interval.
-    pub heartbeat_interval: Duration,
-    /// `--strict-reconfig-check`: refuses membership changes that put the quorum at risk.
-    pub strict_reconfig_check: bool,
-    /// `--raft-read-timeout` and `--raft-write-timeout`
-    pub raft_timeouts: (Duration, Duration),
-    /// How long a proposal or a read round may take (etcd: 5 s + 2 elections).
-    pub request_timeout: Duration,
-}
-
-impl Settings {
-    /// Derives the settings from the flags and the member's identity.
-    pub fn new(config: &Config, member_id: MemberId, cluster_id: u64) -> Settings {
-        Settings {
-            member_id,
-            cluster_id,
-            name: config.name.clone(),
-            max_request_bytes: config.max_request_bytes,
-            max_txn_ops: config.max_txn_ops,
-            max_concurrent_streams: config.max_concurrent_streams,
-            keepalive: config.keepalive,
-            cors: config.cors.clone(),
-            host_whitelist: config.host_whitelist.clone(),
-            enable_grpc_gateway: config.enable_grpc_gateway,
-            enable_pprof: config.enable_pprof,
-            warning_unary_request_duration: config.warning_unary_request_duration,
-            warning_apply_duration: config.warning_apply_duration,
-            quota_bytes: config.quota_bytes,
-            election_timeout: config.election_timeout,
-            heartbeat_interval: config.heartbeat_interval,
-            strict_reconfig_check: config.strict_reconfig_check,
-            raft_timeouts: config.raft_timeouts,
-            request_timeout: member::limits::request_timeout(config.election_timeout),
-        }
-    }
-}
 
 /// A handle to a running member. Cheap to clone.
 #[derive(Clone)]
@@ -147,6 +80,9 @@ pub struct Parts {
     pub budget: Budget,
     /// Accounts for the proposals that are retained for a retry.
     pub retry_buffer: RetryBuffer,
+    /// Shared with Store's worker, which reports logins and revocations.
+    pub tokens: Arc<Tokens>,
+    pub passwords: Passwords,
 }
 
 /// A reference that does not keep the member's state alive. The peer transport uses it, because the handle owns the

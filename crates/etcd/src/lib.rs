@@ -5,6 +5,7 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+pub(crate) mod access;
 pub mod ask;
 pub mod boot;
 pub mod clock;

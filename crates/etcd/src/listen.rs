@@ -15,6 +15,7 @@ pub(crate) mod protocol;
 pub(crate) mod rejected;
 mod shutdown;
 
+use crate::access::Client;
 use crate::edge::Edge;
 use crate::grpc::{self, Limits};
 use crate::handle::Handle;
@@ -38,12 +39,12 @@ pub use protocol::TlsMode;
 pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
     let limits = client_limits(handle.settings());
     until_ready(&handle, stopped.clone()).await;
-    let router = Arc::new(Router::new(handle.clone(), serve_non_grpc));
     accept(endpoint, &edge, limits.handshake_timeout, stopped, move |accepted, stopped| {
-        let (router, handle) = (router.clone(), handle.clone());
+        let handle = handle.clone();
         async move {
             let Accepted { stream, first, is_http2 } = accepted;
             if is_http2 {
+                let router = Arc::new(Router::new(handle.clone(), Client::of(&stream, &handle), serve_non_grpc));
                 let client = stream.peer();
                 let serving = slow::serving(client, async move {
                     let limits = Limits { serves_http: stream.is_tls(), ..limits };

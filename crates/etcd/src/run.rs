@@ -7,6 +7,7 @@
 //! The simulator's counterpart of this file is `sim/src/member.rs`. For both, `member/src/store_driver.rs` and
 //! `member/src/keeper/driver.rs` decide the effects and their order.
 
+mod auth_log;
 mod chain_loop;
 mod combiner;
 mod core_loop;

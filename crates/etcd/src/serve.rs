@@ -198,6 +198,7 @@ pub(crate) fn run_options(config: &Config, settings: Settings, dialer: Dialer) -
         snapshot_count: config.snapshot_count,
         watch_progress_interval: config.watch_progress_notify_interval,
         lease_checkpoint_interval: config.lease_checkpoint_interval,
+        auth: config.auth.clone(),
         id_seed: clock::seed(),
     }
 }

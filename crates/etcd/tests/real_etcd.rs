@@ -97,7 +97,7 @@ impl Local for MockLocal {
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>> {
         Box::pin(std::future::ready(Ok(false)))
     }
-    fn promote(&self, _: u64) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
+    fn promote(&self, _: u64, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
         Box::pin(std::future::ready(Err(PromoteError::NotFound)))
     }
     fn hash_kv(&self, _: i64) -> Result<HashKv, String> {

@@ -25,7 +25,17 @@ pub(crate) fn decode(kind: &MessageDescriptor, json: &[u8]) -> Result<DynamicMes
     let mut reader = serde_json::Deserializer::from_slice(json);
     let remaining = Cell::new(VALUES_MAX);
     let message = Message(kind, &remaining).deserialize(&mut reader).and_then(|message| reader.end().map(|()| message));
-    message.map_err(|error| Failure::new(INVALID_ARGUMENT, format!("invalid {}: {error}", kind.name())))
+    message
+        .map_err(|error| Failure::new(INVALID_ARGUMENT, format!("invalid {}: {}", kind.name(), without_value(&error))))
+}
+
+/// The text of an error. serde quotes a value of the wrong type, which may be a secret, so that part is removed.
+fn without_value(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    match text.strip_prefix("invalid type: ").and_then(|rest| rest.rsplit_once(", expected ")) {
+        Some((_, expected)) => format!("expected {expected}"),
+        None => text,
+    }
 }
 
 struct Message<'a>(&'a MessageDescriptor, &'a Remaining);

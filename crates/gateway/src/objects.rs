@@ -39,8 +39,8 @@ impl Objects {
             None => return Ok(None),
             Some(b'{') => {}
             Some(_) => {
-                let start = String::from_utf8_lossy(&self.received[..self.received.len().min(16)]).into_owned();
-                let text = format!("the request body must be a JSON object, but begins with {start:?}");
+                // The body is not quoted, because it may be a password.
+                let text = "the request body must be a JSON object".to_owned();
                 return Err(Failure::new(INVALID_ARGUMENT, text));
             }
         }

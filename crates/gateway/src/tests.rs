@@ -105,6 +105,19 @@ fn errors_name_the_field_and_position() {
 }
 
 #[test]
+fn errors_do_not_quote_values() {
+    for json in [
+        r#"{"success":"4711"}"#,
+        r#"{"success":[4711]}"#,
+        r#"{"success":[{"request_put":"a, expected 4711"}]}"#,
+        r#"{"success":[{"request_put":{"value":"*4711"}}]}"#,
+    ] {
+        let error = read::<TxnRequest>("TxnRequest", json).unwrap_err();
+        assert!(!error.contains("4711"), "{error}");
+    }
+}
+
+#[test]
 fn requests_with_very_many_values_are_refused() {
     let txn =
         |count: usize| read::<TxnRequest>("TxnRequest", &format!(r#"{{"compare":[{}{{}}]}}"#, "{},".repeat(count)));

@@ -1,5 +1,6 @@
 //! The metadata of a call: the request headers that etcd or gRPC use. All other headers are ignored.
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,20 +13,33 @@ use super::status::{Code, Status};
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const TOKEN: HeaderName = HeaderName::from_static("token");
+const GATEWAY_ACCEPT: HeaderName = HeaderName::from_static("grpcgateway-accept");
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const CLIENT_API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
 /// The metadata of one call. Clones share the byte strings.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Metadata {
-    /// The auth token: `token`, or `authorization` without its `Bearer ` prefix.
+    /// The auth token: `token` or `authorization`, without a `Bearer ` prefix.
     pub token: Option<Bytes>,
+    /// `grpcgateway-accept` is present: a gRPC gateway makes the call for one of its clients.
+    pub is_from_gateway: bool,
     /// `hasleader: true`: the call fails instead of waiting for a leader.
     pub require_leader: bool,
     /// `client-api-version`, not yet known to be UTF-8.
     pub client_api_version: Option<Bytes>,
     /// When the client stops waiting, on this machine's clock.
     pub deadline: Option<Instant>,
+}
+
+/// Omits the token.
+impl fmt::Debug for Metadata {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Metadata")
+            .field("require_leader", &self.require_leader)
+            .field("deadline", &self.deadline)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Metadata {
@@ -46,6 +60,7 @@ impl Metadata {
         };
         Ok(Metadata {
             token: token(headers),
+            is_from_gateway: headers.contains_key(GATEWAY_ACCEPT),
             require_leader: headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
             client_api_version: headers.get(CLIENT_API_VERSION).map(to_bytes),
             deadline,
@@ -76,11 +91,9 @@ pub fn encoding(headers: &HeaderMap) -> Option<Bytes> {
     headers.get(GRPC_ENCODING).filter(|value| *value != "identity").map(to_bytes)
 }
 
-fn token(headers: &HeaderMap) -> Option<Bytes> {
-    if let Some(value) = headers.get(TOKEN) {
-        return Some(to_bytes(value));
-    }
-    let value = to_bytes(headers.get(AUTHORIZATION)?);
+/// See [`Metadata::token`].
+pub fn token(headers: &HeaderMap) -> Option<Bytes> {
+    let value = to_bytes(headers.get(TOKEN).or_else(|| headers.get(AUTHORIZATION))?);
     let bearer = b"Bearer ";
     Some(if value.starts_with(bearer) { value.slice(bearer.len()..) } else { value })
 }
@@ -166,6 +179,11 @@ mod tests {
         assert_eq!(metadata.token.as_deref(), Some(&b"x.1"[..]));
         assert!(!metadata.require_leader);
         assert_eq!(metadata.deadline, None);
+
+        let metadata = read(&[("token", "Bearer secret"), ("grpcgateway-accept", "*/*")]).unwrap();
+        assert_eq!(metadata.token.as_deref(), Some(&b"secret"[..]));
+        assert!(metadata.is_from_gateway);
+        assert!(!format!("{metadata:?}").contains("secret"));
 
         let error = read(&[("grpc-timeout", "soon")]).unwrap_err();
         assert_eq!(error.message(), "malformed grpc-timeout: \"soon\"");

@@ -1,5 +1,6 @@
 //! The errors that the handle returns to the edge.
 
+use crate::auth;
 use crate::run::fail;
 use std::borrow::Cow;
 use store::Refusal;
@@ -85,6 +86,16 @@ impl Unavailable {
 impl From<Unavailable> for Error {
     fn from(reason: Unavailable) -> Error {
         Error::Unavailable(reason)
+    }
+}
+
+impl From<auth::Error> for Error {
+    fn from(error: auth::Error) -> Error {
+        match error {
+            auth::Error::Busy => Unavailable::TooManyRequests.into(),
+            auth::Error::NoTokens => Refusal::AuthFailed.into(),
+            auth::Error::Failed(text) => Error::Other(text),
+        }
     }
 }
 

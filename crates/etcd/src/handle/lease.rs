@@ -147,7 +147,7 @@ impl Handle {
 
     /// Waits for a response from `leader`. Returns `None` if the leader changes first, because a paused process may not
     /// respond for a long time.
-    pub(super) async fn unless_leader_changes<T>(&self, leader: u64, reply: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn unless_leader_changes<T>(&self, leader: u64, reply: impl Future<Output = T>) -> Option<T> {
         let mut changes = self.status_changes();
         let leader_changed = async {
             // The channel closes at shutdown, which is reported to the client separately.

@@ -129,11 +129,11 @@ impl Handle {
     }
 
     /// Promotes a learner and returns the new member list. A follower forwards the request, because only the leader
-    /// knows the learner's progress.
+    /// knows the learner's progress. The leader checks the caller again, by `token`.
     ///
     /// # Errors
     /// If the learner does not exist or is too far behind, too few voters have started, or no leader responds in time.
-    pub async fn promote(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
+    pub async fn promote(&self, id: MemberId, token: Option<Bytes>) -> Result<Vec<etcdserverpb::Member>, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         // A leader that did not respond may still have promoted the learner.
         let mut may_be_promoted = false;
@@ -141,8 +141,11 @@ impl Handle {
             let leader = self.status().leader;
             let answer = if leader == self.0.settings.member_id {
                 self.promote_as_leader(id).await
+            } else if token.is_none() && leader != 0 && self.is_auth_enabled() {
+                // A client's certificate cannot be forwarded.
+                return Err(Unavailable::NotLeader.into());
             } else {
-                self.promote_at(leader, id).await
+                self.promote_at(leader, id, token.clone()).await
             };
             match answer {
                 Err(Error::Unavailable(Unavailable::NotLeader)) => {}
@@ -158,8 +161,13 @@ impl Handle {
     }
 
     /// Forwards the promotion to the leader. Returns `NotLeader` if it does not respond.
-    async fn promote_at(&self, leader: MemberId, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
-        let forwarded = async { if leader == 0 { None } else { Some(self.0.peers.promote(leader, id).await) } };
+    async fn promote_at(
+        &self,
+        leader: MemberId,
+        id: MemberId,
+        token: Option<Bytes>,
+    ) -> Result<Vec<etcdserverpb::Member>, Error> {
+        let forwarded = async { if leader == 0 { None } else { Some(self.0.peers.promote(leader, id, token).await) } };
         Err(match self.unless_leader_changes(leader, forwarded).await.flatten() {
             None => Unavailable::NotLeader.into(),
             Some(Ok(members)) => return Ok(members),

@@ -14,6 +14,7 @@ mod probes;
 mod query;
 mod services;
 
+use crate::access::Client;
 use crate::grpc::HttpBody;
 use crate::handle::Handle;
 use crate::{metrics, version};
@@ -24,13 +25,17 @@ use futures_util::future::BoxFuture;
 use gateway::Gateway;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use http::request::Parts;
-use http::{Method, Request, Response};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
-use page::{json, method_not_allowed, not_found, redirect};
+use page::{error, json, method_not_allowed, not_found, redirect};
 use std::io::Write;
 
 /// The OpenAPI document of the gateway. etcd serves none.
 const OPENAPI: &str = "/openapi.json";
+
+/// etcd's refusal of a gateway client whose certificate has a common name.
+const COMMON_NAME_IGNORED: &str =
+    "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 /// Which paths a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,16 +51,19 @@ pub struct Site {
     listener: Listener,
     handle: Handle,
     is_tls: bool,
+    /// Whether the client's certificate would name a user in a gRPC call.
+    has_common_name: bool,
     /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
     gateway: Option<Gateway>,
 }
 
 impl Site {
     /// `is_tls` is whether the connection uses TLS.
-    pub fn new(listener: Listener, handle: Handle, is_tls: bool) -> Site {
+    pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
-        let gateway = has_gateway.then(|| services::gateway(&handle, serve_non_grpc));
-        Site { listener, handle, is_tls, gateway }
+        let gateway = has_gateway.then(|| services::gateway(&handle, client.address, serve_non_grpc));
+        let has_common_name = client.common_name.as_ref().is_some_and(|name| !name.is_empty());
+        Site { listener, handle, is_tls, has_common_name, gateway }
     }
 
     /// Handles one request.
@@ -72,12 +80,14 @@ impl Site {
         }
         let origin = cors::allowed(&settings.cors, &head.headers);
         paths::rewrite_beta(&mut head.uri);
+        let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
+        if is_for_gateway && self.has_common_name && self.handle.is_auth_enabled() {
+            return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(full_body);
+        }
         let mut response = match (&self.gateway, paths::cleaned(&head.uri)) {
             _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
             (_, Some(clean)) => redirect(&clean).map(full_body),
-            (Some(gateway), _) if head.uri.path().starts_with(gateway::PREFIX) => {
-                gateway.answer(Request::from_parts(head, body)).await
-            }
+            (Some(gateway), _) if is_for_gateway => gateway.answer(Request::from_parts(head, body)).await,
             (Some(_), _) if head.uri.path() == OPENAPI && head.method == Method::GET => {
                 json(gateway::openapi(version::SERVER)).map(full_body)
             }
@@ -91,8 +101,12 @@ impl Site {
 }
 
 /// Handles a request that arrives on a gRPC connection but is not gRPC. Only TLS connections allow such requests.
-pub(crate) fn serve_non_grpc(handle: Handle, request: Request<HttpBody>) -> BoxFuture<'static, Response<HttpBody>> {
-    Box::pin(async move { Site::new(Listener::Client, handle, true).answer(request).await })
+pub(crate) fn serve_non_grpc(
+    handle: Handle,
+    client: Client,
+    request: Request<HttpBody>,
+) -> BoxFuture<'static, Response<HttpBody>> {
+    Box::pin(async move { Site::new(Listener::Client, handle, &client, true).answer(request).await })
 }
 
 fn full_body(bytes: Bytes) -> HttpBody {

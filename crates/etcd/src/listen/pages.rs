@@ -1,6 +1,7 @@
 //! Serves an HTTP connection that is not gRPC.
 
 use super::shutdown::shutdown_signal;
+use crate::access::Client;
 use crate::grpc::Limits;
 use crate::handle::Handle;
 use crate::http::{Listener, Site};
@@ -34,7 +35,8 @@ pub(super) async fn serve(
     handle: Handle,
     stopped: watch::Receiver<bool>,
 ) {
-    let site = Arc::new(Site::new(listener, handle, stream.stream.is_tls()));
+    let client = Client::of(&stream.stream, &handle);
+    let site = Arc::new(Site::new(listener, handle, &client, stream.stream.is_tls()));
     let answer = service_fn(move |request: Request<Incoming>| {
         let site = site.clone();
         async move {

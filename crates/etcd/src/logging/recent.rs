@@ -19,6 +19,11 @@ pub(super) fn record(line: &Line) {
     }
 }
 
+/// Forgets all lines.
+pub fn clear() {
+    RECENT.lock().unwrap_or_else(PoisonError::into_inner).clear();
+}
+
 /// The kept lines, newest first.
 pub fn page() -> String {
     let lines = RECENT.lock().unwrap_or_else(PoisonError::into_inner);

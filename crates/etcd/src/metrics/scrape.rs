@@ -63,6 +63,7 @@ fn refresh(handle: &Handle, table: &Table) {
     table.size_in_use.set(saturating_i64(view.size_in_use_bytes()));
     table.current_revision.set(view.revision());
     table.compact_revision.set(view.compacted());
+    table.auth_revision.set(saturating_i64(view.auth().revision()));
     raise(&table.ranges, table.ranges_applied.get() + table.ranges_read.get());
     raise(&table.txns, table.txns_applied.get() + table.txns_read.get());
     table.alarms.reset();

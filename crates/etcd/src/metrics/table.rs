@@ -24,6 +24,7 @@ pub(super) struct Table {
     pub(super) has_leader: IntGauge,
     pub(super) is_leader: IntGauge,
     pub(super) is_learner: IntGauge,
+    pub(super) auth_revision: IntGauge,
     pub(super) leader_changes: IntCounter,
     pub(super) promoted: IntCounter,
     pub(super) not_promoted: IntCounterVec,
@@ -76,8 +77,6 @@ pub(super) struct Table {
 impl Table {
     fn new() -> Table {
         let registry = &*REGISTRY;
-        // Authentication is not implemented. This is etcd's value when it is unused.
-        registry.gauge("etcd_debugging_auth_revision", "The current revision of auth store.").set(1);
         let unexported = |name: &str| IntCounter::new(name, "not exported").expect("the name is valid");
         let client_requests = registry.counters(
             "etcd_server_client_requests_total",
@@ -130,6 +129,7 @@ impl Table {
                 .gauge("etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise."),
             is_learner: registry
                 .gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise."),
+            auth_revision: registry.gauge("etcd_debugging_auth_revision", "The current revision of auth store."),
             leader_changes: registry
                 .counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen."),
             promoted: registry.counter(

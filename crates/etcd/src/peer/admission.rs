@@ -4,7 +4,7 @@
 //! refused peer retries ten times a second, so the log lines with its id, address and the reason are rate-limited.
 
 use super::frame::StreamKind;
-use super::headers::{BOUND_TERM_HEADER, header, hex, set};
+use super::headers::{BOUND_TERM_HEADER, header, hex, lacks_auth, set};
 use super::outbox::StreamBody;
 use super::refusals::wrong_member;
 use super::reply::{Reply, text};
@@ -100,6 +100,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     if header(headers, "x-raft-to") != Some(&hex(transport.identity.member_id)) {
         return Err(Refusal::Receiver);
     }
+    remote.set_lacks_auth(lacks_auth(headers));
     let (outbox, inbox) = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
     remote.activate();
     tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %hex(from), "established TCP streaming connection with remote peer");

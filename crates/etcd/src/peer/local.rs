@@ -46,8 +46,8 @@ pub trait Local: Send + Sync + 'static {
     fn cluster_version(&self) -> Option<String>;
     /// Whether a downgrade is in progress, read linearizably. The error text is sent to the peer.
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>>;
-    /// Promotes a learner, through the leader if necessary. Returns the new member list.
-    fn promote(&self, id: u64) -> BoxFuture<Result<Vec<Member>, PromoteError>>;
+    /// Promotes a learner, through the leader if necessary. `token` identifies the caller. Returns the new member list.
+    fn promote(&self, id: u64, token: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>>;
     /// Hashes the keys up to a revision (0: the current one). The error text is sent to the peer. May block.
     fn hash_kv(&self, revision: i64) -> Result<HashKv, String>;
     /// The encoded hash chain of this member, or `None` if it has none to compare.

@@ -199,6 +199,11 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.active_since()
     }
 
+    /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.
+    pub fn member_without_auth(&self) -> Option<u64> {
+        self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)
+    }
+
     /// The last error of an unreachable member, if any.
     pub fn last_error(&self, id: u64) -> Option<String> {
         self.transport.remotes.load().members.get(&id)?.last_error()
@@ -246,8 +251,13 @@ impl Peers {
     }
 
     /// Asks the leader to promote a learner. Returns the new member list.
-    pub async fn promote(&self, leader: u64, id: u64) -> Result<Vec<proto::etcdserverpb::Member>, PromoteError> {
-        promotion::forward(&self.transport, leader, id).await
+    pub async fn promote(
+        &self,
+        leader: u64,
+        id: u64,
+        token: Option<bytes::Bytes>,
+    ) -> Result<Vec<proto::etcdserverpb::Member>, PromoteError> {
+        promotion::forward(&self.transport, leader, id, token).await
     }
 
     /// Stops all links and drops queued messages. Without this call, the tasks that read streams keep running.

@@ -1,25 +1,30 @@
 //! `POST /members/promote/ID`. Promotions are forwarded to the leader, because only it knows a learner's progress.
+//!
+//! As in etcd, the client's token travels in `Authorization`, and the leader checks it.
 
-use http::{Method, StatusCode};
+use bytes::Bytes;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use proto::etcdserverpb::Member;
 
 use super::headers::hex;
 use super::local::PromoteError;
 use super::reply::{self, Reply, text};
 use super::transport::Transport;
+use crate::grpc::metadata;
 use crate::http_client::{self, Connection};
 
 /// The path prefix, which is followed by the member id in decimal.
 pub(super) const PREFIX: &str = "/members/promote/";
 
 /// Handles a promotion request from another member.
-pub(super) async fn handle(transport: &Transport, path: &str) -> Reply {
+pub(super) async fn handle(transport: &Transport, path: &str, headers: &HeaderMap) -> Reply {
     let id_text = path.strip_prefix(PREFIX).unwrap_or_default();
     // `parse` would accept a leading plus sign.
     let Some(id) = id_text.parse().ok().filter(|_| !id_text.starts_with('+')) else {
         return text(StatusCode::NOT_FOUND, &format!("member {id_text} not found in cluster"));
     };
-    let error = match transport.local.promote(id).await {
+    let error = match transport.local.promote(id, metadata::token(headers)).await {
         Ok(members) => return reply::members(members),
         Err(error) => error,
     };
@@ -33,14 +38,22 @@ pub(super) async fn handle(transport: &Transport, path: &str) -> Reply {
 }
 
 /// Forwards a promotion to the leader. It uses a new connection and no retry, because a repeated promotion is refused.
-pub(super) async fn forward(transport: &Transport, leader: u64, id: u64) -> Result<Vec<Member>, PromoteError> {
+pub(super) async fn forward(
+    transport: &Transport,
+    leader: u64,
+    id: u64,
+    token: Option<Bytes>,
+) -> Result<Vec<Member>, PromoteError> {
     let other = |error: &dyn std::fmt::Display| PromoteError::Other(error.to_string());
     let url =
         transport.member(leader).and_then(|remote| remote.url()).ok_or_else(|| other(&"the leader is not known"))?;
     let exchange = async {
         let mut connection =
             Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?;
-        let request = http_client::request(Method::POST, &url, &format!("{PREFIX}{id}"), http_client::no_body());
+        let mut request = http_client::request(Method::POST, &url, &format!("{PREFIX}{id}"), http_client::no_body());
+        if let Some(token) = token.and_then(|token| HeaderValue::from_bytes(&token).ok()) {
+            request.headers_mut().insert(AUTHORIZATION, token);
+        }
         let response = connection.request(request).await?;
         http_client::read_response(&url, response).await
     };

@@ -66,6 +66,7 @@ pub(super) struct Remote {
     /// Idle connections for requests.
     pub idle_connections: Mutex<Vec<Connection>>,
     pub counters: Counters,
+    lacks_auth: AtomicBool,
     stopped: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -106,10 +107,20 @@ impl Remote {
             no_chain_until: Mutex::new(None),
             idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),
+            lacks_auth: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
             tasks: Mutex::new(Vec::new()),
         };
         (remote, inbox)
+    }
+
+    /// Whether the peer last connected as a version of Quorate without authentication.
+    pub fn lacks_auth(&self) -> bool {
+        self.lacks_auth.load(Ordering::Relaxed)
+    }
+
+    pub fn set_lacks_auth(&self, lacks_auth: bool) {
+        self.lacks_auth.store(lacks_auth, Ordering::Relaxed);
     }
 
     /// The current URL, as `http://host:port`. `None` if the peer has no URL.

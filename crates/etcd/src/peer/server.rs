@@ -148,7 +148,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
             Path::Stream => admission::stream(transport, &path, &request),
             Path::Probing => probing(),
             Path::Members => members(transport.local.members()),
-            Path::Promotion => promotion::handle(transport, &path).await,
+            Path::Promotion => promotion::handle(transport, &path, request.headers()).await,
             Path::HashKv => hash_kv(transport, request).await,
             Path::Leases => leases(transport, request).await,
             Path::LeasesInternal => leases_internal(transport, request).await,

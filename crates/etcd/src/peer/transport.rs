@@ -8,7 +8,7 @@ use http::HeaderMap;
 use raft::{Message, MessageKind};
 
 use super::frame::SharedAppends;
-use super::headers::{BOUND_TERM_HEADER, hex, set};
+use super::headers::{AUTH_HEADER, BOUND_TERM_HEADER, hex, set};
 use super::local::Local;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
@@ -80,6 +80,7 @@ impl Transport {
         set(headers, "x-etcd-cluster-id", &hex(self.identity.cluster_id));
         set(headers, "x-peerurls", &self.identity.peer_urls.join(","));
         set(headers, BOUND_TERM_HEADER, "1");
+        set(headers, AUTH_HEADER, "1");
         if let Some(to) = to {
             set(headers, "x-raft-to", &hex(to));
         }

@@ -7,6 +7,7 @@ use prost::{DecodeError, Message};
 use proto::etcdserverpb::{InternalRaftRequest, ResponseHeader, TxnRequest};
 use std::borrow::Cow;
 use std::future::Future;
+use store::auth::Caller;
 use store::{Fault, Header, ReadError, Refusal, Reply, nested};
 
 /// Decodes a request.
@@ -38,18 +39,14 @@ pub(super) fn wire_header(header: &Header) -> ResponseHeader {
     }
 }
 
-/// Proposes a client's command and returns the encoded response. The inner future is boxed, because its size would
-/// otherwise be added to every enclosing future.
-pub(super) fn propose(
-    handle: &Handle,
+/// Proposes a client's command and returns the encoded response.
+pub(super) fn propose<'a>(
+    handle: &'a Handle,
+    caller: &Caller,
     request: InternalRaftRequest,
-) -> impl Future<Output = Result<Bytes, Status>> + Send + '_ {
-    let waiting_bytes = handle.would_wait(&request).then(|| request.encoded_len());
-    let proposed = propose_raw(handle, request);
+) -> impl Future<Output = Result<Bytes, Status>> + Send + use<'a> {
+    let proposed = propose_reply(handle, caller, request);
     async move {
-        if let Some(bytes) = waiting_bytes {
-            handle.wait_for_space(bytes).await.map_err(|error| status_of(&error))?;
-        }
         let reply = proposed.await.map_err(|error| status_of(&error))?;
         // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.
         let header = handle.header(match &reply {
@@ -60,11 +57,30 @@ pub(super) fn propose(
     }
 }
 
-/// Proposes a command and returns its outcome.
-pub(super) fn propose_raw(
-    handle: &Handle,
+/// Proposes a client's command and returns its outcome. The command is refused if the disk stays full.
+pub(super) fn propose_reply<'a>(
+    handle: &'a Handle,
+    caller: &Caller,
     request: InternalRaftRequest,
-) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
+) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+    let waiting_bytes = handle.would_wait(&request).then(|| request.encoded_len());
+    let proposed = propose_raw(handle, caller, request);
+    async move {
+        if let Some(bytes) = waiting_bytes {
+            Box::pin(handle.wait_for_space(bytes)).await?;
+        }
+        proposed.await
+    }
+}
+
+/// Proposes a command in the name of `caller` and returns its outcome. The future is boxed, because its size would
+/// otherwise be added to every enclosing future.
+pub(super) fn propose_raw<'a>(
+    handle: &'a Handle,
+    caller: &Caller,
+    mut request: InternalRaftRequest,
+) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+    request.header = Some(caller.header());
     Box::pin(handle.propose(request))
 }
 

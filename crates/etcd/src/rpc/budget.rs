@@ -8,7 +8,8 @@
 //! longer need. A client that stops reading delays the large responses of others until it times out. It never delays
 //! small ones.
 
-use super::answer::{blocking, exit_on_fault};
+use super::answer::{blocking, exit_on_fault, status_of};
+use super::gate::Permit;
 use crate::grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
 use crate::handle::Handle;
 use crate::handle::budget::{BUDGET_BYTES, Reservation};
@@ -17,6 +18,7 @@ use bytes::Bytes;
 use disk::OsDisk;
 use proto::etcdserverpb::RangeRequest;
 use std::time::Instant;
+use store::auth::Operation;
 use store::{Header, LongRange};
 
 /// A response up to this size is built at once.
@@ -37,8 +39,9 @@ pub(super) fn inline_bytes_max() -> usize {
 
 /// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
 /// each key.
-pub(super) async fn long_range(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
-    let (range, reservation) = measured(handle, request).await?;
+pub(super) async fn long_range(permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    let (range, reservation) = measured(permit, request).await?;
     let header = handle.header(range.summary().revision);
     let size_bytes = range.encoded_len(&header);
     let _reading = metrics::InFlight::reading();
@@ -53,13 +56,17 @@ pub(super) async fn long_range(handle: &Handle, request: RangeRequest) -> Result
 
 /// Measures a range, and reserves memory for two pieces and for sorting.
 pub(super) async fn measured(
-    handle: &Handle,
+    mut permit: Permit<'_>,
     request: RangeRequest,
 ) -> Result<(LongRange<OsDisk>, Reservation), Status> {
+    let handle = permit.handle();
     let sorted = handle.view().sorted_bytes(&request);
     let mut reservation = handle.budget().reserve(2 * PIECE_BYTES + sorted).await;
     // Take the View after waiting for memory, because a View pins its data.
-    let view = handle.view();
+    let view = permit
+        .view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .await
+        .map_err(|error| status_of(&error))?;
     let measured = blocking(move || {
         let started = Instant::now();
         let range = view.long_range(&request);

@@ -1,11 +1,13 @@
 //! `v3electionpb.Election`: leader election under a name, and the leader's value. [`queue`] implements the waiting.
 
+use super::actor::Actor;
 use super::answer::{encoded, read_error, wire_header, without_code};
+use super::gate::Permit;
 use super::kv::read_range;
 use super::queue::{self, Candidate, Purpose, Queue, Session, decoded};
-use super::streams::{Messages, Responses};
+use super::streams::Responses;
 use crate::grpc::{Code, Status};
-use crate::handle::{Handle, Unavailable, View};
+use crate::handle::{Error, Handle, Unavailable, View};
 use crate::run::hub_loop::WatchStream;
 use bytes::Bytes;
 use member::hub::{EventKind, Response};
@@ -20,10 +22,11 @@ use proto::v3electionpb::{
 };
 use store::{ReadError, Refusal};
 
-pub(super) async fn campaign(handle: &Handle, request: CampaignRequest) -> Result<Bytes, Status> {
+pub(super) async fn campaign(permit: Permit<'_>, request: CampaignRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let CampaignRequest { name, lease, value } = request;
     let candidate = Candidate { name: name.clone(), lease, purpose: Purpose::Election(value) };
-    let acquired = queue::acquire(handle, candidate).await?;
+    let acquired = queue::acquire(Actor::new(&permit), candidate).await?;
     let leader = LeaderKey { name, key: acquired.key, rev: acquired.created, lease: acquired.lease };
     Ok(encoded(&CampaignResponse {
         header: Some(wire_header(&handle.header(acquired.revision))),
@@ -31,10 +34,12 @@ pub(super) async fn campaign(handle: &Handle, request: CampaignRequest) -> Resul
     }))
 }
 
-pub(super) async fn proclaim(handle: &Handle, request: ProclaimRequest) -> Result<Bytes, Status> {
+pub(super) async fn proclaim(permit: Permit<'_>, request: ProclaimRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let leader = request.leader.ok_or_else(no_leader_key)?;
-    let session = Session::open(handle, leader.lease).await?;
-    let revision = match queue::proclaim(handle, &leader.key, leader.rev, request.value, session.lease).await {
+    let actor = Actor::new(&permit);
+    let session = Session::open(&actor, leader.lease).await?;
+    let revision = match queue::proclaim(&actor, &leader.key, leader.rev, request.value, session.lease).await {
         Ok(revision) => revision,
         Err(status) => {
             session.discard(handle).await;
@@ -45,45 +50,57 @@ pub(super) async fn proclaim(handle: &Handle, request: ProclaimRequest) -> Resul
 }
 
 /// As in etcd, this also succeeds if the caller is not the leader.
-pub(super) async fn resign(handle: &Handle, request: ResignRequest) -> Result<Bytes, Status> {
+pub(super) async fn resign(permit: Permit<'_>, request: ResignRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let leader = request.leader.ok_or_else(no_leader_key)?;
     let delete = DeleteRangeRequest { key: leader.key.clone(), ..Default::default() };
+    let actor = Actor::new(&permit);
     let deleted =
-        queue::if_created(handle, &[(&leader.key, leader.rev)], Request::RequestDeleteRange(delete), None).await;
+        queue::if_created(&actor, &[(&leader.key, leader.rev)], Request::RequestDeleteRange(delete), None).await;
     let reply = deleted.map_err(|error| without_code(&error))?;
     Ok(encoded(&ResignResponse { header: Some(wire_header(&handle.header(reply.revision))) }))
 }
 
-pub(super) async fn leader(handle: &Handle, request: LeaderRequest) -> Result<Bytes, Status> {
+pub(super) async fn leader(mut permit: Permit<'_>, request: LeaderRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     handle.linearizable().await.map_err(|error| without_code(&error))?;
-    let view = handle.view();
+    let queue = Queue::new(&request.name);
+    let view = permit.view(queue.read()).await.map_err(|error| without_code(&error))?;
     let revision = view.revision();
-    match oldest(view, &Queue::new(&request.name), revision).await.map_err(read_error)? {
+    match oldest(view, &queue, revision).await.map_err(read_error)? {
         Some(kv) => Ok(response(handle, revision, kv)),
         None => Err(Status::new(Code::Unknown, "election: no leader")),
     }
 }
 
 /// Streams each leader and each value that it proclaims, once and in order, until the client disconnects.
-pub(super) async fn observe(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
-    let Some(LeaderRequest { name }) = messages.inbound.next().await? else {
-        return Err(Status::new(Code::Unknown, "EOF"));
-    };
+pub(super) async fn observe(
+    mut permit: Permit<'_>,
+    request: LeaderRequest,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    let handle = permit.handle();
     handle.linearizable().await.map_err(|error| without_code(&error))?;
-    let mut observer = Observer { handle, outbound: &messages.outbound, queue: Queue::new(&name), last_sent: 0 };
-    let mut now = handle.view().revision();
+    let queue = Queue::new(&request.name);
+    let mut now = match permit.view(queue.read()).await {
+        Ok(view) => view.revision(),
+        // As in etcd, a refused call ends without an error.
+        Err(Error::Refused(_)) => return Ok(()),
+        Err(error) => return Err(without_code(&error)),
+    };
+    let mut observer = Observer { actor: Actor::new(&permit), outbound, queue, last_sent: 0 };
     loop {
         now = match observer.follow_leader(now).await? {
             End::Deleted(revision) => revision,
-            End::Compacted => handle.view().revision(),
+            End::Interrupted => handle.view().revision(),
         };
     }
 }
 
 /// The state of one `Observe` call.
-struct Observer<'a, 'm> {
-    handle: &'a Handle,
-    outbound: &'a Responses<'m>,
+struct Observer<'a> {
+    actor: Actor,
+    outbound: Responses<'a>,
     queue: Queue,
     /// The revision of the last value sent. It prevents a duplicate after a compaction.
     last_sent: i64,
@@ -93,29 +110,33 @@ struct Observer<'a, 'm> {
 enum End {
     /// The leader's key was deleted in this revision.
     Deleted(i64),
-    /// The next events have been compacted.
-    Compacted,
+    /// The next events have been compacted, or the user has lost the permission.
+    Interrupted,
 }
 
-impl Observer<'_, '_> {
+impl Observer<'_> {
     /// Streams the values of the leader at revision `now`, or of the next leader if there is none, until its key is
     /// deleted.
     async fn follow_leader(&mut self, now: i64) -> Result<End, Status> {
-        let (kv, now) = match oldest(self.handle.view(), &self.queue, now).await {
+        let view = self.actor.view(self.queue.read()).map_err(|error| without_code(&error))?;
+        let (kv, now) = match oldest(view, &self.queue, now).await {
             Ok(Some(kv)) => (kv, now),
             Ok(None) => match self.first_after(now).await? {
                 Some(kv) => (kv.clone(), kv.mod_revision),
-                None => return Ok(End::Compacted),
+                None => return Ok(End::Interrupted),
             },
-            Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Compacted),
+            Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Interrupted),
             Err(error) => return Err(read_error(error)),
         };
-        let mut watching = self.handle.watch();
-        watching.create(WatchCreateRequest { key: kv.key.clone(), start_revision: now + 1, ..Default::default() });
+        let mut watching = self.actor.handle.watch();
+        watching.create(
+            self.actor.caller.clone(),
+            WatchCreateRequest { key: kv.key.clone(), start_revision: now + 1, ..Default::default() },
+        );
         self.send_value(now, kv).await?;
         loop {
             let Some(Response { revision, events, .. }) = self.next(&mut watching).await? else {
-                return Ok(End::Compacted);
+                return Ok(End::Interrupted);
             };
             for event in events {
                 let kv = decoded(&event.kv);
@@ -127,16 +148,19 @@ impl Observer<'_, '_> {
         }
     }
 
-    /// Waits for the first candidate of an empty queue. Returns `None` if a compaction cancels the watch.
+    /// Waits for the first candidate of an empty queue. Returns `None` if the watch is canceled.
     async fn first_after(&self, now: i64) -> Result<Option<KeyValue>, Status> {
-        let mut watching = self.handle.watch();
-        watching.create(WatchCreateRequest {
-            key: self.queue.from.clone(),
-            range_end: self.queue.end.clone(),
-            start_revision: now + 1,
-            filters: vec![FilterType::Nodelete.into()],
-            ..Default::default()
-        });
+        let mut watching = self.actor.handle.watch();
+        watching.create(
+            self.actor.caller.clone(),
+            WatchCreateRequest {
+                key: self.queue.from.clone(),
+                range_end: self.queue.end.clone(),
+                start_revision: now + 1,
+                filters: vec![FilterType::Nodelete.into()],
+                ..Default::default()
+            },
+        );
         let response = self.next(&mut watching).await?;
         Ok(response.map(|response| decoded(&response.events[0].kv)))
     }
@@ -161,7 +185,7 @@ impl Observer<'_, '_> {
         }
         self.last_sent = kv.mod_revision;
         self.outbound.ready().await?;
-        self.outbound.send(response(self.handle, revision, kv))
+        self.outbound.send(response(&self.actor.handle, revision, kv))
     }
 }
 
@@ -183,6 +207,6 @@ fn response(handle: &Handle, revision: i64, kv: KeyValue) -> Bytes {
     encoded(&LeaderResponse { header: Some(wire_header(&handle.header(revision))), kv: Some(kv) })
 }
 
-fn no_leader_key() -> Status {
+pub(super) fn no_leader_key() -> Status {
     Status::new(Code::Unknown, "\"leader\" field must be provided")
 }

@@ -1,7 +1,8 @@
 //! `etcdserverpb.KV`: keys and values.
 
-use super::answer::{blocking_if, exit_on_fault, linearizable, propose, read_error, refused};
+use super::answer::{blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
 use super::budget::{inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation};
+use super::gate::Permit;
 use crate::grpc::{Answer, Status};
 use crate::handle::{Handle, View};
 use crate::metrics;
@@ -11,6 +12,7 @@ use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
 };
 use std::time::Instant;
+use store::auth::Operation;
 use store::check;
 use store::keys::KeyRange;
 use store::{RangeReply, ReadError, Refusal};
@@ -19,14 +21,14 @@ use store::{RangeReply, ReadError, Refusal};
 /// thread.
 pub(super) const KEYS_INLINE_MAX: usize = 1000;
 
-/// The fast path for a small serializable range. Returns `None` for any other range.
+/// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
     if !request.serializable {
         return None;
     }
     let started = Instant::now();
     let view = handle.view();
-    if is_long(&view, request) {
+    if view.auth().is_enabled() || is_long(&view, request) {
         return None;
     }
     let answer = check::range(request).map_err(refused).and_then(|()| read(handle, &view, request)).transpose()?;
@@ -35,24 +37,27 @@ pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Resul
 }
 
 /// Serves any range.
-pub(super) async fn range(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
+pub(super) async fn range(permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
     let timed = metrics::ReadTimer::begin(metrics::Read::Range);
-    let answer = range_untimed(handle, request).await;
+    let answer = range_untimed(permit, request).await;
     timed.end(answer.is_ok());
     answer
 }
 
-async fn range_untimed(handle: &Handle, request: RangeRequest) -> Result<Answer, Status> {
-    check::range(&request).map_err(refused)?;
+async fn range_untimed(mut permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
     if !request.serializable {
         linearizable(handle).await?;
     }
-    let view = handle.view();
+    let view = permit
+        .view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .await
+        .map_err(|error| status_of(&error))?;
     let (is_long, reader) = (is_long(&view, &request), handle.clone());
     let (whole, request) = blocking_if(is_long, move || (read(&reader, &view, &request), request)).await;
     match whole? {
         Some(message) => Ok(Answer::Whole(message)),
-        None => long_range(handle, request).await,
+        None => long_range(permit, request).await,
     }
 }
 
@@ -72,25 +77,25 @@ fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<B
     Ok(reply.map(|reply| reply.encode(&handle.header(reply.revision)).into()))
 }
 
-pub(super) async fn put(handle: &Handle, request: PutRequest) -> Result<Answer, Status> {
-    check::put(&request).map_err(refused)?;
+pub(super) async fn put(permit: Permit<'_>, request: PutRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
     let bytes = if request.prev_kv { handle.view().replaced_bytes(&request) } else { 0 };
     let command = InternalRaftRequest { put: Some(request), ..Default::default() };
-    propose_with_budget(handle, command, bytes).await
+    propose_with_budget(permit, command, bytes).await
 }
 
-pub(super) async fn delete_range(handle: &Handle, request: DeleteRangeRequest) -> Result<Answer, Status> {
-    check::delete_range(&request).map_err(refused)?;
+pub(super) async fn delete_range(permit: Permit<'_>, request: DeleteRangeRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
     let (bytes, request) = if request.prev_kv { deleted_bytes(handle, request).await } else { (0, request) };
     let command = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-    propose_with_budget(handle, command, bytes).await
+    propose_with_budget(permit, command, bytes).await
 }
 
-pub(super) async fn txn(handle: &Handle, request: TxnRequest) -> Result<Answer, Status> {
-    check::txn(&request, handle.settings().max_txn_ops).map_err(refused)?;
+pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
     if check::is_read_only(&request) {
         let timed = metrics::ReadTimer::begin(metrics::Read::Txn);
-        let answer = read_only_txn(handle, request).await;
+        let answer = read_only_txn(permit, request).await;
         timed.end(answer.is_ok());
         return answer;
     }
@@ -102,12 +107,13 @@ pub(super) async fn txn(handle: &Handle, request: TxnRequest) -> Result<Answer, 
         }
     }
     let (bytes, request) = txn_bytes(handle, request).await;
-    propose_with_budget(handle, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
+    propose_with_budget(permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
 }
 
 /// Proposes a command whose response has an estimated size of `bytes`.
-async fn propose_with_budget(handle: &Handle, command: InternalRaftRequest, bytes: usize) -> Result<Answer, Status> {
-    let proposed = propose(handle, command);
+async fn propose_with_budget(permit: Permit<'_>, command: InternalRaftRequest, bytes: usize) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    let proposed = propose(handle, permit.caller(), command);
     if bytes == 0 {
         return Ok(Answer::Whole(proposed.await?));
     }
@@ -145,13 +151,16 @@ fn has_long(view: &View, request: &TxnRequest) -> bool {
     })
 }
 
-async fn read_only_txn(handle: &Handle, request: TxnRequest) -> Result<Answer, Status> {
+async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
     if !check::is_serializable(&request) {
         linearizable(handle).await?;
+        // The size of the response is not revealed to a caller who has lost the permission.
+        permit.view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     }
     let (bytes, request) = txn_bytes(handle, request).await;
     let reservation = Box::pin(reserve_response(handle, bytes)).await?;
-    let view = handle.view();
+    let view = permit.view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     let is_long = has_long(&view, &request);
     let handle = handle.clone();
     let read = move || {
@@ -162,9 +171,10 @@ async fn read_only_txn(handle: &Handle, request: TxnRequest) -> Result<Answer, S
     Ok(with_reservation(blocking_if(is_long, read).await?, reservation))
 }
 
-pub(super) async fn compact(handle: &Handle, request: CompactionRequest) -> Result<Bytes, Status> {
+pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let command = InternalRaftRequest { compaction: Some(request), ..Default::default() };
-    propose(handle, command).await
+    propose(handle, permit.caller(), command).await
 }
 
 /// Whether a range may be slow because it returns, sorts or filters many keys.

@@ -1,35 +1,42 @@
 //! `etcdserverpb.Lease`.
 
 use super::answer::{encoded, propose, status_of, wire_header};
-use super::streams::Messages;
+use super::gate::{Guarded, Permit, Unchecked};
+use super::streams::Responses;
 use crate::grpc::Status;
-use crate::handle::Handle;
+use crate::handle::Error;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use proto::etcdserverpb::{
-    InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesResponse,
-    LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
+    LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use store::auth::Operation;
 
 /// The limit on concurrent renewals per stream.
 const RENEWALS_MAX: usize = 64;
 
-pub(super) async fn grant(handle: &Handle, mut request: LeaseGrantRequest) -> Result<Bytes, Status> {
+pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     if request.id == 0 {
         request.id = handle.next_lease_id();
     }
-    propose(handle, InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
+    propose(handle, permit.caller(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
 }
 
-pub(super) async fn revoke(handle: &Handle, request: LeaseRevokeRequest) -> Result<Bytes, Status> {
-    propose(handle, InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
+pub(super) async fn revoke(permit: Permit<'_>, request: LeaseRevokeRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    propose(handle, permit.caller(), InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
 }
 
 /// Sends one response per request, in order. An unknown lease gets TTL 0 and does not end the stream. Requests that
 /// arrive together share a read round.
-pub(super) async fn keep_alive(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
-    let Messages { inbound, outbound } = messages;
+pub(super) async fn keep_alive(
+    mut inbound: Guarded<'_, LeaseKeepAliveRequest>,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    let handle = inbound.access().handle;
     let mut renewals = FuturesOrdered::new();
     // The final status of the stream, set when no more requests can be read.
     let mut end = None;
@@ -38,8 +45,8 @@ pub(super) async fn keep_alive(handle: &Handle, messages: &mut Messages<'_>) -> 
         let concurrency = if handle.leads() { RENEWALS_MAX } else { 1 };
         tokio::select! {
             biased;
-            request = inbound.next::<LeaseKeepAliveRequest>(), if end.is_none() && renewals.len() < concurrency => match request {
-                Ok(Some(request)) => renewals.push_back(renew(handle, request.id)),
+            request = inbound.next(), if end.is_none() && renewals.len() < concurrency => match request {
+                Ok(Some(request)) => renewals.push_back(renew(request)),
                 Ok(None) => end = Some(Ok(())),
                 Err(status) => end = Some(Err(status)),
             },
@@ -53,15 +60,19 @@ pub(super) async fn keep_alive(handle: &Handle, messages: &mut Messages<'_>) -> 
     }
 }
 
-async fn renew(handle: &Handle, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
+async fn renew(request: Unchecked<'_, LeaseKeepAliveRequest>) -> Result<LeaseKeepAliveResponse, Status> {
+    let (permit, LeaseKeepAliveRequest { id }) = request.check().await.map_err(|error| status_of(&error))?;
+    let handle = permit.handle();
     // As in etcd, the header has the revision from before the renewal.
     let header = handle.header(handle.view().revision());
     let ttl = handle.keep_alive(id).await.map_err(|error| status_of(&error))?;
     Ok(LeaseKeepAliveResponse { header: Some(wire_header(&header)), id, ttl })
 }
 
-pub(super) async fn time_to_live(handle: &Handle, request: LeaseTimeToLiveRequest) -> Result<Bytes, Status> {
+pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiveRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let found = handle.time_to_live(request.id, request.keys).await.map_err(|error| status_of(&error))?;
+    check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.view().revision());
     Ok(encoded(&LeaseTimeToLiveResponse {
         header: Some(wire_header(&header)),
@@ -72,7 +83,19 @@ pub(super) async fn time_to_live(handle: &Handle, request: LeaseTimeToLiveReques
     }))
 }
 
-pub(super) async fn leases(handle: &Handle) -> Result<Bytes, Status> {
+/// Checks the keys that the leader has reported. Some may have been attached after the permit was issued.
+async fn check_keys(permit: &mut Permit<'_>, keys: &[Bytes]) -> Result<(), Error> {
+    if permit.handle().view().may(permit.caller(), Operation::Admin).is_ok() {
+        return Ok(());
+    }
+    for key in keys {
+        permit.view(Operation::Read { key, range_end: &[] }).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let leases = handle.leases().await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.view().revision());
     Ok(encoded(&LeaseLeasesResponse {

@@ -1,32 +1,35 @@
 //! `etcdserverpb.Maintenance`: administration of one member.
 
 use super::answer::{blocking, encoded, exit_on_fault, propose, read_error, status_of, wire_header};
+use super::gate::Permit;
 use crate::grpc::{Code, Status};
-use crate::handle::Handle;
 use crate::metrics;
 use crate::run::fail::FULL;
 use crate::version::{self, Version};
 use bytes::Bytes;
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::{
-    AlarmRequest, DefragmentResponse, DowngradeInfo, DowngradeRequest, DowngradeResponse, HashKvRequest,
-    HashKvResponse, HashResponse, InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse, StatusResponse,
+    AlarmRequest, DefragmentRequest, DefragmentResponse, DowngradeInfo, DowngradeRequest, DowngradeResponse,
+    HashKvRequest, HashKvResponse, HashRequest, HashResponse, InternalRaftRequest, MoveLeaderRequest,
+    MoveLeaderResponse, StatusRequest, StatusResponse,
 };
 use std::time::Instant;
 use store::Alarm;
 
-pub(super) async fn alarm(handle: &Handle, request: AlarmRequest) -> Result<Bytes, Status> {
-    propose(handle, InternalRaftRequest { alarm: Some(request), ..Default::default() }).await
+pub(super) async fn alarm(permit: Permit<'_>, request: AlarmRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    propose(handle, permit.caller(), InternalRaftRequest { alarm: Some(request), ..Default::default() }).await
 }
 
-pub(super) fn status(handle: &Handle) -> Bytes {
+pub(super) async fn status(permit: Permit<'_>, _: StatusRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let view = handle.view();
     let core_status = handle.status();
     let roster = view.roster();
     let no_leader = (core_status.leader == 0).then(|| "etcdserver: no leader".to_owned());
     let full = handle.is_full().then(|| FULL.to_owned());
     let downgrade = roster.downgrade().cloned().unwrap_or_default();
-    encoded(&StatusResponse {
+    Ok(encoded(&StatusResponse {
         header: Some(wire_header(&handle.header(view.revision()))),
         version: version::SERVER.to_owned(),
         db_size: bytes_on_wire(view.size_bytes()),
@@ -41,10 +44,11 @@ pub(super) fn status(handle: &Handle) -> Bytes {
         storage_version: roster.cluster_version().unwrap_or_default().to_owned(),
         db_size_quota: handle.settings().quota_bytes.map_or(-1, bytes_on_wire),
         downgrade_info: Some(DowngradeInfo { enabled: downgrade.enabled, target_version: downgrade.target_version }),
-    })
+    }))
 }
 
-pub(super) async fn hash(handle: &Handle) -> Result<Bytes, Status> {
+pub(super) async fn hash(permit: Permit<'_>, _: HashRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let view = handle.view();
     let header = handle.header(view.revision());
     let started = Instant::now();
@@ -53,7 +57,8 @@ pub(super) async fn hash(handle: &Handle) -> Result<Bytes, Status> {
     Ok(encoded(&HashResponse { header: Some(wire_header(&header)), hash }))
 }
 
-pub(super) async fn hash_kv(handle: &Handle, request: HashKvRequest) -> Result<Bytes, Status> {
+pub(super) async fn hash_kv(permit: Permit<'_>, request: HashKvRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let view = handle.view();
     let header = handle.header(view.revision());
     let revision = request.revision;
@@ -69,18 +74,21 @@ pub(super) async fn hash_kv(handle: &Handle, request: HashKvRequest) -> Result<B
 }
 
 /// As in etcd, the response has no header.
-pub(super) async fn move_leader(handle: &Handle, request: MoveLeaderRequest) -> Result<Bytes, Status> {
+pub(super) async fn move_leader(permit: Permit<'_>, request: MoveLeaderRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     handle.move_leader(request.target_id).await.map_err(|error| status_of(&error))?;
     Ok(encoded(&MoveLeaderResponse::default()))
 }
 
 /// As in etcd, the response has no header.
-pub(super) async fn defragment(handle: &Handle) -> Result<Bytes, Status> {
+pub(super) async fn defragment(permit: Permit<'_>, _: DefragmentRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     handle.defragment().await.map_err(|error| status_of(&error))?;
     Ok(encoded(&DefragmentResponse::default()))
 }
 
-pub(super) async fn downgrade(handle: &Handle, request: DowngradeRequest) -> Result<Bytes, Status> {
+pub(super) async fn downgrade(permit: Permit<'_>, request: DowngradeRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
     let version = match DowngradeAction::try_from(request.action) {
         Ok(DowngradeAction::Validate) => handle.check_downgrade(&request.version).await.map(|(current, _)| current),
         Ok(DowngradeAction::Enable) => handle.begin_downgrade(&request.version).await,

@@ -1,175 +1,134 @@
 //! The gRPC services.
 //!
-//! Each service has one file, and each method has three steps: validate the request, call the [`Handle`], and encode
-//! the response. [`admission`] decides whether a call is allowed. [`Router`] is the entry point: it maps a path to its
-//! method, decodes the request and records metrics.
+//! [`Router`] is the entry point. It asks `admission` whether this member serves the call, finds the RPC's row in
+//! `table`, and records metrics. The row's rule validates the request, and `gate` checks the caller. The handler then
+//! calls the [`Handle`] and encodes the response. Each service has one file.
 //!
 //! This module must not depend on HTTP/2, sockets or the transport of a message. All decisions about keys are left to
 //! Store.
 
+mod actor;
 mod admission;
 mod answer;
 mod auth;
 mod budget;
 mod cluster;
 mod election;
+mod gate;
 mod health;
 mod kv;
 mod lease;
 mod lock;
+mod login;
 mod maintenance;
+mod need;
 mod queue;
 mod range_stream;
 mod reflection;
+mod rules;
 mod snapshot;
 mod streams;
+mod table;
 mod watch;
 mod watch_wire;
 
 #[cfg(test)]
 mod tests;
 
+use crate::access::{Access, Client, Credentials};
 use crate::grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
 use crate::handle::Handle;
 use crate::metrics;
 use crate::metrics::calls::CallMetrics;
 use crate::slow::Call;
 use admission::Admission;
-use answer::{decode, decode_txn, encoded, status_of};
+use answer::{decode, status_of};
 use bytes::Bytes;
-use proto::etcdserverpb::{AuthStatusRequest, DefragmentRequest, HashRequest, LeaseLeasesRequest, StatusRequest};
-use proto::health::HealthListRequest;
+use gate::Gate;
 use proto::methods::{METHODS, path};
-use std::future::{Future, ready};
 use std::pin::Pin;
+use store::Refusal;
 use streams::Messages;
+use table::{Row, StartUnary};
 
 pub(crate) use maintenance::alarm_name;
 
-/// All services of one member.
+/// How often a request is served if users or roles keep changing between its check and its entry.
+const ATTEMPTS_MAX: usize = 8;
+
+/// All services of one member, for one connection.
 pub struct Router {
     handle: Handle,
     admission: Admission,
+    client: Client,
     http: HttpHandler,
 }
 
 /// Handles the requests of a gRPC connection that are not gRPC.
 pub type HttpHandler =
-    fn(Handle, ::http::Request<HttpBody>) -> Pin<Box<dyn Future<Output = ::http::Response<HttpBody>> + Send>>;
+    fn(Handle, Client, ::http::Request<HttpBody>) -> Pin<Box<dyn Future<Output = ::http::Response<HttpBody>> + Send>>;
 
 impl Router {
     /// The services of the member behind `handle`.
-    pub fn new(handle: Handle, http: HttpHandler) -> Router {
-        Router { admission: Admission::new(handle.clone()), handle, http }
+    pub fn new(handle: Handle, client: Client, http: HttpHandler) -> Router {
+        Router { admission: Admission::new(handle.clone()), handle, client, http }
+    }
+
+    fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
+        let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
+        Gate::new(access, &self.client.address)
     }
 
     async fn answer(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
-        let handle = &self.handle;
         self.admission.check_api_version(metadata, false)?;
         self.admission.check_not_corrupt(path)?;
-        // Whether a learner serves a range depends on the request, so it is decoded before admission.
-        if path == path::RANGE {
-            let request = decode(message)?;
-            self.admission.check_range(metadata, &request)?;
-            return match kv::range_now(handle, &request) {
-                Some(answer) => answer.map(Answer::Whole),
-                None => Box::pin(kv::range(handle, request)).await,
-            };
+        let pending = match table::row(path) {
+            Some(Row::Range(start)) => {
+                let request = decode(message)?;
+                self.admission.check_range(metadata, &request)?;
+                if let Some(answer) = kv::range_now(&self.handle, &request) {
+                    return answer.map(Answer::Whole);
+                }
+                start(self.gate(metadata), request)
+            }
+            Some(Row::Unary(start)) => {
+                self.admission.check(metadata, path == path::STATUS)?;
+                match credentials(metadata, &self.client) {
+                    Credentials::None => start(self.gate(metadata), message),
+                    _ => Box::pin(self.with_retries(start, metadata, message)),
+                }
+            }
+            Some(Row::Stream(_)) | None => return Err(unknown(path)),
+        };
+        pending.await
+    }
+
+    /// Serves a request again if its entry was refused because the caller in its header was out of date. Such an entry
+    /// has no effect, and this member has caught up by applying it.
+    async fn with_retries(&self, start: StartUnary, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
+        let state = || self.handle.with_auth(|auth| (auth.is_enabled(), auth.revision()));
+        for _ in 1..ATTEMPTS_MAX {
+            let before = state();
+            match start(self.gate(metadata), message.clone()).await {
+                Err(status) if is_outdated_caller(&status) && state() != before => {}
+                answer => return answer,
+            }
         }
-        self.admission.check(metadata, path == path::STATUS)?;
-        self.dispatch(path, message)?.await
-    }
-
-    /// Dispatches a unary call other than a range. Each future is boxed separately, because a combined future would be
-    /// as large as that of the largest method.
-    fn dispatch(&self, path: &'static str, message: Bytes) -> Result<Pending<'_, Answer>, Status> {
-        let handle = &self.handle;
-        Ok(match path {
-            path::PUT => Box::pin(kv::put(handle, decode(message)?)),
-            path::DELETE_RANGE => Box::pin(kv::delete_range(handle, decode(message)?)),
-            path::TXN => Box::pin(kv::txn(handle, decode_txn(message)?)),
-            _ => {
-                let answer = self.dispatch_small(path, message)?;
-                Box::pin(async move { answer.await.map(Answer::Whole) })
-            }
-        })
-    }
-
-    /// Dispatches the methods whose responses are always small.
-    fn dispatch_small(&self, path: &'static str, message: Bytes) -> Result<Pending<'_, Bytes>, Status> {
-        let handle = &self.handle;
-        Ok(match path {
-            path::COMPACT => Box::pin(kv::compact(handle, decode(message)?)),
-            path::LEASE_GRANT => Box::pin(lease::grant(handle, decode(message)?)),
-            path::LEASE_REVOKE => Box::pin(lease::revoke(handle, decode(message)?)),
-            path::LEASE_TIME_TO_LIVE => Box::pin(lease::time_to_live(handle, decode(message)?)),
-            path::LEASE_LEASES => {
-                let LeaseLeasesRequest {} = decode(message)?;
-                Box::pin(lease::leases(handle))
-            }
-            path::MEMBER_LIST => Box::pin(cluster::member_list(handle, decode(message)?)),
-            path::MEMBER_ADD => Box::pin(cluster::member_add(handle, decode(message)?)),
-            path::MEMBER_REMOVE => Box::pin(cluster::member_remove(handle, decode(message)?)),
-            path::MEMBER_UPDATE => Box::pin(cluster::member_update(handle, decode(message)?)),
-            path::MEMBER_PROMOTE => Box::pin(cluster::member_promote(handle, decode(message)?)),
-            path::ALARM => Box::pin(maintenance::alarm(handle, decode(message)?)),
-            path::STATUS => {
-                let StatusRequest {} = decode(message)?;
-                Box::pin(ready(Ok(maintenance::status(handle))))
-            }
-            path::HASH => {
-                let HashRequest {} = decode(message)?;
-                Box::pin(maintenance::hash(handle))
-            }
-            path::HASH_KV => Box::pin(maintenance::hash_kv(handle, decode(message)?)),
-            path::MOVE_LEADER => Box::pin(maintenance::move_leader(handle, decode(message)?)),
-            path::DEFRAGMENT => {
-                let DefragmentRequest {} = decode(message)?;
-                Box::pin(maintenance::defragment(handle))
-            }
-            path::DOWNGRADE => Box::pin(maintenance::downgrade(handle, decode(message)?)),
-            path::AUTHENTICATE => Box::pin(auth::authenticate(handle, decode(message)?)),
-            path::AUTH_STATUS => {
-                let AuthStatusRequest {} = decode(message)?;
-                Box::pin(auth::status(handle))
-            }
-            path::LOCK => Box::pin(lock::lock(handle, decode(message)?)),
-            path::UNLOCK => Box::pin(lock::unlock(handle, decode(message)?)),
-            path::ELECTION_CAMPAIGN => Box::pin(election::campaign(handle, decode(message)?)),
-            path::ELECTION_PROCLAIM => Box::pin(election::proclaim(handle, decode(message)?)),
-            path::ELECTION_LEADER => Box::pin(election::leader(handle, decode(message)?)),
-            path::ELECTION_RESIGN => Box::pin(election::resign(handle, decode(message)?)),
-            path::HEALTH_CHECK => Box::pin(ready(health::check(&decode(message)?))),
-            path::HEALTH_LIST => {
-                let HealthListRequest {} = decode(message)?;
-                Box::pin(ready(Ok(encoded(&health::list()))))
-            }
-            _ => return Err(not_implemented(path)),
-        })
+        start(self.gate(metadata), message).await
     }
 
     async fn serve_stream(
         &self,
         path: &'static str,
         metadata: &Metadata,
-        messages: &mut Messages<'_>,
+        messages: Messages<'_>,
     ) -> Result<(), Status> {
         let handle = &self.handle;
         self.admission.check_api_version(metadata, true)?;
         self.admission.check(metadata, path == path::SNAPSHOT)?;
         self.admission.check_not_corrupt(path)?;
-        let served = async {
-            match path {
-                path::WATCH => watch::watch(handle, messages).await,
-                path::LEASE_KEEP_ALIVE => lease::keep_alive(handle, messages).await,
-                path::SNAPSHOT => Box::pin(snapshot::snapshot(handle, messages)).await,
-                path::RANGE_STREAM => Box::pin(range_stream::range_stream(handle, messages)).await,
-                path::ELECTION_OBSERVE => Box::pin(election::observe(handle, messages)).await,
-                path::REFLECTION | path::REFLECTION_V1ALPHA => reflection::reflect(messages).await,
-                path::HEALTH_WATCH => health::watch(messages).await,
-                _ => Err(not_implemented(path)),
-            }
-        };
+        let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
+        let served = start(self.gate(metadata), messages);
         tokio::select! {
             ended = served => ended,
             status = self.admission.until_corrupt(path) => Err(status),
@@ -178,13 +137,18 @@ impl Router {
     }
 }
 
-/// The boxed future of a response.
-type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> + Send + 'a>>;
+/// The credentials of a call. The certificate of a gateway does not identify the gateway's clients.
+fn credentials<'a>(metadata: &'a Metadata, client: &'a Client) -> Credentials<'a> {
+    match (&metadata.token, &client.common_name) {
+        (Some(token), _) => Credentials::Token(token),
+        (None, Some(name)) if !metadata.is_from_gateway => Credentials::CommonName(name),
+        (None, _) => Credentials::None,
+    }
+}
 
-/// The error for a method of etcd that is not implemented.
-fn not_implemented(path: &str) -> Status {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    Status::new(Code::Unimplemented, format!("etcdserver: {name} is not implemented yet"))
+/// Compares the message, because locks and elections replace the code.
+fn is_outdated_caller(status: &Status) -> bool {
+    [Refusal::UserEmpty, Refusal::AuthOldRevision].iter().any(|refusal| refusal.message() == status.message())
 }
 
 /// grpc-go's error for an unknown path.
@@ -231,15 +195,14 @@ impl Service for Router {
         outbound: Outbound,
     ) -> Result<(), Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
-        let mut messages = Messages::new(inbound, outbound, &counted);
-        let ended = self.serve_stream(METHODS[method.index].path, &metadata, &mut messages).await;
-        drop(messages);
+        let messages = Messages::new(inbound, outbound, &counted);
+        let ended = self.serve_stream(METHODS[method.index].path, &metadata, messages).await;
         counted.end(ended.as_ref().err());
         ended
     }
 
     async fn plain(&self, request: ::http::Request<HttpBody>) -> ::http::Response<HttpBody> {
         metrics::register_all();
-        (self.http)(self.handle.clone(), request).await
+        (self.http)(self.handle.clone(), self.client.clone(), request).await
     }
 }

@@ -16,7 +16,8 @@
 //!
 //! Each call runs in its own task, which deletes the key if the client disconnects.
 
-use super::answer::{blocking_if, propose_raw, without_code};
+use super::actor::Actor;
+use super::answer::{blocking_if, without_code};
 use super::kv::KEYS_INLINE_MAX;
 use crate::grpc::{Code, Status};
 use crate::handle::{Error, Handle, Unavailable, View};
@@ -32,6 +33,7 @@ use proto::etcdserverpb::{
 };
 use proto::mvccpb::KeyValue;
 use std::time::Duration;
+use store::auth::Operation;
 use store::keys::KeyRange;
 use store::{OpReply, Reply, TxnReply};
 use tokio::sync::oneshot;
@@ -101,20 +103,20 @@ struct Entry {
 }
 
 /// Joins the queue and waits to reach its front. The entry is removed if the client disconnects.
-pub(super) async fn acquire(handle: &Handle, candidate: Candidate) -> Result<Acquired, Status> {
+pub(super) async fn acquire(actor: Actor, candidate: Candidate) -> Result<Acquired, Status> {
     let (sender, receiver) = oneshot::channel();
-    tokio::spawn(run_candidate(handle.clone(), candidate, sender));
+    tokio::spawn(run_candidate(actor, candidate, sender));
     receiver.await.unwrap_or_else(|_| Err(without_code(&Unavailable::Stopped.into())))
 }
 
-async fn run_candidate(handle: Handle, candidate: Candidate, mut sender: oneshot::Sender<Result<Acquired, Status>>) {
-    let entry = match join(&handle, &candidate).await {
+async fn run_candidate(actor: Actor, candidate: Candidate, mut sender: oneshot::Sender<Result<Acquired, Status>>) {
+    let entry = match join(&actor, &candidate).await {
         Ok(entry) => entry,
         // The client may have disconnected.
         Err(status) => return drop(sender.send(Err(status))),
     };
     let outcome = tokio::select! {
-        outcome = Box::pin(wait(&handle, &candidate.purpose, &entry)) => outcome,
+        outcome = Box::pin(wait(&actor, &candidate.purpose, &entry)) => outcome,
         () = sender.closed() => Err(Status::canceled()),
     };
     match outcome {
@@ -123,11 +125,11 @@ async fn run_candidate(handle: Handle, candidate: Candidate, mut sender: oneshot
             let acquired = Acquired { key: key.clone(), created: *created, lease: *lease, revision };
             // An existing key stays, because an earlier call may have acquired it.
             if sender.send(Ok(acquired)).is_err() && entry.is_new {
-                leave(&handle, &entry, true).await;
+                leave(&actor.handle, &entry, true).await;
             }
         }
         Err(status) => {
-            leave(&handle, &entry, sender.is_closed()).await;
+            leave(&actor.handle, &entry, sender.is_closed()).await;
             drop(sender.send(Err(status)));
         }
     }
@@ -140,6 +142,11 @@ impl Queue {
         Queue { from: [name, b"/"].concat().into(), end: [name, &[AFTER_SLASH]].concat().into() }
     }
 
+    /// The operation that reads the whole queue.
+    pub(super) fn read(&self) -> Operation<'_> {
+        Operation::Read { key: &self.from, range_end: &self.end }
+    }
+
     fn keys(&self) -> KeyRange<'_> {
         KeyRange::Span { from: &self.from, end: &self.end }
     }
@@ -147,13 +154,13 @@ impl Queue {
 
 impl Session {
     /// The client's lease, or a new one.
-    pub(super) async fn open(handle: &Handle, lease: i64) -> Result<Session, Status> {
+    pub(super) async fn open(actor: &Actor, lease: i64) -> Result<Session, Status> {
         if lease != 0 {
             return Ok(Session { lease, is_implicit: false });
         }
-        let grant = LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: handle.next_lease_id() };
+        let grant = LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: actor.handle.next_lease_id() };
         let command = InternalRaftRequest { lease_grant: Some(grant), ..Default::default() };
-        propose_raw(handle, command).await.map_err(|error| without_code(&error))?;
+        actor.propose(command).await.map_err(|error| without_code(&error))?;
         Ok(Session { lease: grant.id, is_implicit: true })
     }
 
@@ -162,14 +169,14 @@ impl Session {
         if self.is_implicit {
             let revoke = LeaseRevokeRequest { id: self.lease };
             let command = InternalRaftRequest { lease_revoke: Some(revoke), ..Default::default() };
-            drop(propose_raw(handle, command).await);
+            drop(Actor::member(handle).propose(command).await);
         }
     }
 }
 
 /// Runs `then` in a txn if each key has the given create revision (0: the key does not exist), and `otherwise` if not.
 pub(super) async fn if_created(
-    handle: &Handle,
+    actor: &Actor,
     keys: &[(&Bytes, i64)],
     then: Request,
     otherwise: Option<Request>,
@@ -187,24 +194,25 @@ pub(super) async fn if_created(
         success: vec![op(then)],
         failure: otherwise.map(op).into_iter().collect(),
     };
-    store::check::txn(&txn, handle.settings().max_txn_ops)?;
-    match propose_raw(handle, InternalRaftRequest { txn: Some(txn), ..Default::default() }).await? {
+    store::check::txn(&txn, actor.handle.settings().max_txn_ops)?;
+    actor.view(Operation::Txn(&txn))?;
+    match actor.propose(InternalRaftRequest { txn: Some(txn), ..Default::default() }).await? {
         Reply::Txn(reply) => Ok(reply),
         reply => unreachable!("unexpected reply to a txn: {reply:?}"),
     }
 }
 
 /// Returns the lease's existing entry, or appends a new one.
-async fn join(handle: &Handle, candidate: &Candidate) -> Result<Entry, Status> {
-    let session = Session::open(handle, candidate.lease).await?;
-    let joined = join_with(handle, candidate, session).await;
+async fn join(actor: &Actor, candidate: &Candidate) -> Result<Entry, Status> {
+    let session = Session::open(actor, candidate.lease).await?;
+    let joined = join_with(actor, candidate, session).await;
     if joined.is_err() {
-        session.discard(handle).await;
+        session.discard(&actor.handle).await;
     }
     joined.map_err(|error| without_code(&error))
 }
 
-async fn join_with(handle: &Handle, candidate: &Candidate, session: Session) -> Result<Entry, Error> {
+async fn join_with(actor: &Actor, candidate: &Candidate, session: Session) -> Result<Entry, Error> {
     let queue = Queue::new(&candidate.name);
     let key = Bytes::from([&queue.from, hex(session.lease).as_bytes()].concat());
     let value = match &candidate.purpose {
@@ -213,7 +221,7 @@ async fn join_with(handle: &Handle, candidate: &Candidate, session: Session) -> 
     };
     let put = PutRequest { key: key.clone(), value: value.clone(), lease: session.lease, ..Default::default() };
     let get = RangeRequest { key: key.clone(), ..Default::default() };
-    let reply = if_created(handle, &[(&key, 0)], Request::RequestPut(put), Some(Request::RequestRange(get))).await?;
+    let reply = if_created(actor, &[(&key, 0)], Request::RequestPut(put), Some(Request::RequestRange(get))).await?;
     let revision = reply.revision;
     let new = Entry { queue, key, created: revision, value, is_new: true, revision, session };
     if reply.succeeded {
@@ -236,17 +244,17 @@ fn hex(lease: i64) -> String {
 }
 
 /// Waits until the entry is at the front. Returns the revision for the response header.
-async fn wait(handle: &Handle, purpose: &Purpose, entry: &Entry) -> Result<i64, Status> {
+async fn wait(actor: &Actor, purpose: &Purpose, entry: &Entry) -> Result<i64, Status> {
     if let Purpose::Election(value) = purpose
         && entry.value != *value
     {
-        proclaim(handle, &entry.key, entry.created, value.clone(), entry.session.lease).await?;
+        proclaim(actor, &entry.key, entry.created, value.clone(), entry.session.lease).await?;
     }
-    if let Some(predecessor) = check_position(handle, purpose, entry).await? {
-        wait_behind(handle, purpose, entry, predecessor).await?;
+    if let Some(predecessor) = check_position(actor, purpose, entry).await? {
+        wait_behind(actor, purpose, entry, predecessor).await?;
         // This member may be lagging, and the lease may have expired.
-        handle.linearizable().await.map_err(|error| without_code(&error))?;
-        let view = handle.view();
+        actor.handle.linearizable().await.map_err(|error| without_code(&error))?;
+        let view = actor.view(entry.queue.read()).map_err(|error| without_code(&error))?;
         check_exists(&view, purpose, entry)?;
         if matches!(purpose, Purpose::Lock) {
             return Ok(view.revision());
@@ -257,14 +265,14 @@ async fn wait(handle: &Handle, purpose: &Purpose, entry: &Entry) -> Result<i64, 
 
 /// Updates the value of a candidate's key.
 pub(super) async fn proclaim(
-    handle: &Handle,
+    actor: &Actor,
     key: &Bytes,
     created: i64,
     value: Bytes,
     lease: i64,
 ) -> Result<i64, Status> {
     let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
-    let reply = if_created(handle, &[(key, created)], Request::RequestPut(put), None).await;
+    let reply = if_created(actor, &[(key, created)], Request::RequestPut(put), None).await;
     match reply.map_err(|error| without_code(&error))? {
         reply if reply.succeeded => Ok(reply.revision),
         _ => Err(not_leader()),
@@ -284,8 +292,8 @@ struct Predecessor {
 }
 
 /// Checks that the entry still exists and returns its predecessor, both in the local View.
-async fn check_position(handle: &Handle, purpose: &Purpose, entry: &Entry) -> Result<Option<Predecessor>, Status> {
-    let view = handle.view();
+async fn check_position(actor: &Actor, purpose: &Purpose, entry: &Entry) -> Result<Option<Predecessor>, Status> {
+    let view = actor.view(entry.queue.read()).map_err(|error| without_code(&error))?;
     check_exists(&view, purpose, entry)?;
     Ok(predecessor(view, entry).await)
 }
@@ -311,25 +319,28 @@ fn check_exists(view: &View, purpose: &Purpose, entry: &Entry) -> Result<(), Sta
     })
 }
 
-async fn wait_behind(handle: &Handle, purpose: &Purpose, entry: &Entry, first: Predecessor) -> Result<(), Status> {
+async fn wait_behind(actor: &Actor, purpose: &Purpose, entry: &Entry, first: Predecessor) -> Result<(), Status> {
     let mut next = Some(first);
     while let Some(predecessor) = next {
-        until_deleted(handle, &[&predecessor.key, &entry.key], predecessor.seen + 1).await?;
-        next = check_position(handle, purpose, entry).await?;
+        until_deleted(actor, &[&predecessor.key, &entry.key], predecessor.seen + 1).await?;
+        next = check_position(actor, purpose, entry).await?;
     }
     Ok(())
 }
 
-/// Waits until one of `keys` is deleted at revision `from` or later, or a compaction cancels the watch.
-async fn until_deleted(handle: &Handle, keys: &[&Bytes], from: i64) -> Result<(), Status> {
-    let mut watching = handle.watch();
+/// Waits until one of `keys` is deleted at revision `from` or later, or the watch is cancelled.
+async fn until_deleted(actor: &Actor, keys: &[&Bytes], from: i64) -> Result<(), Status> {
+    let mut watching = actor.handle.watch();
     for &key in keys {
-        watching.create(WatchCreateRequest {
-            key: key.clone(),
-            start_revision: from,
-            filters: vec![FilterType::Noput.into()],
-            ..Default::default()
-        });
+        watching.create(
+            actor.caller.clone(),
+            WatchCreateRequest {
+                key: key.clone(),
+                start_revision: from,
+                filters: vec![FilterType::Noput.into()],
+                ..Default::default()
+            },
+        );
     }
     loop {
         let Some(Response { events, canceled, .. }) = watching.next().await else {
@@ -347,19 +358,20 @@ async fn until_deleted(handle: &Handle, keys: &[&Bytes], from: i64) -> Result<()
 /// deleted unconditionally only if this call created it, and only on the first attempt. In all other cases it is
 /// deleted only while it has a predecessor.
 async fn leave(handle: &Handle, entry: &Entry, is_disconnected: bool) {
+    let actor = &Actor::member(handle);
     // Revoking the lease deletes the key, unless the key has been overwritten.
-    entry.session.discard(handle).await;
+    entry.session.discard(&actor.handle).await;
     let own = (&entry.key, entry.created);
     let mut seen = entry.created;
     for attempt in 0..=if is_disconnected { LEAVE_RETRIES_MAX } else { 0 } {
         if attempt > 0 {
             // The failed deletion may still be applied, or the lease may expire.
-            let gone = timeout(LEAVE_PAUSE, until_deleted(handle, &[&entry.key], seen + 1)).await;
+            let gone = timeout(LEAVE_PAUSE, until_deleted(actor, &[&entry.key], seen + 1)).await;
             if gone.is_ok_and(|gone| gone.is_err()) {
                 return; // This member is stopping.
             }
         }
-        let view = handle.view();
+        let view = actor.handle.view();
         seen = view.revision();
         if view.created(&entry.key) != Some(entry.created) {
             return;
@@ -376,7 +388,7 @@ async fn leave(handle: &Handle, entry: &Entry, is_disconnected: bool) {
             .chain(in_front.iter().map(|predecessor| (&predecessor.key, predecessor.created)))
             .collect();
         let delete = DeleteRangeRequest { key: entry.key.clone(), ..Default::default() };
-        if if_created(handle, &keys, Request::RequestDeleteRange(delete), None).await.is_ok_and(|reply| reply.succeeded)
+        if if_created(actor, &keys, Request::RequestDeleteRange(delete), None).await.is_ok_and(|reply| reply.succeeded)
         {
             return;
         }

@@ -4,16 +4,17 @@
 //! client, so a stream buffers one part regardless of the size of the range. Only the last part has a header, `more`
 //! and `count`. Merging the parts gives the response of a Range.
 
-use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, read_error, refused};
+use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, read_error, refused, status_of};
 use super::budget::measured;
+use super::gate::Permit;
 use super::kv::read_range;
-use super::streams::Messages;
+use super::streams::Responses;
 use super::watch_wire::{delimited_len, put_delimited};
 use crate::grpc::{Code, Limits, Status};
-use crate::handle::Handle;
 use bytes::{BufMut, Bytes};
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use store::auth::Operation;
 use store::{RangePart, RangeReply, check};
 use tokio::time::timeout;
 
@@ -23,18 +24,22 @@ const PART_BYTES: usize = 512 * 1024;
 /// As in etcd, the first part has few keys, so that it arrives quickly.
 const FIRST_PART_KEYS: usize = 10;
 
-pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
-    let Some(request) = messages.inbound.next::<RangeRequest>().await? else {
-        return Err(Status::new(Code::Unknown, "EOF"));
-    };
-    check_stream(&request)?;
+pub(super) async fn range_stream(
+    mut permit: Permit<'_>,
+    request: RangeRequest,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    let handle = permit.handle();
     if !request.serializable {
         linearizable(handle).await?;
     }
     if request.sort_target() != SortTarget::Key && !request.count_only {
-        return Box::pin(sorted(handle, request, messages)).await;
+        return Box::pin(sorted(permit, request, outbound)).await;
     }
-    let view = handle.view();
+    let view = permit
+        .view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .await
+        .map_err(|error| status_of(&error))?;
     let limit = usize::try_from(request.limit).ok().filter(|&limit| limit > 0);
     let mut left = limit.unwrap_or(usize::MAX);
     let mut from = request.key.clone();
@@ -52,25 +57,26 @@ pub(super) async fn range_stream(handle: &Handle, messages: &mut Messages<'_>) -
             blocking_if(!is_short, read).await.map_err(read_error)?
         };
         left -= kvs.len();
-        messages.outbound.ready().await?;
+        outbound.ready().await?;
         match rest.filter(|_| left > 0) {
             Some(rest) => {
-                messages.outbound.send(part(&kvs))?;
+                outbound.send(part(&kvs))?;
                 from = rest;
                 keys_max = usize::MAX;
             }
             None => {
                 let more = !request.count_only && limit.is_some_and(|limit| counted.count > limit as i64);
                 let reply = RangeReply { kvs, more, ..counted };
-                return messages.outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
+                return outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
             }
         }
     }
 }
 
 /// Streams a range that is not in key order. The whole range is sorted, whereas etcd sorts each part.
-async fn sorted(handle: &Handle, request: RangeRequest, messages: &mut Messages<'_>) -> Result<(), Status> {
-    let (mut range, _reservation) = measured(handle, request).await?;
+async fn sorted(permit: Permit<'_>, request: RangeRequest, outbound: Responses<'_>) -> Result<(), Status> {
+    let handle = permit.handle();
+    let (mut range, _reservation) = measured(permit, request).await?;
     let _reading = crate::metrics::InFlight::reading();
     loop {
         let kvs;
@@ -81,18 +87,18 @@ async fn sorted(handle: &Handle, request: RangeRequest, messages: &mut Messages<
         .await;
         let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(&fault));
         // The sorted keys are not kept for a client that has stopped reading.
-        let ready = timeout(Limits::default().stall_timeout, messages.outbound.ready()).await;
+        let ready = timeout(Limits::default().stall_timeout, outbound.ready()).await;
         ready.map_err(|_| Status::canceled())??;
         if range.held_bytes() == 0 {
             let reply = RangeReply { kvs, ..range.summary() };
-            return messages.outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
+            return outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
         }
-        messages.outbound.send(part(&kvs))?;
+        outbound.send(part(&kvs))?;
     }
 }
 
 /// Validates the request as a Range, then refuses the options that etcd does not stream, with etcd's messages.
-fn check_stream(request: &RangeRequest) -> Result<(), Status> {
+pub(super) fn check_stream(request: &RangeRequest) -> Result<(), Status> {
     check::range(request).map_err(refused)?;
     let by_key = request.sort_target() == SortTarget::Key && request.sort_order() == SortOrder::Ascend;
     if request.sort_order() != SortOrder::None && !by_key {

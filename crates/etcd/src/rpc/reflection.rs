@@ -3,8 +3,9 @@
 //!
 //! A response contains one file. Clients request its imports by name.
 
-use super::answer::encoded;
-use super::streams::Messages;
+use super::answer::{encoded, status_of};
+use super::gate::Guarded;
+use super::streams::Responses;
 use crate::grpc::{Code, Status};
 use bytes::{Buf, Bytes};
 use prost::Message;
@@ -20,8 +21,12 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// Sends one response per request, in order.
-pub(super) async fn reflect(messages: &mut Messages<'_>) -> Result<(), Status> {
-    while let Some(request) = messages.inbound.next::<ServerReflectionRequest>().await? {
+pub(super) async fn reflect(
+    mut inbound: Guarded<'_, ServerReflectionRequest>,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    while let Some(request) = inbound.next().await? {
+        let (_, request) = request.check().await.map_err(|error| status_of(&error))?;
         let Some(query) = &request.message_request else {
             return Err(Status::new(Code::InvalidArgument, "a reflection request asks for nothing"));
         };
@@ -30,8 +35,8 @@ pub(super) async fn reflect(messages: &mut Messages<'_>) -> Result<(), Status> {
             message_response: Some(FILES.answer(query)),
             original_request: Some(request),
         };
-        messages.outbound.ready().await?;
-        messages.outbound.send(encoded(&response))?;
+        outbound.ready().await?;
+        outbound.send(encoded(&response))?;
     }
     Ok(())
 }

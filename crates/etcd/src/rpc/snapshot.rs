@@ -10,9 +10,10 @@
 mod throttle;
 
 use super::answer::{blocking, encoded, exit_on_fault, status_of};
-use super::streams::Messages;
+use super::gate::Permit;
+use super::streams::Responses;
 use crate::grpc::{Code, Limits, Status};
-use crate::handle::{Handle, Unavailable};
+use crate::handle::Unavailable;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use member::ids::Index;
@@ -20,6 +21,7 @@ use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use std::io;
 use std::time::Instant;
 use store::ImagePlan;
+use store::auth::Operation;
 use store::snapshot::{WriteError, storage_version};
 use throttle::Throttle;
 use tokio::sync::{Semaphore, mpsc};
@@ -32,29 +34,30 @@ const PIECES_MAX: usize = 32;
 /// The limit on concurrent snapshots. Each occupies a thread until it is sent.
 const SNAPSHOTS_MAX: usize = 8;
 
-static PERMITS: Semaphore = Semaphore::const_new(SNAPSHOTS_MAX);
+static SLOTS: Semaphore = Semaphore::const_new(SNAPSHOTS_MAX);
 
-pub(super) async fn snapshot(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
-    let Some(SnapshotRequest {}) = messages.inbound.next().await? else {
-        return Err(Status::new(Code::Unknown, "EOF"));
-    };
-    let permit = PERMITS.try_acquire().map_err(|_| status_of(&Unavailable::TooManyRequests.into()))?;
+pub(super) async fn snapshot(
+    mut permit: Permit<'_>,
+    _: SnapshotRequest,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    let handle = permit.handle();
+    let slot = SLOTS.try_acquire().map_err(|_| status_of(&Unavailable::TooManyRequests.into()))?;
     let started = Instant::now();
-    let view = handle.view();
+    let view = permit.view(Operation::Admin).await.map_err(|error| status_of(&error))?;
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
     let _reading = crate::metrics::InFlight::reading();
     let handle = handle.clone();
     let mut throttle = Throttle::new(move || handle.view().applied());
-    // The blocking threads hold the permit, because they outlive a cancelled call.
-    let (plan, throttle, permit) =
-        blocking(move || (view.image_paced(&mut || throttle.pace()), throttle, permit)).await;
+    // The blocking threads hold the slot, because they outlive a cancelled call.
+    let (plan, throttle, slot) = blocking(move || (view.image_paced(&mut || throttle.pace()), throttle, slot)).await;
     let plan = plan.unwrap_or_else(|fault| exit_on_fault(&fault));
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");
 
     let (pieces, mut queue) = mpsc::channel(PIECES_MAX);
     let writer = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
+        let _slot = slot;
         write(&plan, &pieces, throttle)
     });
     let mut remaining_bytes = total;
@@ -62,14 +65,9 @@ pub(super) async fn snapshot(handle: &Handle, messages: &mut Messages<'_>) -> Re
         // The hash follows the last byte of the image.
         remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
         // A client that has stopped reading must not pin the View indefinitely.
-        let ready = timeout(Limits::default().stall_timeout, messages.outbound.ready()).await;
+        let ready = timeout(Limits::default().stall_timeout, outbound.ready()).await;
         ready.map_err(|_| Status::canceled())??;
-        messages.outbound.send(encoded(&SnapshotResponse {
-            header: None,
-            remaining_bytes,
-            blob,
-            version: version.clone(),
-        }))?;
+        outbound.send(encoded(&SnapshotResponse { header: None, remaining_bytes, blob, version: version.clone() }))?;
     }
     let written = writer.await.map_err(|error| Status::new(Code::Internal, error.to_string()))?;
     written.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;

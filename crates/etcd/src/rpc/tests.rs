@@ -1,9 +1,9 @@
 //! Tests of routing and its errors.
 
-use super::{Router, not_implemented, unknown};
+use super::{Router, credentials, unknown};
+use crate::access::{Client, Credentials};
 use crate::grpc::{Code, Metadata, Method, Service};
 use bytes::Bytes;
-use proto::methods::path;
 
 #[test]
 fn unknown_paths_are_unimplemented() {
@@ -20,10 +20,13 @@ fn unknown_paths_are_unimplemented() {
 }
 
 #[test]
-fn unimplemented_methods_are_named_in_the_error() {
-    let status = not_implemented(path::USER_ADD);
-    assert_eq!(status.code(), Code::Unimplemented);
-    assert_eq!(status.message(), "etcdserver: UserAdd is not implemented yet");
+fn a_certificate_counts_only_without_a_token_and_without_a_gateway() {
+    let client = Client { address: None, common_name: Some("root".into()) };
+    assert!(matches!(credentials(&Metadata::default(), &client), Credentials::CommonName("root")));
+    let with_token = Metadata { token: Some(Bytes::new()), ..Metadata::default() };
+    assert!(matches!(credentials(&with_token, &client), Credentials::Token(_)));
+    let forwarded = Metadata { is_from_gateway: true, ..Metadata::default() };
+    assert!(matches!(credentials(&forwarded, &client), Credentials::None));
 }
 
 /// Each call's future is moved into its connection's set of calls, so its size is a cost of every call.

@@ -5,11 +5,14 @@
 //! are queued, the client's next request is not read.
 
 use super::answer::status_of;
-use super::streams::Messages;
+use super::gate::{Guarded, Unchecked};
+use super::streams::Responses;
 use super::watch_wire::encode;
+use crate::access::Credentials;
 use crate::grpc::Status;
-use crate::handle::{Handle, Unavailable};
+use crate::handle::{Error, Unavailable};
 use crate::metrics;
+use crate::run::hub_loop::WatchStream;
 use member::hub::Response;
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -18,15 +21,20 @@ use std::time::Instant;
 /// Reading requests pauses while this many responses are queued.
 const QUEUED_RESPONSES_MAX: usize = 64;
 
-enum Step {
-    Request(Option<WatchRequest>),
+enum Step<'a> {
+    Request(Option<Unchecked<'a, WatchRequest>>),
     Writable,
     Response(Option<Response>),
 }
 
-pub(super) async fn watch(handle: &Handle, messages: &mut Messages<'_>) -> Result<(), Status> {
+pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Responses<'_>) -> Result<(), Status> {
+    let access = inbound.access();
+    let handle = access.handle;
+    // A token suggests that this member lags. A watch without a user would be cancelled when it catches up.
+    if matches!(access.credentials, Credentials::Token(_)) && !handle.is_auth_enabled() {
+        Box::pin(access.catch_up()).await;
+    }
     let mut watching = handle.watch();
-    let Messages { inbound, outbound } = messages;
     // A client that has closed its sending side still receives events.
     let mut is_inbound_open = true;
     let mut is_writable = false;
@@ -39,13 +47,7 @@ pub(super) async fn watch(handle: &Handle, messages: &mut Messages<'_>) -> Resul
         };
         match step {
             Step::Request(None) => is_inbound_open = false,
-            Step::Request(Some(request)) => match request.request_union {
-                Some(RequestUnion::CreateRequest(create)) => watching.create(create),
-                Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
-                Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
-                // etcd ignores unknown requests.
-                None => {}
-            },
+            Step::Request(Some(request)) => submit(&watching, request).await?,
             Step::Writable => is_writable = true,
             Step::Response(Some(response)) => {
                 is_writable = false;
@@ -56,4 +58,20 @@ pub(super) async fn watch(handle: &Handle, messages: &mut Messages<'_>) -> Resul
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
     }
+}
+
+/// Passes a request to Hub. A refused watch does not end the stream.
+async fn submit(watching: &WatchStream, request: Unchecked<'_, WatchRequest>) -> Result<(), Status> {
+    match request.check().await {
+        Ok((permit, request)) => match request.request_union {
+            Some(RequestUnion::CreateRequest(create)) => watching.create(permit.lasting_caller(), create),
+            Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
+            Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
+            // etcd ignores unknown requests.
+            None => {}
+        },
+        Err(Error::Refused(refusal)) => watching.refuse(refusal),
+        Err(error) => return Err(status_of(&error)),
+    }
+    Ok(())
 }

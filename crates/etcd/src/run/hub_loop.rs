@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
+use store::Refusal;
+use store::auth::Caller;
 use tokio::sync::mpsc;
 
 type View = store::View<disk::OsDisk>;
@@ -47,7 +49,7 @@ impl HubWorker {
                 self.streams.insert(stream, sender);
                 hub.open(stream);
             }
-            HubInput::Create(stream, request) => hub.create(stream, &request),
+            HubInput::Create(stream, request, caller) => hub.create_as(stream, &request, caller),
             HubInput::Cancel(stream, watch_id) => hub.cancel(stream, watch_id),
             HubInput::Progress(stream) => hub.progress(stream),
             HubInput::Credit(stream, responses, bytes) => hub.credit(stream, responses, bytes),
@@ -149,9 +151,14 @@ impl WatchStream {
         WatchStream { id, hub, responses, taken: 0, taken_bytes: 0 }
     }
 
-    /// Creates a watch. The response arrives through [`WatchStream::next`].
-    pub fn create(&self, request: WatchCreateRequest) {
-        self.hub.send(HubInput::Create(self.id, Box::new(request)));
+    /// Creates a watch that lasts while `caller` may read its keys. The response arrives through [`WatchStream::next`].
+    pub fn create(&self, caller: Caller, request: WatchCreateRequest) {
+        self.hub.send(HubInput::Create(self.id, Box::new(request), Ok(caller)));
+    }
+
+    /// Refuses a new watch. The response passes through Hub, because clients match responses to requests by order.
+    pub fn refuse(&self, refusal: Refusal) {
+        self.hub.send(HubInput::Create(self.id, Box::default(), Err(refusal)));
     }
 
     /// Cancels a watch.

@@ -22,7 +22,8 @@ use proto::etcdserverpb::WatchCreateRequest;
 use std::convert::Infallible;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard};
-use store::{Event, Events};
+use store::auth::Caller;
+use store::{Event, Events, Refusal};
 use tokio::sync::mpsc::UnboundedSender;
 
 type View = store::View<OsDisk>;
@@ -30,7 +31,7 @@ type View = store::View<OsDisk>;
 /// An input for Hub.
 pub enum HubInput {
     Open(StreamId, UnboundedSender<Response>),
-    Create(StreamId, Box<WatchCreateRequest>),
+    Create(StreamId, Box<WatchCreateRequest>, Result<Caller, Refusal>),
     Cancel(StreamId, i64),
     Progress(StreamId),
     Credit(StreamId, usize, usize),

@@ -2,6 +2,7 @@
 
 use super::inbox::Inbox;
 use super::log_executor::LogExecutor;
+use crate::access::{Access, Credentials, Freshness};
 use crate::handle::{Error, Unavailable, View, WeakHandle};
 use crate::peer::{BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink};
 use arc_swap::ArcSwap;
@@ -12,6 +13,7 @@ use member::core::Input;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use store::auth::Operation;
 use store::roster::Member;
 
 /// The parts of this member that the peer transport uses.
@@ -121,11 +123,21 @@ impl Local for LocalMember {
         })
     }
 
-    fn promote(&self, id: u64) -> BoxFuture<Result<Vec<proto::etcdserverpb::Member>, PromoteError>> {
+    fn promote(
+        &self,
+        id: u64,
+        token: Option<Bytes>,
+    ) -> BoxFuture<Result<Vec<proto::etcdserverpb::Member>, PromoteError>> {
         let handle = self.handle.clone();
         Box::pin(async move {
             let handle = handle.upgrade().map_err(|error| PromoteError::Other(error.to_string()))?;
-            handle.promote(id).await.map_err(|error| PromoteError::from(&error))
+            let credentials = token.as_ref().map_or(Credentials::None, Credentials::Token);
+            let access = Access { handle: &handle, credentials };
+            access
+                .authorize(Operation::Admin, Freshness::Confirmed)
+                .await
+                .map_err(|error| PromoteError::from(&error))?;
+            handle.promote(id, token).await.map_err(|error| PromoteError::from(&error))
         })
     }
 

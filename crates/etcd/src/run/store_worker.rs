@@ -1,11 +1,13 @@
 //! Runs Store's jobs and executes the resulting effects. `member/src/store_driver.rs` decides the effects and their
 //! order.
 
+use super::auth_log;
 use super::fail::{Fatal, LogKind};
 use super::hub_queue::HubQueue;
 use super::inbox::Inbox;
 use super::keeper_loop::KeeperInput;
 use super::waiters::AllWaiters;
+use crate::auth::Tokens;
 use crate::inline_poll;
 use arc_swap::ArcSwap;
 use disk::{OsDisk, OsFile};
@@ -43,6 +45,7 @@ pub struct Context {
     pub inbox: Arc<Inbox>,
     pub roster_changed: tokio::sync::watch::Sender<u64>,
     pub fatal: Fatal,
+    pub tokens: Arc<Tokens>,
     pub syncs: Sender<Sync<OsFile>>,
     /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
@@ -127,7 +130,8 @@ impl Worker {
             crate::metrics::applied(took, entries, applied, &store.stats());
             // Log replay at startup uses large batches, which are expected to be slow.
             if took > slow_threshold && !catches_up {
-                crate::slow::applied(took, slow_threshold, entries);
+                let is_protected = self.context.view.load().auth().is_enabled() || store.view().auth().is_enabled();
+                crate::slow::applied(took, slow_threshold, entries, crate::slow::Keys::hidden_if(is_protected));
             }
         })?;
         self.context.fatal.written(LogKind::Revisions);
@@ -191,10 +195,31 @@ impl Worker {
 }
 
 impl Context {
+    /// Logs how the users and roles of `next` differ from the published ones.
+    fn report_auth(&self, next: &View<OsDisk>) {
+        let published = self.view.load();
+        let (before, after) = (published.auth(), next.auth());
+        if before.revision() != after.revision() || before.is_enabled() != after.is_enabled() {
+            auth_log::log_changes(before, after);
+        }
+        if after.is_enabled() && !before.is_enabled() {
+            crate::slow::forget_keys();
+        }
+    }
+
     fn execute(&self, effect: Effect<OsDisk>) {
         match effect {
-            Effect::Publish(view, events) => self.hub.publish(&self.view, view, events),
-            Effect::Replace(view) => self.hub.replace(&self.view, view),
+            Effect::Auth(changes) => self.tokens.apply(&changes),
+            Effect::Publish(view, events) => {
+                self.report_auth(&view);
+                self.hub.publish(&self.view, view, events);
+            }
+            Effect::Replace(view) => {
+                // The snapshot may hide entries that revoke tokens.
+                self.tokens.clear();
+                self.report_auth(&view);
+                self.hub.replace(&self.view, view);
+            }
             Effect::Leases(changes) => drop(self.keeper.send(KeeperInput::Leases(changes))),
             Effect::ReplaceLeases(view) => drop(self.keeper.send(KeeperInput::Reset(view))),
             Effect::Answer(outcomes) => {
@@ -240,6 +265,7 @@ mod tests {
             inbox: Arc::default(),
             roster_changed: tokio::sync::watch::channel(0).0,
             fatal: Fatal::default(),
+            tokens: Arc::new(Tokens::new(&crate::auth::Settings::default())),
             syncs: mpsc::channel().0,
             slow_threshold: Duration::MAX,
         };

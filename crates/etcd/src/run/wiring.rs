@@ -10,6 +10,7 @@ use super::log_executor::LogExecutor;
 use super::store_executor::{self, StoreExecutor};
 use super::waiters::AllWaiters;
 use super::{core_loop, hub_loop, store_worker};
+use crate::auth::{self, Passwords, Tokens};
 use crate::dial::Dialer;
 use crate::handle::budget::Budget;
 use crate::handle::{Parts, RetryBuffer, Settings, View, WeakHandle};
@@ -45,6 +46,8 @@ pub struct Options {
     pub watch_progress_interval: Duration,
     /// The interval between checkpoints of a lease, if the feature gate `LeaseCheckpoint` is enabled.
     pub lease_checkpoint_interval: Option<Duration>,
+    /// The settings of tokens and passwords.
+    pub auth: auth::Settings,
     /// The seed of request ids. It must differ at each start.
     pub id_seed: u64,
 }
@@ -62,6 +65,7 @@ pub struct Wiring {
     options: Options,
     disk: OsDisk,
     fatal: Fatal,
+    tokens: Arc<Tokens>,
     view: Arc<ArcSwap<View>>,
     ids: Arc<Mutex<IdGenerator>>,
     latest_status: Arc<ArcSwap<Status>>,
@@ -94,6 +98,7 @@ impl Wiring {
             latest_status: Arc::new(ArcSwap::from_pointee(core.status())),
             status: watch::Sender::new(Arc::new(core.status())),
             deferred_commits: Arc::default(),
+            tokens: Arc::new(Tokens::new(&options.auth)),
             stopping,
             roster_changed,
             roster_changes,
@@ -148,6 +153,7 @@ impl Wiring {
             inbox: self.inbox.clone(),
             roster_changed: self.roster_changed.clone(),
             fatal: self.fatal.clone(),
+            tokens: self.tokens.clone(),
             syncs,
             slow_threshold: self.options.settings.warning_apply_duration,
         };
@@ -211,6 +217,8 @@ impl Wiring {
             over_quota: AtomicBool::default(),
             budget: Budget::default(),
             retry_buffer: RetryBuffer::default(),
+            tokens: self.tokens.clone(),
+            passwords: Passwords::new(&self.options.auth),
         }
     }
 

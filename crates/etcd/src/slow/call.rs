@@ -2,7 +2,7 @@
 
 use super::causes;
 use super::recent::{self, SlowCall};
-use super::text::{self, Shape};
+use super::text::{self, Keys, Shape};
 use super::warnings::{apply_note, due, emit, format_duration};
 use crate::grpc::{Answer, Code, Status};
 use crate::handle::Handle;
@@ -79,7 +79,8 @@ impl Call<'_> {
         if stats_due.is_none() && read_due.is_none() {
             return;
         }
-        let request = Request::new(method, &self.head, size_bytes, answer);
+        let keys = Keys::hidden_if(self.handle.is_auth_enabled());
+        let request = Request::new(method, keys, &self.head, size_bytes, answer);
         if let Some(suppressed) = stats_due {
             emit(stats(method, took, level, &request), suppressed);
         }
@@ -146,7 +147,13 @@ fn read_kind(method: &str, head: &[u8], size_bytes: usize) -> Option<&'static st
 }
 
 impl Request {
-    fn new(method: &str, head: &[u8], size_bytes: usize, answer: Option<&Result<Answer, Status>>) -> Request {
+    fn new(
+        method: &str,
+        keys: Keys,
+        head: &[u8],
+        size_bytes: usize,
+        answer: Option<&Result<Answer, Status>>,
+    ) -> Request {
         let shape: Option<&'static Shape> = match method {
             path::RANGE => Some(&text::RANGE),
             path::PUT => Some(&text::PUT),
@@ -175,7 +182,7 @@ impl Request {
             _ if is_complete => (saturating_i64(text::count(head, if field(2) == 1 { 2 } else { 3 })), 0),
             _ => (-1, 0),
         };
-        let keys = match method {
+        let found = match method {
             path::RANGE => format!("range_response_count:{} ", text::count(response, 2)),
             _ => String::new(),
         };
@@ -184,8 +191,8 @@ impl Request {
             size: saturating_i64(size_bytes),
             response_count,
             response_size: saturating_i64(response_size),
-            content: text::text(shape, head),
-            response: format!("{keys}size:{response_size}"),
+            content: text::text(shape, head, keys),
+            response: format!("{found}size:{response_size}"),
         }
     }
 }
@@ -232,7 +239,8 @@ mod tests {
         let answer = RangeResponse { kvs: vec![Default::default(); 2], count: 9, ..RangeResponse::default() };
         let answer = answer.encode_to_vec();
         let size = saturating_i64(answer.len());
-        let request = Request::new(path::RANGE, &range, range.len(), Some(&Ok(Answer::Whole(answer.into()))));
+        let request =
+            Request::new(path::RANGE, Keys::Shown, &range, range.len(), Some(&Ok(Answer::Whole(answer.into()))));
         assert_eq!((request.count, request.size), (0, 3));
         assert_eq!((request.response_count, request.response_size), (9, size));
         assert_eq!(request.content, "key:\"a\"");
@@ -243,11 +251,11 @@ mod tests {
     #[test]
     fn puts_hide_values_and_other_methods_have_no_content() {
         let put = PutRequest { key: "a".into(), value: "secret".into(), ..PutRequest::default() }.encode_to_vec();
-        let request = Request::new(path::PUT, &put[..5], put.len(), None);
+        let request = Request::new(path::PUT, Keys::Shown, &put[..5], put.len(), None);
         assert_eq!((request.count, request.size), (1, saturating_i64(put.len())));
         assert_eq!(request.content, "key:\"a\" value_size:6");
         assert_eq!(read_kind(path::PUT, &put, put.len()), None);
-        let request = Request::new(path::AUTHENTICATE, &put, put.len(), None);
+        let request = Request::new(path::AUTHENTICATE, Keys::Shown, &put, put.len(), None);
         assert_eq!((request.count, request.size, request.content.as_str()), (-1, -1, ""));
     }
 
@@ -260,7 +268,8 @@ mod tests {
         assert_eq!(read_kind(path::TXN, &txn[..1], txn.len()), None, "the rest may write");
         for (succeeded, count) in [(true, 2), (false, 1)] {
             let answer = TxnResponse { succeeded, ..TxnResponse::default() }.encode_to_vec();
-            let request = Request::new(path::TXN, &txn, txn.len(), Some(&Ok(Answer::Whole(answer.into()))));
+            let request =
+                Request::new(path::TXN, Keys::Shown, &txn, txn.len(), Some(&Ok(Answer::Whole(answer.into()))));
             assert_eq!(request.count, count);
         }
     }

@@ -1,6 +1,6 @@
 //! Logs slow syncs and applies, and keeps the latest of each to explain slow requests.
 
-use super::text;
+use super::text::{self, Keys};
 use super::warnings::{apply_note, due, emit, format_duration};
 use crate::logging::{Level, Note};
 use std::sync::{Mutex, PoisonError};
@@ -41,13 +41,18 @@ fn record_slow_sync(took: Duration) {
 /// Logs a batch of entries that took longer than `expected` to apply. Entries are not timed individually, so the
 /// largest one is logged.
 #[cold]
-pub fn applied(took: Duration, expected: Duration, entries: &[store::Entry]) {
+pub fn applied(took: Duration, expected: Duration, entries: &[store::Entry], keys: Keys) {
     let Some(longest) = entries.iter().max_by_key(|entry| entry.data.len()) else { return };
-    let request = text::text(&text::ENTRY, &longest.data[..longest.data.len().min(ENTRY_BYTES)]);
+    let request = text::text(&text::ENTRY, &longest.data[..longest.data.len().min(ENTRY_BYTES)], keys);
     record(&APPLY, took, request.clone());
     if let Some(suppressed) = due(Level::Warn, "apply") {
         emit(apply_note(took, expected, "", &request, "", None).with("requests", entries.len()), suppressed);
     }
+}
+
+/// Forgets the latest slow apply.
+pub(super) fn clear() {
+    *APPLY.lock().unwrap_or_else(PoisonError::into_inner) = None;
 }
 
 fn record(last: &Last, took: Duration, detail: String) {

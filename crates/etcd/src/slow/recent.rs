@@ -32,6 +32,11 @@ pub(super) fn record(method: &'static str, slow: SlowCall) {
     RECENT.lock().unwrap_or_else(PoisonError::into_inner).record(method, slow);
 }
 
+/// Forgets all calls.
+pub(super) fn clear() {
+    RECENT.lock().unwrap_or_else(PoisonError::into_inner).0.clear();
+}
+
 /// The recorded calls as plain text, newest first for each method.
 pub fn page() -> String {
     RECENT.lock().unwrap_or_else(PoisonError::into_inner).page()

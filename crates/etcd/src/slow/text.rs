@@ -9,9 +9,24 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 /// The maximum depth of nested transactions that is printed.
 const DEPTH_MAX: usize = 4;
 
+/// Whether keys are printed. They are hidden while authentication is enabled, because logs have no permissions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keys {
+    Shown,
+    Hidden,
+}
+
+impl Keys {
+    pub fn hidden_if(is_hidden: bool) -> Keys {
+        if is_hidden { Keys::Hidden } else { Keys::Shown }
+    }
+}
+
 /// How a field is formatted.
 enum Kind {
     Text,
+    /// Text, or only its length if keys are hidden.
+    Key,
     Number,
     /// Hexadecimal, like lease ids.
     Hex,
@@ -28,8 +43,8 @@ pub struct Shape(&'static [(u32, &'static str, Kind)]);
 
 /// `RangeRequest`
 pub static RANGE: Shape = Shape(&[
-    (1, "key", Kind::Text),
-    (2, "range_end", Kind::Text),
+    (1, "key", Kind::Key),
+    (2, "range_end", Kind::Key),
     (3, "limit", Kind::Number),
     (4, "revision", Kind::Number),
     (5, "sort_order", Kind::Enum(&["NONE", "ASCEND", "DESCEND"])),
@@ -45,7 +60,7 @@ pub static RANGE: Shape = Shape(&[
 
 /// `PutRequest`
 pub static PUT: Shape = Shape(&[
-    (1, "key", Kind::Text),
+    (1, "key", Kind::Key),
     (2, "value_size", Kind::Size),
     (3, "lease", Kind::Number),
     (4, "prev_kv", Kind::Bool),
@@ -55,7 +70,7 @@ pub static PUT: Shape = Shape(&[
 
 /// `DeleteRangeRequest`
 pub static DELETE_RANGE: Shape =
-    Shape(&[(1, "key", Kind::Text), (2, "range_end", Kind::Text), (3, "prev_kv", Kind::Bool)]);
+    Shape(&[(1, "key", Kind::Key), (2, "range_end", Kind::Key), (3, "prev_kv", Kind::Bool)]);
 
 /// `TxnRequest`
 pub static TXN: Shape = Shape(&[
@@ -67,13 +82,13 @@ pub static TXN: Shape = Shape(&[
 static COMPARE: Shape = Shape(&[
     (1, "result", Kind::Enum(&["EQUAL", "GREATER", "LESS", "NOT_EQUAL"])),
     (2, "target", Kind::Enum(&["VERSION", "CREATE", "MOD", "VALUE", "LEASE"])),
-    (3, "key", Kind::Text),
+    (3, "key", Kind::Key),
     (4, "version", Kind::Number),
     (5, "create_revision", Kind::Number),
     (6, "mod_revision", Kind::Number),
     (7, "value_size", Kind::Size),
     (8, "lease", Kind::Number),
-    (64, "range_end", Kind::Text),
+    (64, "range_end", Kind::Key),
 ]);
 
 static OPERATION: Shape = Shape(&[
@@ -145,18 +160,21 @@ fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
 }
 
 /// Formats a message, which may be truncated.
-pub fn text(shape: &'static Shape, message: &[u8]) -> String {
-    format_nested(shape, message, 0)
+pub fn text(shape: &'static Shape, message: &[u8], keys: Keys) -> String {
+    format_nested(shape, message, keys, 0)
 }
 
-fn format_nested(shape: &'static Shape, message: &[u8], depth: usize) -> String {
+fn format_nested(shape: &'static Shape, message: &[u8], keys: Keys, depth: usize) -> String {
     if depth > 2 * DEPTH_MAX {
         return "...".to_owned();
     }
     let format_field = |(number, name, kind): &'static (u32, &'static str, Kind)| {
         let mut values = fields(message).filter(|field| field.number == *number).map(|field| match kind {
-            Kind::Text if field.value > field.bytes.len() as u64 => format!("\"{}...\"", field.bytes.escape_ascii()),
-            Kind::Text => format!("\"{}\"", field.bytes.escape_ascii()),
+            Kind::Key if keys == Keys::Hidden => field.value.to_string(),
+            Kind::Text | Kind::Key if field.value > field.bytes.len() as u64 => {
+                format!("\"{}...\"", field.bytes.escape_ascii())
+            }
+            Kind::Text | Kind::Key => format!("\"{}\"", field.bytes.escape_ascii()),
             Kind::Number => field.value.cast_signed().to_string(),
             Kind::Hex => format!("{:016x}", field.value),
             Kind::Bool => (field.value != 0).to_string(),
@@ -165,13 +183,14 @@ fn format_nested(shape: &'static Shape, message: &[u8], depth: usize) -> String 
                 name.map_or_else(|| field.value.to_string(), |name| (*name).to_owned())
             }
             Kind::Size => field.value.to_string(),
-            Kind::Nested(shape) => format_nested(shape, field.bytes, depth + 1),
+            Kind::Nested(shape) => format_nested(shape, field.bytes, keys, depth + 1),
         });
         let first = values.next()?;
         Some(match kind {
             Kind::Nested(_) => {
                 format!("{name}:<{}>", std::iter::once(first).chain(values).collect::<Vec<_>>().join(" "))
             }
+            Kind::Key if keys == Keys::Hidden => format!("{name}_size:{first}"),
             _ => format!("{name}:{first}"),
         })
     };
@@ -202,6 +221,10 @@ mod tests {
         AuthUserAddRequest, Compare, InternalRaftRequest, LeaseGrantRequest, PutRequest, RangeRequest, RangeResponse,
         RequestHeader, RequestOp, TxnRequest, compare::TargetUnion, request_op::Request,
     };
+
+    fn text(shape: &'static Shape, message: &[u8]) -> String {
+        super::text(shape, message, Keys::Shown)
+    }
 
     fn put() -> PutRequest {
         PutRequest { key: "k\u{1}".into(), value: "secret".into(), lease: 7, ..PutRequest::default() }
@@ -248,6 +271,13 @@ mod tests {
         );
         assert!(!only_reads(&txn().encode_to_vec()));
         assert!(only_reads(&TxnRequest { success: vec![], ..txn() }.encode_to_vec()));
+    }
+
+    #[test]
+    fn hidden_keys_show_only_their_size() {
+        assert_eq!(super::text(&PUT, &put().encode_to_vec(), Keys::Hidden), "key_size:2 value_size:6 lease:7");
+        let entry = InternalRaftRequest { txn: Some(txn()), ..InternalRaftRequest::default() };
+        assert!(!super::text(&ENTRY, &entry.encode_to_vec(), Keys::Hidden).contains('"'));
     }
 
     #[test]

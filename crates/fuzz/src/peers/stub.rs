@@ -157,7 +157,7 @@ impl Local for StubLocal {
         Box::pin(std::future::ready(Ok(true)))
     }
 
-    fn promote(&self, id: u64) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
+    fn promote(&self, id: u64, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
         Box::pin(std::future::ready(match id {
             ME => Err(PromoteError::NotLearner),
             id if id == OTHERS[0] => Err(PromoteError::NotReady),

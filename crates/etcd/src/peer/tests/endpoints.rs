@@ -62,12 +62,12 @@ async fn a_promotion_is_forwarded_to_the_leader() {
     }
     assert_eq!(send_request(&two, "GET /members/promote/2", "", "").await, (405, "Method Not Allowed\n".to_owned()));
 
-    assert_eq!(one.peers.promote(2, 2).await, Ok(two.local.members()));
-    assert_eq!(one.peers.promote(2, 3).await, Err(PromoteError::NotLearner));
-    assert_eq!(one.peers.promote(2, 4).await, Err(PromoteError::NotReady));
-    assert_eq!(one.peers.promote(2, 6).await, Err(PromoteError::NotFound));
-    assert!(matches!(one.peers.promote(2, 5).await, Err(PromoteError::Other(_))));
-    assert!(matches!(one.peers.promote(7, 2).await, Err(PromoteError::Other(_))), "there is no such member");
+    assert_eq!(one.peers.promote(2, 2, None).await, Ok(two.local.members()));
+    assert_eq!(one.peers.promote(2, 3, None).await, Err(PromoteError::NotLearner));
+    assert_eq!(one.peers.promote(2, 4, None).await, Err(PromoteError::NotReady));
+    assert_eq!(one.peers.promote(2, 6, None).await, Err(PromoteError::NotFound));
+    assert!(matches!(one.peers.promote(2, 5, None).await, Err(PromoteError::Other(_))));
+    assert!(matches!(one.peers.promote(7, 2, None).await, Err(PromoteError::Other(_))), "there is no such member");
 }
 
 #[tokio::test]

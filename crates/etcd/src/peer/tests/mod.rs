@@ -180,7 +180,7 @@ impl Local for Recorder {
         let leads = self.removed.lock().unwrap().is_empty();
         Box::pin(std::future::ready(if leads { Ok(true) } else { Err("etcdserver: request timed out".to_owned()) }))
     }
-    fn promote(&self, id: u64) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
+    fn promote(&self, id: u64, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
         Box::pin(std::future::ready(match id {
             2 => Ok(self.members()),
             3 => Err(PromoteError::NotLearner),

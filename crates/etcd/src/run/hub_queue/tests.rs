@@ -94,7 +94,10 @@ impl Fixture {
 
 impl Client {
     fn watch(&self, start_revision: i64) {
-        self.stream.create(WatchCreateRequest { key: "k".into(), start_revision, ..WatchCreateRequest::default() });
+        self.stream.create(
+            store::auth::Caller::default(),
+            WatchCreateRequest { key: "k".into(), start_revision, ..WatchCreateRequest::default() },
+        );
     }
 
     /// Reads all available responses.
