@@ -15,6 +15,7 @@ mod snapshot;
 mod store_fixture;
 mod store_log;
 mod streams;
+mod tokens;
 
 pub use mutator::Mutator;
 
@@ -30,7 +31,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 10] = [
+pub const ALL: [Target; 11] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
@@ -41,6 +42,7 @@ pub const ALL: [Target; 10] = [
     Target { name: "services", run: services::run_input, seeds: services::seeds },
     Target { name: "peer_requests", run: peers::peer_requests, seeds: peers::seeds },
     Target { name: "flags", run: streams::flags, seeds: streams::flag_seeds },
+    Target { name: "tokens", run: tokens::resolve, seeds: tokens::seeds },
 ];
 
 /// Looks up a target by name.

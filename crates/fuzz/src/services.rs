@@ -42,6 +42,10 @@ async fn feed(client: &mut Client, bytes: &[u8]) {
     for piece in crate::framing::pieces(bytes).into_iter().take(CALLS_MAX) {
         let Some((&first, message)) = piece.split_first() else { continue };
         let method = method(first);
+        // Without a token, all later inputs would be refused.
+        if method.path == path::AUTH_ENABLE {
+            continue;
+        }
         let begun = open.entry(method.path).or_default();
         if let Some(call) = begun.last_mut()
             && method.client_streaming
@@ -133,8 +137,16 @@ async fn disarm(client: &mut Client) {
     }
 }
 
-/// Removes all leases and keys, so that only the revision carries over to the next input.
+/// Removes all users, roles, leases and keys, so that only revisions carry over to the next input.
 async fn clean_up(client: &mut Client) {
+    let users: pb::AuthUserListResponse = client.unary(path::USER_LIST, &pb::AuthUserListRequest {}).await;
+    for name in users.users {
+        let _: pb::AuthUserDeleteResponse = client.unary(path::USER_DELETE, &pb::AuthUserDeleteRequest { name }).await;
+    }
+    let roles: pb::AuthRoleListResponse = client.unary(path::ROLE_LIST, &pb::AuthRoleListRequest {}).await;
+    for role in roles.roles {
+        let _: pb::AuthRoleDeleteResponse = client.unary(path::ROLE_DELETE, &pb::AuthRoleDeleteRequest { role }).await;
+    }
     let leases: pb::LeaseLeasesResponse = client.unary(path::LEASE_LEASES, &pb::LeaseLeasesRequest {}).await;
     for lease in leases.leases {
         let mut call = client.begin(path::LEASE_REVOKE);

@@ -81,7 +81,7 @@ fn try_feed(runtime: &Runtime, client: &mut Client, input: &[u8]) -> Result<(), 
 fn start(directory: &Path) -> Embedded {
     let data = directory.display().to_string();
     let flags = ["--name", "alone", "--data-dir", &data, "--unsafe-no-fsync", "--initial-cluster-token", &data];
-    let flags: Vec<String> = flags.map(str::to_owned).to_vec();
+    let flags: Vec<String> = flags.into_iter().chain(["--bcrypt-cost=4"]).map(str::to_owned).collect();
     let Ok(Action::Run(config, _)) = flags::parse(&flags, &[]) else { panic!("the flags are valid") };
     Embedded::start(&config).expect("a member starts")
 }

@@ -4,6 +4,7 @@ use super::{CONTINUE, number};
 use crate::framing::join;
 use bytes::Bytes;
 use prost::Message;
+use proto::authpb::Permission;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -132,9 +133,22 @@ fn maintenance() -> Vec<Piece> {
     ]
 }
 
+fn users_and_roles() -> Vec<Piece> {
+    let perm = Some(Permission { perm_type: 2, key: key("a"), range_end: key("c") });
+    let revoke = pb::AuthRoleRevokePermissionRequest { role: "r".into(), key: key("a"), range_end: key("c") };
+    vec![
+        call(path::USER_ADD, &pb::AuthUserAddRequest { name: "u".into(), password: "p".into(), ..Default::default() }),
+        call(path::ROLE_ADD, &pb::AuthRoleAddRequest { name: "r".into() }),
+        call(path::ROLE_GRANT_PERMISSION, &pb::AuthRoleGrantPermissionRequest { name: "r".into(), perm }),
+        call(path::USER_GRANT_ROLE, &pb::AuthUserGrantRoleRequest { user: "u".into(), role: "r".into() }),
+        call(path::ROLE_GET, &pb::AuthRoleGetRequest { role: "r".into() }),
+        call(path::ROLE_REVOKE_PERMISSION, &revoke),
+    ]
+}
+
 /// The sequences, each of their calls alone, and every method with an empty message.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let sequences = [keys(), watches(), leases(), locks_and_elections(), maintenance()];
+    let sequences = [keys(), watches(), leases(), locks_and_elections(), maintenance(), users_and_roles()];
     let mut seeds: Vec<Vec<u8>> = sequences.iter().map(|sequence| join(sequence.iter().map(Vec::as_slice))).collect();
     seeds.extend(sequences.iter().flatten().map(|piece| join([piece.as_slice()])));
     seeds.extend((0..METHODS.len()).map(|number| join([&[number as u8][..]])));
