@@ -18,6 +18,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use crate::admit::{admit, cost_bytes};
 use crate::alarm::{Alarm, AlarmKind};
+use crate::auth::{self, AuthChange, Planned};
 use crate::batch::Batch;
 use crate::command::{self, Command};
 use crate::entry::{Entry, EntryKind};
@@ -29,7 +30,8 @@ use crate::read_context::OwnedReadContext;
 use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{
-    AlarmReply, DeleteRangeReply, LeaseGrantReply, MemberAddReply, MembersReply, PlainReply, PutReply, Reply, TxnReply,
+    AlarmReply, AuthReply, DeleteRangeReply, LeaseGrantReply, LoginReply, MemberAddReply, MembersReply, PlainReply,
+    PutReply, Reply, TxnReply,
 };
 use crate::revlog::item::ItemKind;
 use crate::revlog::log::Log;
@@ -158,9 +160,12 @@ impl<F: DiskFile> Applier<'_, F> {
             // A leader starts its term with an empty entry.
             EntryKind::Normal if entry.data.is_empty() => return Ok(()),
             EntryKind::Normal => {
-                let (id, command) = command::decode(&entry.data).map_err(unknown)?;
+                let (id, caller, command) = command::decode(&entry.data).map_err(unknown)?;
                 let wants_response = id != 0 && wanted(id);
-                let outcome = match admit(&self.state.alarms, &command) {
+                // As in etcd, alarms come before permissions, and the quota comes last.
+                let admitted = admit(&self.state.alarms, &command)
+                    .and_then(|()| auth::may(&self.state.auth, &self.state.leases, caller, command.operation()));
+                let outcome = match admitted {
                     Err(refusal) => Err(refusal),
                     Ok(()) => self.command(entry, command, wants_response)?,
                 };
@@ -195,6 +200,7 @@ impl<F: DiskFile> Applier<'_, F> {
             Command::LeaseRevoke(request) => self.revoke(request.id)?,
             Command::LeaseCheckpoint(request) => Ok(self.checkpoint(request)),
             Command::Alarm(request) => Ok(self.alarm(request)),
+            Command::Auth(request) => self.auth(entry, request),
             Command::ClusterVersion(request) => Ok(self.cluster_version(entry, request.ver.clone())),
             Command::Attributes(request) => {
                 let attributes = request.member_attributes.clone().unwrap_or_default();
@@ -358,6 +364,23 @@ impl<F: DiskFile> Applier<'_, F> {
             Err(_) => Vec::new(),
         };
         Reply::Alarm(AlarmReply { revision: self.state.revision, alarms })
+    }
+
+    fn auth(&mut self, entry: &Entry, request: &auth::Request) -> Result<Reply, Refusal> {
+        let Planned { edits, tokens, body } = auth::plan(&self.state.auth, request, entry.index)?;
+        self.applied.auth.extend(tokens);
+        if !edits.is_empty() {
+            for edit in &edits {
+                self.batch.item(ItemKind::Auth, |out| edit.encode(out));
+            }
+            Arc::make_mut(&mut self.state.auth).commit(edits);
+            self.applied.auth.push(AuthChange::Changed);
+        }
+        let (revision, auth_revision) = (self.state.revision, self.state.auth.revision());
+        Ok(match request {
+            auth::Request::Authenticate(_) => Reply::Login(LoginReply { revision, index: entry.index, auth_revision }),
+            _ => Reply::Auth(AuthReply { revision, body }),
+        })
     }
 
     /// Changes the roster and writes all of it to the batch.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   keys   the sum of a hash of every key change ever made; compaction does not affect it
-//!   rest   a hash of the current leases, roster, alarms, revision and compacted revision
+//!   rest   a hash of the current leases, roster, alarms, users, roles, revision and compacted revision
 //! ```
 //!
 //! Both depend only on the applied entries, not on batching, sweeps or the member. Two members can therefore compare
@@ -126,9 +126,9 @@ impl Chain {
         self.alarms = alarms(now);
     }
 
-    /// The current link. `leases` is the sum of [`lease`] over all leases.
-    pub(crate) fn link(&self, leases: u64, revision: i64, compacted: i64) -> Link {
-        let small = leases ^ self.roster.rotate_left(21) ^ self.alarms.rotate_left(42);
+    /// The current link. `leases` is the sum of [`lease`] over all leases, and `auth` the hash of users and roles.
+    pub(crate) fn link(&self, leases: u64, auth: u64, revision: i64, compacted: i64) -> Link {
+        let small = leases ^ auth ^ self.roster.rotate_left(21) ^ self.alarms.rotate_left(42);
         Link { keys: self.keys, rest: mix(mix(small, revision as u64), compacted as u64) }
     }
 

@@ -10,8 +10,9 @@ use prost::encoding::{WireType, decode_key, decode_varint, skip_field};
 use proto::etcdserverpb as pb;
 use proto::membershippb as mb;
 
+use crate::auth::{self, CallerRef, Operation};
 use crate::entry::{Entry, EntryKind};
-use crate::ids::RequestId;
+use crate::ids::{LeaseId, RequestId};
 use crate::nested;
 use crate::roster::legacy::{self, LegacyChange};
 
@@ -31,24 +32,49 @@ pub(crate) enum Command {
     Attributes(mb::ClusterMemberAttrSetRequest),
     Downgrade(mb::DowngradeInfoSetRequest),
     Legacy(LegacyChange),
-    /// A request without effect: etcd's own test of unknown requests, a read of users or roles, or a change to them
-    /// that every member refuses while none exist.
+    Auth(Box<auth::Request>),
+    /// A request without effect: etcd's own test of unknown requests.
     Nothing,
+}
+
+impl Command {
+    /// What the caller needs permission for when the command is applied. The member that proposes it may require more.
+    pub(crate) fn operation(&self) -> Operation<'_> {
+        match self {
+            Command::Range(request) => Operation::Read { key: &request.key, range_end: &request.range_end },
+            Command::Put(request) => Operation::Put(request),
+            Command::DeleteRange(request) => Operation::DeleteRange(request),
+            Command::Txn(request) => Operation::Txn(request),
+            Command::LeaseRevoke(request) => Operation::WriteLease(request.id),
+            Command::Auth(request) => request.operation(),
+            Command::Compaction(_)
+            | Command::LeaseGrant(_)
+            | Command::LeaseCheckpoint(_)
+            | Command::Alarm(_)
+            | Command::ClusterVersion(_)
+            | Command::Attributes(_)
+            | Command::Downgrade(_)
+            | Command::Legacy(_)
+            | Command::Nothing => Operation::Open,
+        }
+    }
 }
 
 /// Field numbers that are handled separately from the requests.
 const LEGACY_ID: u32 = 1;
 const LEGACY_V2: u32 = 2;
 const HEADER: u32 = 100;
+const DOWNGRADE_VERSION_TEST: u32 = 9900;
 /// The field numbers of a put, of its key, and of its last field that does not need the previous value.
 const PUT: u32 = 4;
 const PUT_KEY: u32 = 1;
 const PUT_LEASE: u32 = 3;
 
-/// Decodes a non-empty normal entry into its request id and command. The error describes the problem.
-pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
+/// Decodes a non-empty normal entry into its request id, caller and command. The error describes the problem.
+pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command), String> {
     let mut rest = &data[..];
     let (mut id, mut legacy_id) = (0, 0);
+    let mut caller = CallerRef::default();
     let mut request = None;
     while !rest.is_empty() {
         let (field, wire_type) = decode_key(&mut rest).map_err(|_| malformed())?;
@@ -64,7 +90,7 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
                     // v2 request this field is the request.
                     LEGACY_V2 if body.first().is_some_and(u8::is_ascii_uppercase) => return decode_legacy(data),
                     LEGACY_V2 => return decode_legacy(body),
-                    HEADER => id = request_id(body).ok_or_else(malformed)?,
+                    HEADER => (id, caller) = header(body).ok_or_else(malformed)?,
                     _ if request.is_some() => return Err("two requests at once".into()),
                     _ => request = Some((field, data.slice_ref(body))),
                 }
@@ -74,7 +100,7 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, Command), String> {
     }
     let Some((field, body)) = request else { return Err("no request".into()) };
     let id = if id == 0 { legacy_id } else { id };
-    Ok((id, command(field, body)?))
+    Ok((id, caller, command(field, body)?))
 }
 
 /// The limits of a cheap batch, in entries and in bytes.
@@ -82,40 +108,44 @@ const CHEAP_ENTRIES: usize = 4;
 const CHEAP_BYTES: usize = 16 << 10;
 
 /// Whether applying these entries takes no longer than a few puts and reads no previous value. This is true of empty
-/// entries, and of plain puts to keys for which `is_blind_write` returns true. Only the structure is inspected. A
+/// entries, and of plain puts whose key and lease `is_cheap_put` accepts. Only the structure is inspected. A
 /// malformed entry is not cheap.
-pub(crate) fn are_cheap(entries: &[Entry], is_blind_write: impl Fn(&[u8]) -> bool) -> bool {
+pub(crate) fn are_cheap(entries: &[Entry], is_cheap_put: impl Fn(&[u8], LeaseId) -> bool) -> bool {
     entries.len() <= CHEAP_ENTRIES
         && entries.iter().map(|entry| entry.data.len()).sum::<usize>() <= CHEAP_BYTES
         && entries
             .iter()
-            .all(|entry| entry.kind == EntryKind::Normal && is_cheap(&entry.data, &is_blind_write).unwrap_or(false))
+            .all(|entry| entry.kind == EntryKind::Normal && is_cheap(&entry.data, &is_cheap_put).unwrap_or(false))
 }
 
-fn is_cheap(mut data: &[u8], is_blind_write: impl Fn(&[u8]) -> bool) -> Option<bool> {
+fn is_cheap(mut data: &[u8], is_cheap_put: impl Fn(&[u8], LeaseId) -> bool) -> Option<bool> {
     while !data.is_empty() {
         let (field, body) = take_field(&mut data)?;
-        if field != HEADER && !(field == PUT && plain_put(body).is_some_and(&is_blind_write)) {
+        if field != HEADER && !(field == PUT && plain_put(body).is_some_and(|(key, lease)| is_cheap_put(key, lease))) {
             return Some(false);
         }
     }
     Some(true)
 }
 
-/// The key of a put without prev_kv, ignore_value and ignore_lease.
-fn plain_put(mut put: &[u8]) -> Option<&[u8]> {
-    let mut key = &[][..];
+/// The key and lease of a put without prev_kv, ignore_value and ignore_lease.
+fn plain_put(mut put: &[u8]) -> Option<(&[u8], LeaseId)> {
+    let (mut key, mut lease) = (&[][..], 0);
     while !put.is_empty() {
         match decode_key(&mut &put[..]).ok()? {
             (PUT_KEY, _) => key = take_field(&mut put)?.1,
-            (field, wire_type) if field <= PUT_LEASE => {
+            (PUT_LEASE, WireType::Varint) => {
+                decode_key(&mut put).ok()?;
+                lease = decode_varint(&mut put).ok()? as LeaseId;
+            }
+            (field, wire_type) if field < PUT_LEASE => {
                 decode_key(&mut put).ok()?;
                 skip_field(wire_type, field, &mut put, Default::default()).ok()?;
             }
             _ => return None,
         }
     }
-    Some(key)
+    Some((key, lease))
 }
 
 /// Consumes a length-delimited field. `None` for any other wire type.
@@ -131,22 +161,27 @@ fn malformed() -> String {
     "a malformed InternalRaftRequest".into()
 }
 
-fn decode_legacy(data: &[u8]) -> Result<(RequestId, Command), String> {
+fn decode_legacy(data: &[u8]) -> Result<(RequestId, CallerRef<'_>, Command), String> {
     let (id, change) = legacy::decode(data).map_err(|error| error.to_string())?;
-    Ok((id, Command::Legacy(change)))
+    Ok((id, CallerRef::default(), Command::Legacy(change)))
 }
 
-/// Field 1 of a `RequestHeader`.
-fn request_id(mut header: &[u8]) -> Option<RequestId> {
-    let mut id = 0;
+/// Decodes a `RequestHeader` without allocating.
+fn header(mut header: &[u8]) -> Option<(RequestId, CallerRef<'_>)> {
+    let (mut id, mut caller) = (0, CallerRef::default());
     while !header.is_empty() {
         let (field, wire_type) = decode_key(&mut header).ok()?;
         match (field, wire_type) {
             (1, WireType::Varint) => id = decode_varint(&mut header).ok()?,
+            (2, WireType::LengthDelimited) => {
+                let length = usize::try_from(decode_varint(&mut header).ok()?).ok()?;
+                (caller.user, header) = header.split_at_checked(length)?;
+            }
+            (3, WireType::Varint) => caller.revision = decode_varint(&mut header).ok()?,
             _ => skip_field(wire_type, field, &mut header, Default::default()).ok()?,
         }
     }
-    Some(id)
+    Some((id, caller))
 }
 
 fn command(field: u32, body: Bytes) -> Result<Command, String> {
@@ -166,51 +201,12 @@ fn command(field: u32, body: Bytes) -> Result<Command, String> {
         1300 => Command::ClusterVersion(read("cluster_version_set", body)?),
         1301 => Command::Attributes(read("cluster_member_attr_set", body)?),
         1302 => Command::Downgrade(read("downgrade_info_set", body)?),
-        AUTH_USER_ADD if read::<pb::AuthUserAddRequest>("auth_user_add", body.clone())?.name.is_empty() => {
-            Command::Nothing
-        }
-        AUTH_ROLE_ADD if read::<pb::AuthRoleAddRequest>("auth_role_add", body.clone())?.name.is_empty() => {
-            Command::Nothing
-        }
-        known if AUTH_WITHOUT_EFFECT.contains(&known) => Command::Nothing,
         DOWNGRADE_VERSION_TEST => Command::Nothing,
-        unknown => return Err(format!("the request {} (field {unknown})", name_of(unknown))),
+        _ => match auth::Request::decode(field, &body)? {
+            Some(request) => Command::Auth(Box::new(request)),
+            None => return Err(format!("a request of an unknown kind (field {field})")),
+        },
     })
-}
-
-/// Only adding a user or role can change a store that has none. etcd refuses an empty name.
-const AUTH_USER_ADD: u32 = 1100;
-const AUTH_ROLE_ADD: u32 = 1200;
-const DOWNGRADE_VERSION_TEST: u32 = 9900;
-
-/// Auth requests that have no effect on this store. etcd writes all of them to the log, including reads, even while
-/// authentication is off. This store has no users or roles, because it accepts neither an entry that adds one nor an
-/// image that contains one. So there is no user or role to change, and authentication cannot be enabled without the
-/// user `root`.
-const AUTH_WITHOUT_EFFECT: [u32; 15] = [
-    1000, // auth_enable
-    1011, // auth_disable
-    1012, // authenticate
-    1013, // auth_status
-    1101, // auth_user_delete
-    1102, // auth_user_get
-    1103, // auth_user_change_password
-    1104, // auth_user_grant_role
-    1105, // auth_user_revoke_role
-    1106, // auth_user_list
-    1107, // auth_role_list
-    1201, // auth_role_delete
-    1202, // auth_role_get
-    1203, // auth_role_grant_permission
-    1204, // auth_role_revoke_permission
-];
-
-fn name_of(field: u32) -> &'static str {
-    match field {
-        AUTH_USER_ADD => "auth_user_add",
-        AUTH_ROLE_ADD => "auth_role_add",
-        _ => "of an unknown kind",
-    }
 }
 
 #[cfg(test)]
@@ -227,7 +223,7 @@ mod tests {
         let value = Bytes::from(vec![7; 1000]);
         let put = pb::PutRequest { key: Bytes::from_static(b"k"), value, ..Default::default() };
         let data = with_header(pb::InternalRaftRequest { put: Some(put.clone()), ..Default::default() });
-        let (id, command) = decode(&data).unwrap();
+        let (id, _, command) = decode(&data).unwrap();
         let Command::Put(decoded) = command else { panic!("{command:?}") };
         assert_eq!((id, &decoded), (77, &put));
         assert!(data.as_ptr_range().contains(&decoded.value.as_ptr()));
@@ -238,7 +234,7 @@ mod tests {
         let request =
             pb::InternalRaftRequest { id: 5, compaction: Some(pb::CompactionRequest::default()), ..Default::default() };
         let data: Bytes = request.encode_to_vec().into();
-        assert!(matches!(decode(&data), Ok((5, Command::Compaction(_)))));
+        assert!(matches!(decode(&data), Ok((5, _, Command::Compaction(_)))));
     }
 
     #[test]
@@ -247,7 +243,8 @@ mod tests {
         let mut data =
             b"\x08\x84\x86\x91\x91\xc6\xc0\xa8\xf7\xbc\x01\x12\x03PUT\x1a\n/0/version\"\x053.5.0(\x002\x00".to_vec();
         data.extend_from_slice(b"8\x00H\x00P\x00X\x00`\x00h\x00p\x00x\x00\x80\x01\x00");
-        let (id, command) = decode(&data.into()).unwrap();
+        let data = data.into();
+        let (id, _, command) = decode(&data).unwrap();
         assert_eq!(id, 0xbcee_a204_6224_4304);
         assert!(matches!(command, Command::Legacy(LegacyChange::ClusterVersion(version)) if version == "3.5.0"));
     }
@@ -264,11 +261,12 @@ mod tests {
         };
         let plain = put(pb::PutRequest { value: Bytes::from_static(b"v"), lease: -1, ..Default::default() });
         let empty = entry(Bytes::new());
-        let is_key = |key: &[u8]| key == b"key";
+        let is_key = |key: &[u8], lease| key == b"key" && lease <= 0;
         assert!(are_cheap(&[plain.clone(), empty.clone()], is_key));
-        assert!(!are_cheap(std::slice::from_ref(&plain), |_| false));
+        assert!(!are_cheap(std::slice::from_ref(&plain), |_, _| false));
         assert!(!are_cheap(&vec![plain.clone(); CHEAP_ENTRIES + 1], is_key));
         for long in [
+            put(pb::PutRequest { lease: 7, ..Default::default() }),
             put(pb::PutRequest { prev_kv: true, ..Default::default() }),
             put(pb::PutRequest { ignore_value: true, ..Default::default() }),
             put(pb::PutRequest { ignore_lease: true, ..Default::default() }),
@@ -281,43 +279,15 @@ mod tests {
         }
     }
 
-    /// An etcd member logs these whenever a client sends them, so they must not stop any member.
+    /// etcd 3.5 logs this whenever a client sends it, so it must not stop any member.
     #[test]
-    fn auth_requests_that_change_nothing_have_no_effect() {
-        let none = || pb::InternalRaftRequest::default();
-        let requests = [
-            pb::InternalRaftRequest { auth_enable: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_disable: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_status: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { authenticate: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_add: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_delete: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_get: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_change_password: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_grant_role: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_revoke_role: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_user_list: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_role_list: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_role_add: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_role_delete: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_role_get: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_role_grant_permission: Some(Default::default()), ..none() },
-            pb::InternalRaftRequest { auth_role_revoke_permission: Some(Default::default()), ..none() },
-        ];
-        for request in requests {
-            let decoded = decode(&with_header(request.clone()));
-            assert!(matches!(decoded, Ok((77, Command::Nothing))), "{request:?}: {decoded:?}");
-        }
+    fn a_request_for_a_name_that_is_not_utf_8_is_decoded() {
+        let get_user = Bytes::from_static(b"\xf2\x44\x03\x0a\x01\xff");
+        assert!(matches!(decode(&get_user), Ok((_, _, Command::Auth(_)))));
     }
 
     #[test]
     fn unknown_requests_are_errors() {
-        let user = pb::AuthUserAddRequest { name: "root".into(), ..Default::default() };
-        let add = pb::InternalRaftRequest { auth_user_add: Some(user), ..Default::default() };
-        assert_eq!(decode(&with_header(add)).unwrap_err(), "the request auth_user_add (field 1100)");
-        let role = pb::AuthRoleAddRequest { name: "reader".into() };
-        let add = pb::InternalRaftRequest { auth_role_add: Some(role), ..Default::default() };
-        assert_eq!(decode(&with_header(add)).unwrap_err(), "the request auth_role_add (field 1200)");
         let header_only = with_header(Default::default());
         assert_eq!(decode(&header_only).unwrap_err(), "no request");
         let two = pb::InternalRaftRequest {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::auth::AuthChange;
 use crate::chain::Link;
 use crate::ids::{Index, LeaseId, MemberId, RequestId, Term};
 use crate::refusal::Refusal;
@@ -114,6 +115,8 @@ pub struct Applied {
     pub leases: Vec<LeaseChange>,
     /// The cluster changes, in order.
     pub roster: Vec<RosterChange>,
+    /// The logins and the changes of users and roles, in order.
+    pub auth: Vec<AuthChange>,
     /// Whether the set of active alarms has changed.
     pub alarms_changed: bool,
     /// The hash chain after each entry, if [`Settings::reports_links`](crate::Settings::reports_links).

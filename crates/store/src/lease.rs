@@ -8,13 +8,11 @@
 //!
 //! Clones share everything and cost O(1), so that each View has its own.
 
-mod ordered;
-
 use bytes::Bytes;
-use ordered::Ordered;
 
 use crate::chain;
 use crate::ids::LeaseId;
+use crate::ordered::Ordered;
 use crate::refusal::Refusal;
 
 /// The lease id of a key without a lease.

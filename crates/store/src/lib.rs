@@ -1,4 +1,4 @@
-//! The replicated state machine: keys and their history, leases, alarms and the roster (the cluster's members).
+//! The replicated state machine: keys and their history, leases, users, alarms and the roster (the cluster's members).
 //!
 //! ```text
 //!   entries ──▶ Store::apply ──▶ one frame of the revision log ──▶ outcomes, events, lease and roster changes
@@ -10,7 +10,7 @@
 //! [`Store::install`]. Everything replicated is in the same checksummed frame of the revision log (`revlog`): applied
 //! index and term, revision, changes. There is no second file that could disagree with it after a crash.
 //!
-//! Memory holds every key with the location of its newest record ([`keys`]), and the leases, roster and alarms. Values
+//! Memory holds every key with the location of its newest record ([`keys`]), and all state other than keys. Values
 //! and history stay in the log, whose newest part is also cached in memory. The history of a key is a linked list in
 //! the log: each record stores the revision of the previous one. Reading the current value is one lookup. Reading an
 //! older one costs a step for every later change of that key. In return, memory holds only one location per key.
@@ -20,6 +20,7 @@
 //! change of an entry only the disk may fail, which is a [`Fault`] and stops the process.
 
 pub mod alarm;
+pub mod auth;
 pub mod chain;
 pub mod check;
 pub mod fault;
@@ -44,6 +45,7 @@ mod event;
 mod hashes;
 mod history;
 mod long_range;
+mod ordered;
 mod range;
 mod read_context;
 mod read_error;
@@ -73,8 +75,8 @@ pub use read_error::ReadError;
 pub use records::{Record, Records};
 pub use refusal::Refusal;
 pub use reply::{
-    AlarmReply, DeleteRangeReply, Header, LeaseGrantReply, MemberAddReply, MembersReply, OpReply, PlainReply, PutReply,
-    RangePart, RangeReply, Reply, TxnReply,
+    AlarmReply, AuthBody, AuthReply, DeleteRangeReply, Header, LeaseGrantReply, LoginReply, MemberAddReply,
+    MembersReply, OpReply, PlainReply, PutReply, RangePart, RangeReply, Reply, TxnReply,
 };
 pub use revision::Revision;
 pub use revlog::BlockedSweep;

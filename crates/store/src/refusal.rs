@@ -124,6 +124,8 @@ refusals! {
     /// Wrong user or password.
     AuthFailed = INVALID_ARGUMENT,
         "etcdserver: authentication failed, invalid user ID or password";
+    /// A password is given for a user without one, or a password hash is not base64. etcd has no code for it.
+    NoPasswordUser = UNKNOWN, "auth: authentication failed, password was given for no password user";
     /// A permission grant without a permission.
     PermissionNotGiven = INVALID_ARGUMENT, "etcdserver: permission not given";
     /// The user's roles do not allow it.
@@ -184,7 +186,8 @@ mod tests {
     fn messages_are_unique_and_have_the_etcd_prefix() {
         let messages: BTreeSet<&str> = Refusal::ALL.iter().map(|r| r.message()).collect();
         assert_eq!(messages.len(), Refusal::ALL.len());
-        assert!(messages.iter().all(|text| text.starts_with("etcdserver: ")));
+        let others: Vec<&str> = messages.into_iter().filter(|text| !text.starts_with("etcdserver: ")).collect();
+        assert_eq!(others, [Refusal::NoPasswordUser.message()]);
     }
 
     #[test]
@@ -195,7 +198,8 @@ mod tests {
         assert_eq!(Refusal::NoSpace.code(), 8);
         assert_eq!(Refusal::Corrupt.code(), 15);
         for &refusal in Refusal::ALL {
-            assert_eq!(refusal.is_quirk(), refusal.code() == code::UNKNOWN, "{refusal:?}");
+            let has_no_code = refusal.is_quirk() || refusal == Refusal::NoPasswordUser;
+            assert_eq!(has_no_code, refusal.code() == code::UNKNOWN, "{refusal:?}");
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::alarm::Alarms;
+use crate::auth::Auth;
 use crate::chain::{Chain, Link};
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
@@ -22,6 +23,7 @@ pub(crate) struct State {
     pub(crate) leases: Leases,
     pub(crate) roster: Arc<Roster>,
     pub(crate) alarms: Arc<Alarms>,
+    pub(crate) auth: Arc<Auth>,
     /// The main revision of the last change.
     pub(crate) revision: i64,
     /// The compacted revision. Reads below it are refused.
@@ -34,7 +36,7 @@ pub(crate) struct State {
 impl State {
     /// The hash chain after the last entry.
     pub(crate) fn link(&self) -> Link {
-        self.chain.link(self.leases.sum(), self.revision, self.compacted)
+        self.chain.link(self.leases.sum(), self.auth.chain_hash(), self.revision, self.compacted)
     }
 
     /// Adds the link after the last entry to the samples that are sent to peers.
@@ -50,6 +52,7 @@ impl State {
             leases: Leases::default(),
             roster: Arc::default(),
             alarms: Arc::default(),
+            auth: Arc::default(),
             revision: FIRST_REVISION,
             compacted: NEVER_COMPACTED,
             applied: 0,

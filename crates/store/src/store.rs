@@ -25,6 +25,8 @@ use crate::view::View;
 
 /// The maximum overhead of a cheap entry in the revision log.
 const CHEAP_FRAME_BYTES: u64 = 256;
+/// The most keys of a lease whose permissions a cheap entry checks.
+const CHEAP_LEASE_KEYS: usize = 32;
 
 /// The replicated state and its revision log.
 pub struct Store<D: Disk> {
@@ -78,7 +80,12 @@ impl<D: Disk> Store<D> {
     pub fn is_cheap(&self, entries: &[Entry]) -> bool {
         // Overwriting a leased key must read its record to find the lease to detach it from.
         let is_blind_write = |key: &[u8]| self.state.keys.get(key).is_none_or(|head| !is_leased(head.location));
-        crate::command::are_cheap(entries, is_blind_write)
+        // Attaching a key to a lease needs permission for each key that the lease already has.
+        let is_quickly_checked = |id| {
+            !self.state.auth.is_enabled()
+                || self.state.leases.get(id).is_none_or(|lease| lease.key_count() <= CHEAP_LEASE_KEYS)
+        };
+        crate::command::are_cheap(entries, |key, lease| is_blind_write(key) && is_quickly_checked(lease))
             && !self.writer.wants_rotation()
             && !self
                 .writer

@@ -13,6 +13,7 @@ use proto::etcdserverpb::{RangeRequest, TxnRequest};
 use proto::raftpb::ConfState;
 
 use crate::alarm::Alarms;
+use crate::auth::{self, Auth, Caller, Operation};
 use crate::chain::{Link, Report, SnapshotChain};
 use crate::fault::Fault;
 use crate::hash::{HashKv, KvHash};
@@ -268,8 +269,8 @@ impl<D: Disk> View<D> {
 
     fn metadata(&self) -> Metadata {
         let State { applied, term, revision, compacted, .. } = self.inner.state;
-        let State { leases, roster, alarms, .. } = self.inner.state.clone();
-        Metadata { applied, term, revision, compacted, leases, roster, alarms }
+        let State { leases, roster, alarms, auth, .. } = self.inner.state.clone();
+        Metadata { applied, term, revision, compacted, leases, roster, alarms, auth }
     }
 
     /// A lease.
@@ -290,6 +291,20 @@ impl<D: Disk> View<D> {
     /// The cluster's members.
     pub fn roster(&self) -> &Roster {
         &self.inner.state.roster
+    }
+
+    /// The users and roles.
+    pub fn auth(&self) -> &Auth {
+        &self.inner.state.auth
+    }
+
+    /// Decides whether a caller may perform an operation, as applying an entry would in this state.
+    ///
+    /// # Errors
+    /// `UserEmpty` for nobody, `AuthOldRevision` if keys are accessed with an old auth revision, `UserNotFound` if an
+    /// unknown user needs the role `root`, and otherwise `PermissionDenied`. None while authentication is disabled.
+    pub fn may(&self, caller: &Caller, operation: Operation<'_>) -> Result<(), Refusal> {
+        auth::may(self.auth(), &self.inner.state.leases, caller.borrowed(), operation)
     }
 
     /// The active alarms.

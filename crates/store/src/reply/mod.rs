@@ -10,6 +10,7 @@
 //!
 //! This module never decides the content of a response.
 
+mod auth;
 pub mod key_value;
 pub(crate) mod wire;
 
@@ -20,6 +21,8 @@ use proto::etcdserverpb;
 use crate::alarm::Alarm;
 use crate::ids::{LeaseId, MemberId};
 use wire::{delimited_len, put_bytes, put_delimited, put_scalar, scalar_len};
+
+pub use auth::{AuthBody, AuthReply, LoginReply};
 
 /// `etcdserverpb.ResponseHeader`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -204,6 +207,10 @@ pub enum Reply {
     MemberAdd(MemberAddReply),
     /// Any other membership change.
     Members(MembersReply),
+    /// An auth request other than a login.
+    Auth(AuthReply),
+    /// A login.
+    Login(LoginReply),
     /// A command without a client response, such as setting the cluster version.
     Done,
 }
@@ -223,11 +230,12 @@ impl Reply {
             Reply::Alarm(reply) => reply.encoded_len(header),
             Reply::MemberAdd(reply) => reply.encoded_len(header),
             Reply::Members(reply) => reply.encoded_len(header),
-            Reply::Done => 0,
+            Reply::Auth(reply) => reply.encoded_len(header),
+            Reply::Login(_) | Reply::Done => 0,
         }
     }
 
-    /// Writes the response message; nothing for [`Reply::Done`].
+    /// Writes the response message; nothing for [`Reply::Login`] and [`Reply::Done`].
     pub fn encode_into(&self, header: &Header, out: &mut impl BufMut) {
         match self {
             Reply::Range(reply) => reply.encode_into(header, out),
@@ -241,7 +249,8 @@ impl Reply {
             Reply::Alarm(reply) => reply.encode_into(header, out),
             Reply::MemberAdd(reply) => reply.encode_into(header, out),
             Reply::Members(reply) => reply.encode_into(header, out),
-            Reply::Done => {}
+            Reply::Auth(reply) => reply.encode_into(header, out),
+            Reply::Login(_) | Reply::Done => {}
         }
     }
 
@@ -287,6 +296,7 @@ messages! {
     PlainReply: |reply, header| header.at(reply.revision);
     LeaseGrantReply: |reply, header| header.at(reply.revision);
     AlarmReply: |reply, header| header.at(reply.revision);
+    AuthReply: |reply, header| header.at(reply.revision);
     MemberAddReply: |_, header| Header { revision: 0, ..*header };
     MembersReply: |_, header| Header { revision: 0, ..*header };
 }
@@ -436,6 +446,17 @@ impl AlarmReply {
             put_scalar(1, alarm.member, out);
             put_scalar(2, alarm.kind.0 as u64, out);
         }
+    }
+}
+
+impl AuthReply {
+    fn body_len(&self, header: &Header) -> usize {
+        header.field_len() + self.body.fields_len()
+    }
+
+    fn put_body(&self, header: &Header, out: &mut impl BufMut) {
+        header.put_field(out);
+        self.body.put_fields(out);
     }
 }
 

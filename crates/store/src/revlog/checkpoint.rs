@@ -1,14 +1,15 @@
-//! Encodes and replays the items other than key changes: leases, roster, alarms and the hash chain.
+//! Encodes and replays the items other than key changes: leases, roster, alarms, users, roles and the hash chain.
 //!
 //! A segment starts with a checkpoint of all of them, so replay needs older segments only for their keys. After that, a
-//! lease is written when it changes. The roster and the alarms are small and rarely change, so they are written in
-//! full.
+//! lease, user or role is written when it changes. The roster and the alarms are small and rarely change, so they are
+//! written in full.
 
 use bytes::{Buf, BufMut, BytesMut};
 
 use super::item::{Item, ItemKind, encode_item, put_varint, take_varint};
 use super::roster_item::{put_roster, take_roster};
 use crate::alarm::{AlarmKind, Alarms};
+use crate::auth::Edit;
 use crate::chain::{self, Chain};
 use crate::ids::LeaseId;
 use crate::lease::Leases;
@@ -26,6 +27,9 @@ pub(crate) fn encode_state(out: &mut BytesMut, state: &State, base: u64) {
     }
     encode_item(out, ItemKind::Roster, |out| put_roster(out, &state.roster));
     encode_item(out, ItemKind::Alarms, |out| put_alarms(out, &state.alarms));
+    for edit in state.auth.edits() {
+        encode_item(out, ItemKind::Auth, |out| edit.encode(out));
+    }
 }
 
 /// The body of [`ItemKind::Lease`].
@@ -67,6 +71,7 @@ pub(crate) fn replay_item(state: &mut State, item: &Item<'_>) -> Result<(), Stri
         ItemKind::Lease => replay_lease(&mut state.leases, item.body),
         ItemKind::LeaseRevoked => replay_lease_revoked(&mut state.leases, item.body),
         ItemKind::Alarms => take_alarms(item.body).map(|alarms| state.alarms = Arc::new(alarms)),
+        ItemKind::Auth => Edit::decode(item.body).map(|edit| Arc::make_mut(&mut state.auth).edit(edit)),
         ItemKind::Roster => {
             let roster = take_roster(item.body)?;
             state.roster = Arc::new(roster);

@@ -55,12 +55,14 @@ pub(crate) enum ItemKind {
     Dropped = 9,
     /// Where the hash chain starts: version, base, offset.
     Chain = 10,
+    /// A change of a user, of a role, or of the auth status.
+    Auth = 11,
 }
 
 impl ItemKind {
     fn from_number(number: u32) -> Option<ItemKind> {
         use ItemKind::*;
-        [Put, Delete, Lease, LeaseRevoked, Roster, Alarms, Origin, Base, Dropped, Chain]
+        [Put, Delete, Lease, LeaseRevoked, Roster, Alarms, Origin, Base, Dropped, Chain, Auth]
             .into_iter()
             .find(|kind| *kind as u32 == number)
     }

@@ -1,7 +1,7 @@
 //! The revision log. It holds every key change and is the store's only data on disk.
 //!
 //! ```text
-//!   segment    ┌────────────┬───────┬───────┬─ ─        checkpoint: leases, roster, alarms, the store's position
+//!   segment    ┌────────────┬───────┬───────┬─ ─        checkpoint: all state except keys, the store's position
 //!              │ checkpoint │ batch │ batch │ …         batch: the store's position after it, then its changes
 //!              └────────────┴───────┴───────┴─ ─
 //!   log        sealed ─ sealed ─ sealed ─ active        revisions ascend through the whole log

@@ -31,7 +31,7 @@ impl Published {
 
     /// Adds the change from a normal entry if it is a v2 request. The effects of all other entries are in the database.
     pub fn add_entry(&mut self, data: &Bytes) {
-        if let Ok((_, Command::Legacy(change))) = command::decode(data) {
+        if let Ok((_, _, Command::Legacy(change))) = command::decode(data) {
             self.0.push(change);
         }
     }
@@ -42,7 +42,7 @@ impl<D: Disk> Store<D> {
     /// raft configuration from that member's log, if any.
     ///
     /// # Errors
-    /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.
+    /// [`Fault::Image`] if the image is invalid. The store is then unchanged.
     pub fn import<S: ReadAt>(
         &mut self,
         image: S,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::alarm::Alarms;
+use crate::auth::Auth;
 use crate::ids::{Index, Term};
 use crate::lease::Leases;
 use crate::roster::Roster;
@@ -24,4 +25,6 @@ pub struct Metadata {
     pub roster: Arc<Roster>,
     /// Active alarms.
     pub alarms: Arc<Alarms>,
+    /// Users and roles.
+    pub auth: Arc<Auth>,
 }

@@ -22,10 +22,10 @@
 //! | `alarm` | `AlarmMember` → nothing |
 //! | `cluster` | `clusterVersion`, `downgrade` |
 //! | `members`, `members_removed` | id in hexadecimal → JSON, or `removed` |
-//! | `auth`, `authUsers`, `authRoles` | revision 1 and nothing else |
+//! | `auth` | `authRevision`; `authEnabled` once authentication has been enabled |
+//! | `authUsers`, `authRoles` | name → `authpb.User` or `authpb.Role` |
 //!
-//! This version does not replicate users and roles. An image that has any is refused, because dropping them silently
-//! would leave the cluster unprotected. This module accesses no file and never decides when to create an image.
+//! This module accesses no file and never decides when to create an image.
 
 mod hash_kv;
 mod import;
@@ -61,7 +61,7 @@ pub(crate) fn state(
     conf_state: Option<ConfState>,
     snapshot_data: &[u8],
 ) -> State {
-    let Metadata { revision, compacted, leases, mut roster, alarms, .. } = metadata;
+    let Metadata { revision, compacted, leases, mut roster, alarms, auth, .. } = metadata;
     let known = Arc::make_mut(&mut roster);
     if let Some(conf_state) = conf_state {
         known.set_conf_state(conf_state);
@@ -72,7 +72,7 @@ pub(crate) fn state(
         }
     }
     let (keys, chain) = (Keys::new(), Chain::default());
-    State { keys, leases, roster, alarms, revision, compacted, applied, term, chain }
+    State { keys, leases, roster, alarms, auth, revision, compacted, applied, term, chain }
 }
 
 /// The hash chain of such a state, whose rows add `sum` to it.
@@ -84,7 +84,7 @@ pub(crate) fn chain(state: &State, sum: u64, snapshot_data: &[u8]) -> Result<Cha
         return Ok(Chain::of(&state.roster, &state.alarms, Chain::foreign_base(state.applied, sum), 0, sum));
     };
     let chain = Chain::of(&state.roster, &state.alarms, base, dropped, sum.wrapping_add(dropped));
-    let local = chain.link(state.leases.sum(), state.revision, state.compacted);
+    let local = chain.link(state.leases.sum(), state.auth.chain_hash(), state.revision, state.compacted);
     if local != link {
         let part = if local.keys == link.keys { "the metadata" } else { "the keys" };
         return Err(Fault::Image(format!("the hash of {part} differs from the sender's: the image is corrupt")));

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use bolt::{Bucket, Image, ReadAt};
 use bytes::Bytes;
 use prost::Message;
-use proto::{etcdserverpb, leasepb};
+use proto::{authpb, etcdserverpb, leasepb};
 
 use super::{Metadata, name};
 use crate::alarm::{AlarmKind, Alarms};
+use crate::auth::{Auth, BYTES_MAX, Edit, NAME_BYTES_MAX};
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, TOMBSTONE_MARK};
 use crate::ids::LeaseId;
@@ -40,7 +41,7 @@ impl<S: ReadAt> Reader<S> {
     /// Reads everything but the rows.
     ///
     /// # Errors
-    /// [`Fault::Image`] when the bytes are not an image of etcd 3.5 or later, or hold users or roles.
+    /// [`Fault::Image`] when the bytes are not an image of etcd 3.5 or later.
     pub fn open(source: S) -> Result<Reader<S>, Fault> {
         Reader::open_with(source, |term| {
             term.ok_or_else(|| malformed("it has no term, so it was written by an etcd older than 3.5"))
@@ -51,14 +52,13 @@ impl<S: ReadAt> Reader<S> {
     /// so the image need not have a term.
     ///
     /// # Errors
-    /// [`Fault::Image`] when the bytes are not an image of etcd, or hold users or roles.
+    /// [`Fault::Image`] when the bytes are not an image of etcd.
     pub fn open_backup(source: S) -> Result<Reader<S>, Fault> {
         Reader::open_with(source, |term| Ok(term.unwrap_or_default()))
     }
 
     fn open_with(source: S, term: impl FnOnce(Option<u64>) -> Result<u64, Fault>) -> Result<Reader<S>, Fault> {
         let image = Image::open(source).map_err(fault)?;
-        check_auth(&image)?;
         let meta = bucket(&image, name::META)?;
         let term = term(number(&meta, name::TERM)?)?;
         let finished = compaction(&meta, name::FINISHED_COMPACT)?;
@@ -71,6 +71,7 @@ impl<S: ReadAt> Reader<S> {
             leases: leases(&image)?,
             roster: Arc::new(roster(&image, &meta)?),
             alarms: Arc::new(alarms(&image)?),
+            auth: Arc::new(auth(&image)?),
         };
         Ok(Reader { image, metadata, finished, bump: 0 })
     }
@@ -200,26 +201,47 @@ fn revision(bytes: &[u8]) -> Option<(Revision, &[u8])> {
     (main >= 0 && revision[8] == b'_').then_some((Revision { main, sub }, rest))
 }
 
-fn check_auth<S: ReadAt>(image: &Image<S>) -> Result<(), Fault> {
-    let unsupported = |what| {
-        let advice = "which this version cannot keep: remove them, or disable authentication, before it joins";
-        malformed(format!("it holds {what}, {advice}"))
+fn auth<S: ReadAt>(image: &Image<S>) -> Result<Auth, Fault> {
+    let mut auth = Auth::default();
+    if let Some(status) = image.bucket(name::AUTH).map_err(fault)? {
+        let enabled = status.get(name::AUTH_ENABLED).map_err(fault)?.map(|value| value.as_ref() == [1]);
+        auth.edit(Edit::Status { enabled, revision: number(&status, name::AUTH_REVISION)?.unwrap_or(0) });
+    }
+    let users = pairs(image, name::AUTH_USERS)?.map(|pair| pair.and_then(|(key, value)| user(&key, &value)));
+    let roles = pairs(image, name::AUTH_ROLES)?.map(|pair| pair.and_then(|(key, value)| role(&key, &value)));
+    for edit in users.chain(roles) {
+        auth.edit(edit?);
+        if auth.size_bytes() > BYTES_MAX {
+            return Err(malformed(format!("its users and roles exceed {} MiB", BYTES_MAX >> 20)));
+        }
+    }
+    Ok(auth)
+}
+
+fn user(key: &[u8], value: &[u8]) -> Result<Edit, Fault> {
+    let user = authpb::User::decode(value).map_err(|error| malformed(format!("a user: {error}")))?;
+    check_name("user", key, &user.name)?;
+    if !user.roles.is_sorted() {
+        return Err(malformed(format!("the roles of user \"{}\" are not sorted", key.escape_ascii())));
+    }
+    Ok(Edit::User(user))
+}
+
+fn role(key: &[u8], value: &[u8]) -> Result<Edit, Fault> {
+    let role = authpb::Role::decode(value).map_err(|error| malformed(format!("a role: {error}")))?;
+    check_name("role", key, &role.name)?;
+    Ok(Edit::Role(role))
+}
+
+fn check_name(kind: &str, key: &[u8], name: &[u8]) -> Result<(), Fault> {
+    let problem = if key != name || !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+        "has an invalid name"
+    } else if str::from_utf8(name).is_err() {
+        "has a name that is not UTF-8: delete it in etcd first"
+    } else {
+        return Ok(());
     };
-    if let Some(auth) = image.bucket(name::AUTH).map_err(fault)? {
-        let enabled = auth.get(name::AUTH_ENABLED).map_err(fault)?;
-        if enabled.is_some_and(|value| value.as_ref() == [1]) {
-            return Err(unsupported("enabled authentication"));
-        }
-    }
-    for (bucket, what) in [(name::AUTH_USERS, "users"), (name::AUTH_ROLES, "roles")] {
-        if let Some(bucket) = image.bucket(bucket).map_err(fault)?
-            && let Some(first) = bucket.entries().next()
-        {
-            first.map_err(fault)?;
-            return Err(unsupported(what));
-        }
-    }
-    Ok(())
+    Err(malformed(format!("{kind} \"{}\" {problem}", key.escape_ascii())))
 }
 
 fn leases<S: ReadAt>(image: &Image<S>) -> Result<Leases, Fault> {

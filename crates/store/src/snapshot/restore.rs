@@ -1,7 +1,7 @@
 //! Restores a backup as the initial state of a new cluster.
 //!
-//! Keys, history, leases and alarms come from the backup. The identity of the old cluster is discarded: members,
-//! removed ids, raft's configuration and the log position.
+//! Keys, history, leases, alarms, users and roles come from the backup. The identity of the old cluster is discarded:
+//! members, removed ids, raft's configuration and the log position.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl<D: Disk> Store<D> {
     /// 3.4 or later. Durable when this returns.
     ///
     /// # Errors
-    /// [`Fault::Image`] if the image is invalid or contains users or roles. The store is then unchanged.
+    /// [`Fault::Image`] if the image is invalid. The store is then unchanged.
     pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &RestoredCluster) -> Result<(), Fault> {
         let reader = Reader::open_backup(image)?.raised_by(cluster.bump);
         self.replace(reader, |metadata, sum| {

@@ -72,7 +72,7 @@ fn metadata() -> Metadata {
         ConfState { voters: vec![0x20, 0x100], learners: vec![3], ..ConfState::default() },
     );
     let (roster, alarms) = (Arc::new(roster), Arc::new(alarms));
-    Metadata { applied: 1000, term: 12, revision: 9, compacted: 5, leases, roster, alarms }
+    Metadata { applied: 1000, term: 12, revision: 9, compacted: 5, leases, roster, alarms, auth: Arc::default() }
 }
 
 fn stream(rows: &[Record]) -> impl Iterator<Item = Result<Record, Fault>> + '_ {
@@ -138,7 +138,7 @@ fn an_image_round_trips() {
     let given = rows();
     assert_eq!(read_rows, given);
 
-    let Metadata { applied, term, revision, compacted, leases, roster, alarms } = read_metadata;
+    let Metadata { applied, term, revision, compacted, leases, roster, alarms, .. } = read_metadata;
     assert_eq!((applied, term, revision, compacted), (1000, 12, 9, 5));
     assert_eq!((roster, alarms), (metadata().roster, metadata().alarms));
     let summary = |leases: &Leases| -> Vec<_> {
@@ -217,10 +217,11 @@ fn invalid_and_unsupported_images_are_rejected() {
     refused(&bare(&[("meta", &[TERM])]), "no bucket key");
     refused(&bare(&[("key", &[]), ("meta", &[(b"term", b"2")])]), "term is not a number");
     let with = |bucket, key: &[u8], value: &[u8]| bare(&[(bucket, &[(key, value)]), ("key", &[]), ("meta", &[TERM])]);
-    refused(&with("auth", b"authEnabled", &[1]), "enabled authentication");
-    assert!(read(&with("auth", b"authEnabled", &[0])).is_ok());
-    refused(&with("authUsers", b"root", b""), "holds users");
-    refused(&with("authRoles", b"root", b""), "holds roles");
+    refused(&with("auth", b"authRevision", &[1]), "authRevision is not a number");
+    refused(&with("authUsers", b"root", b"\xff"), "a user");
+    refused(&with("authUsers", b"u", b"\x0a\x01u\x1a\x01b\x1a\x01a"), "not sorted");
+    refused(&with("authUsers", b"\xff", b"\x0a\x01\xff"), "not UTF-8");
+    refused(&with("authRoles", b"root", b""), "role \"root\" has an invalid name");
     refused(&with("lease", b"12345678", b"\x08\x07"), "lease 7 under key");
     refused(&with("members", b"ff", br#"{"id":1,"peerURLs":[]}"#), "member 1 under key");
     refused(&with("members", b"1", b"{"), "malformed member");

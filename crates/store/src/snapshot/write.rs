@@ -10,6 +10,7 @@ use prost::Message;
 use proto::{etcdserverpb, leasepb};
 
 use super::{Metadata, name};
+use crate::auth::Auth;
 use crate::chain;
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
@@ -211,9 +212,7 @@ fn walk(
         pairs.iter().try_for_each(|(key, value)| visitor.pair(key, value))
     };
     small(name::ALARM, alarms(metadata), visitor)?;
-    small(name::AUTH, auth(), visitor)?;
-    small(name::AUTH_ROLES, Pairs::new(), visitor)?;
-    small(name::AUTH_USERS, Pairs::new(), visitor)?;
+    auth(&metadata.auth, visitor)?;
     small(name::CLUSTER, cluster(metadata), visitor)?;
     visitor.bucket(name::KEY)?;
     for row in rows {
@@ -240,8 +239,16 @@ fn alarms(metadata: &Metadata) -> Pairs {
     metadata.alarms.iter().map(encode).collect()
 }
 
-fn auth() -> Pairs {
-    Pairs::from([(name::AUTH_REVISION.to_vec(), 1u64.to_be_bytes().to_vec())])
+fn auth(auth: &Auth, visitor: &mut impl Visitor) -> Result<(), bolt::Error> {
+    visitor.bucket(name::AUTH)?;
+    if let Some(enabled) = auth.enabled() {
+        visitor.pair(name::AUTH_ENABLED, &[enabled.into()])?;
+    }
+    visitor.pair(name::AUTH_REVISION, &auth.revision().to_be_bytes())?;
+    visitor.bucket(name::AUTH_ROLES)?;
+    auth.roles().try_for_each(|role| visitor.pair(&role.name, &role.encode_to_vec()))?;
+    visitor.bucket(name::AUTH_USERS)?;
+    auth.users().try_for_each(|user| visitor.pair(&user.name, &user.encode_to_vec()))
 }
 
 fn cluster(metadata: &Metadata) -> Pairs {

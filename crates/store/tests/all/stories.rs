@@ -285,11 +285,11 @@ fn members_are_added_and_publish_their_attributes() {
 #[test]
 fn an_unknown_request_is_a_fault() {
     let mut store = new_store();
-    let user = pb::AuthUserAddRequest { name: "root".into(), ..Default::default() };
+    let user = pb::AuthUserAddRequest { name: "root".into(), password: "plain".into(), ..Default::default() };
     let add = pb::InternalRaftRequest { auth_user_add: Some(user), ..request() };
     let fault = store.apply(&[entry(1, add)], &|_| true).unwrap_err();
-    let message = "entry 1 carries the request auth_user_add (field 1100), which this version cannot apply; \
-                 stopping rather than diverge";
+    let message = "entry 1 carries an unhashed password from an etcd older than 3.5, which this version cannot \
+                   apply; stopping rather than diverge";
     assert_eq!(fault.to_string(), message);
 }
 

@@ -10,7 +10,7 @@
 //!         [3 8 9] [40 41 60] [77 90]        is only a hint: smaller keys go there too
 //! ```
 //!
-//! The map is independent of leases. It must never return a mutable reference to a key.
+//! The map must never return a mutable reference to a key.
 
 use std::borrow::Borrow;
 use std::sync::Arc;

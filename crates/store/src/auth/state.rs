@@ -1,0 +1,246 @@
+//! The users, the roles, and whether authentication is enabled. Changes arrive here already checked.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+use proto::authpb::{Role, User};
+use twox_hash::XxHash3_64;
+
+use super::caller::{Caller, ROOT};
+use super::coverage::{self, Access, Coverage, OPEN_END, Span};
+use super::edit::Edit;
+use super::reversed;
+use crate::ordered::Ordered;
+
+/// The longest name of a user or role. Names are keys in an image. etcd exits when it applies a longer one.
+pub const NAME_BYTES_MAX: usize = bolt::KEY_BYTES_MAX;
+
+/// The limit on the encoded size of all users and roles. Every checkpoint contains them.
+pub const BYTES_MAX: usize = 32 << 20;
+
+/// The auth revision of a new cluster.
+const FIRST_REVISION: u64 = 1;
+
+/// How many replaced states are kept for [`Auth::since`].
+const FORMER_MAX: usize = 64;
+
+/// The seeds that keep a user and a role with the same encoding from hashing alike.
+const USER_SEED: u64 = 1;
+const ROLE_SEED: u64 = 2;
+
+/// A role and the keys that it covers.
+struct IndexedRole {
+    role: Role,
+    read: Coverage,
+    write: Coverage,
+}
+
+/// Sums over all users and roles, maintained incrementally.
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    hash: u64,
+    bytes: usize,
+}
+
+impl Totals {
+    fn add(&mut self, seed: u64, message: &impl Message) {
+        let encoded = message.encode_to_vec();
+        self.hash = self.hash.wrapping_add(XxHash3_64::oneshot_with_seed(seed, &encoded));
+        self.bytes += encoded.len();
+    }
+
+    fn subtract(&mut self, seed: u64, message: &impl Message) {
+        let encoded = message.encode_to_vec();
+        self.hash = self.hash.wrapping_sub(XxHash3_64::oneshot_with_seed(seed, &encoded));
+        self.bytes -= encoded.len();
+    }
+}
+
+/// The replicated auth state. Clones share their users and roles.
+#[derive(Clone)]
+pub struct Auth {
+    /// `None` until authentication is first enabled. etcd's database, and so its hash, tells that from `false`.
+    enabled: Option<bool>,
+    revision: u64,
+    users: Ordered<Bytes, Arc<User>>,
+    roles: Ordered<Bytes, Arc<IndexedRole>>,
+    totals: Totals,
+    /// The states before the latest changes, oldest first, each without its own predecessors. In memory only.
+    former: VecDeque<Auth>,
+}
+
+impl Default for Auth {
+    fn default() -> Auth {
+        Auth {
+            enabled: None,
+            revision: FIRST_REVISION,
+            users: Ordered::default(),
+            roles: Ordered::default(),
+            totals: Totals::default(),
+            former: VecDeque::new(),
+        }
+    }
+}
+
+impl Auth {
+    /// Whether requests need a user.
+    #[inline]
+    pub fn is_enabled(&self) -> bool {
+        self.enabled == Some(true)
+    }
+
+    /// The auth revision. Changes of users and roles increase it, and so does disabling, but not enabling.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// A user by name.
+    pub fn user(&self, name: &str) -> Option<&User> {
+        self.user_by_bytes(name.as_bytes())
+    }
+
+    /// A role by name.
+    pub fn role(&self, name: &str) -> Option<&Role> {
+        self.roles.get(name.as_bytes()).map(|indexed| &indexed.role)
+    }
+
+    /// All users, sorted by name.
+    pub fn users(&self) -> impl Iterator<Item = &User> {
+        self.users.iter().map(|(_, user)| &**user)
+    }
+
+    /// All roles, sorted by name.
+    pub fn roles(&self) -> impl Iterator<Item = &Role> {
+        self.roles.iter().map(|(_, indexed)| &indexed.role)
+    }
+
+    /// The caller of the member's own proposals: [`Caller::root`].
+    pub fn root(&self) -> Caller {
+        Caller::root()
+    }
+
+    /// The states after `earlier`, from this one backwards. They reveal a permission that was revoked and granted again
+    /// in between. They go back at most 64 changes, and not beyond a snapshot.
+    pub fn since(&self, earlier: &Auth) -> impl Iterator<Item = &Auth> {
+        let position = |auth: &Auth| (auth.revision, auth.is_enabled());
+        let known = position(earlier);
+        std::iter::once(self).chain(self.former.iter().rev()).take_while(move |auth| position(auth) != known)
+    }
+
+    pub(super) fn user_by_bytes(&self, name: &[u8]) -> Option<&User> {
+        self.users.get(name).map(|user| &**user)
+    }
+
+    /// Whether the roles of a user grant this access to a key or range, which is as on the wire.
+    pub(super) fn grants(&self, user: &User, access: Access, key: &[u8], range_end: &[u8]) -> bool {
+        if has_role(user, ROOT) {
+            return true;
+        }
+        let roles = user.roles.iter().filter_map(|name| self.roles.get(name.as_bytes()));
+        let covered = roles.clone().map(|indexed| match access {
+            Access::Read => &indexed.read,
+            Access::Write => &indexed.write,
+        });
+        if !coverage::covers(covered, key, range_end) {
+            return false;
+        }
+        if range_end.is_empty() || range_end == OPEN_END || key <= range_end {
+            return true;
+        }
+        let permissions = roles.flat_map(|indexed| &indexed.role.key_permission);
+        reversed::is_permitted(permissions.filter_map(|permission| Span::of(permission, access)), key, range_end)
+    }
+
+    /// Whether authentication is enabled; `None` if it never was.
+    pub(crate) fn enabled(&self) -> Option<bool> {
+        self.enabled
+    }
+
+    /// The encoded size of all users and roles.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.totals.bytes
+    }
+
+    /// The contribution to the hash chain. It is 0 without users and roles, as in versions that do not support them.
+    #[inline]
+    pub(crate) fn chain_hash(&self) -> u64 {
+        if self.totals.bytes == 0 {
+            return 0;
+        }
+        let status = self.revision << 1 | u64::from(self.is_enabled());
+        XxHash3_64::oneshot_with_seed(self.totals.hash, &status.to_le_bytes())
+    }
+
+    /// The edits that build this state from the default one. There are none if it was never changed.
+    pub(crate) fn edits(&self) -> impl Iterator<Item = Edit> {
+        let Auth { enabled, revision, .. } = *self;
+        let status = (enabled.is_some() || revision != FIRST_REVISION).then_some(Edit::Status { enabled, revision });
+        self.users().cloned().map(Edit::User).chain(self.roles().cloned().map(Edit::Role)).chain(status)
+    }
+
+    /// Applies the edits of one entry, and keeps the state before them for [`Auth::since`].
+    pub(crate) fn commit(&mut self, edits: Vec<Edit>) {
+        let mut former = std::mem::take(&mut self.former);
+        if former.len() == FORMER_MAX {
+            former.pop_front();
+        }
+        former.push_back(self.clone());
+        self.former = former;
+        edits.into_iter().for_each(|edit| self.edit(edit));
+    }
+
+    pub(crate) fn edit(&mut self, edit: Edit) {
+        match edit {
+            Edit::Status { enabled, revision } => {
+                (self.enabled, self.revision) = (enabled, revision.max(FIRST_REVISION));
+            }
+            Edit::User(user) => {
+                self.remove_user(&user.name);
+                self.totals.add(USER_SEED, &user);
+                self.users.insert(user.name.clone(), Arc::new(user));
+            }
+            Edit::Role(role) => {
+                self.remove_role(&role.name);
+                self.totals.add(ROLE_SEED, &role);
+                let read = Coverage::new(&role.key_permission, Access::Read);
+                let write = Coverage::new(&role.key_permission, Access::Write);
+                self.roles.insert(role.name.clone(), Arc::new(IndexedRole { role, read, write }));
+            }
+            Edit::UserDeleted(name) => self.remove_user(&name),
+            Edit::RoleDeleted(name) => self.remove_role(&name),
+        }
+    }
+
+    fn remove_user(&mut self, name: &[u8]) {
+        if let Some(user) = self.users.remove(name) {
+            self.totals.subtract(USER_SEED, &*user);
+        }
+    }
+
+    fn remove_role(&mut self, name: &[u8]) {
+        if let Some(indexed) = self.roles.remove(name) {
+            self.totals.subtract(ROLE_SEED, &indexed.role);
+        }
+    }
+}
+
+/// The roles of a user are sorted.
+pub(super) fn has_role(user: &User, role: &str) -> bool {
+    user.roles.binary_search_by(|held| held.as_str().cmp(role)).is_ok()
+}
+
+/// Omits password hashes and keys.
+impl fmt::Debug for Auth {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Auth")
+            .field("enabled", &self.is_enabled())
+            .field("revision", &self.revision)
+            .field("users", &self.users.len())
+            .field("roles", &self.roles.len())
+            .finish()
+    }
+}
