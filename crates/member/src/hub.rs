@@ -17,10 +17,14 @@
 //! watchers then read those events from history together. Progress notifications report the sent revision, never that
 //! of the View. They share a queue with events and so cannot overtake them (etcd #15220).
 //!
+//! Every watcher may read its range in Hub's View. One that loses the permission is cancelled before any event of the
+//! new View is sent. etcd checks only when a watch is created.
+//!
 //! Hub does no I/O. The driver sends each [`Response`] to its stream and then returns [credit](Hub::credit).
 
 mod catch_up;
 mod matching;
+mod permission;
 mod response;
 #[cfg(test)]
 mod tests;
@@ -33,7 +37,8 @@ use disk::Disk;
 use matching::Matching;
 use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{BTreeMap, BTreeSet};
-use store::{Events, View};
+use store::auth::Caller;
+use store::{Events, Refusal, View};
 use watch::{End, WatcherId};
 
 pub use response::{Delivered, EventKind, Response};
@@ -129,6 +134,8 @@ impl Stream {
 
 #[derive(Debug)]
 struct Watcher {
+    /// The user who created the watch; empty for nobody.
+    user: Box<str>,
     key: Bytes,
     end: End,
     /// The next revision that this watcher must receive.
@@ -199,13 +206,23 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// Creates a watch. The client receives a response with `created` set.
+    /// [`Hub::create_as`] for a client that has not logged in.
     pub fn create(&mut self, stream: StreamId, request: &WatchCreateRequest) {
+        self.create_as(stream, request, Ok(Caller::default()));
+    }
+
+    /// Creates a watch. The client receives a response with `created` set. `caller` is an error if the token of the
+    /// stream is invalid.
+    pub fn create_as(&mut self, stream: StreamId, request: &WatchCreateRequest, caller: Result<Caller, Refusal>) {
         let Some(state) = self.streams.get_mut(&stream) else { return };
         // The checks have the same order as in etcd since 3.6.
         if request.start_revision < 0 {
             return self.refuse(stream, REASON_COMPACTED);
         }
+        let user = match caller.and_then(|caller| permission::check(&self.view, caller, request)) {
+            Ok(user) => user.into(),
+            Err(refusal) => return self.refuse(stream, &permission::reason(refusal)),
+        };
         let (key, end) = match range_of(request) {
             Some(range) => range,
             None => return self.refuse(stream, REASON_EMPTY_RANGE),
@@ -228,6 +245,7 @@ impl<D: Disk> Hub<D> {
         let filter = |kind: i32| request.filters.contains(&kind);
         let progress_due = request.progress_notify.then(|| self.next_progress_time(id));
         let watcher = Watcher {
+            user,
             key,
             end,
             cursor,
@@ -282,7 +300,7 @@ impl<D: Disk> Hub<D> {
             return Ok(());
         }
         let follows = !self.lags();
-        self.view = view;
+        self.set_view(view);
         if follows {
             for change in changes {
                 self.notify_synced(change)?;
@@ -295,11 +313,29 @@ impl<D: Disk> Hub<D> {
     /// Takes a View without its events, if it is newer. [`Hub::catch_up`] reads the events from history.
     pub fn refresh(&mut self, view: View<D>) {
         if view.applied() > self.view.applied() {
-            self.view = view;
+            self.set_view(view);
         }
         if self.none_synced() {
             // No synced watcher needs the skipped revisions.
             self.sent_revision = self.view.revision();
+        }
+    }
+
+    /// Switches to a newer View, and cancels the watchers that have lost their permission since the previous one.
+    fn set_view(&mut self, view: View<D>) {
+        let mut denied = BTreeSet::new();
+        for auth in view.auth().since(self.view.auth()).filter(|auth| auth.is_enabled()) {
+            for (&id, Watcher { user, key, end, .. }) in &self.watchers {
+                if !auth.may_keep_reading(user, key, end.range_end()) {
+                    denied.insert(id);
+                }
+            }
+        }
+        self.view = view;
+        for (stream, watch_id) in denied {
+            self.remove_watcher((stream, watch_id));
+            let (revision, cancel_reason) = (self.view.revision(), permission::reason(Refusal::PermissionDenied));
+            self.send(stream, Response { watch_id, revision, canceled: true, cancel_reason, ..Response::default() });
         }
     }
 
@@ -315,7 +351,7 @@ impl<D: Disk> Hub<D> {
     /// Takes the View of an installed snapshot. All watchers continue from its history.
     pub fn replaced(&mut self, view: View<D>) {
         self.all_fall_behind();
-        self.view = view;
+        self.set_view(view);
         self.sent_revision = self.view.revision();
     }
 

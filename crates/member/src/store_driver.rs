@@ -2,10 +2,11 @@
 //! synced, so that the write-ahead log can release entries.
 //!
 //! ```text
-//! entries ─▶ apply ─▶ Publish ─▶ Leases ─▶ Answer ─▶ Applied ─▶ Notify ─▶ Durable ─▶ Sync
+//! entries ─▶ apply ─▶ Auth ─▶ Publish ─▶ Leases ─▶ Answer ─▶ Applied ─▶ Notify ─▶ Durable ─▶ Sync
 //! ```
 //!
-//! - *Publish* comes first, so that a client that has its response sees its write in reads and watches.
+//! - *Auth* comes first, so that the tokens are never older than the published View.
+//! - *Publish* precedes the responses, so that a client that has its response sees its write in reads and watches.
 //! - *Leases* precedes the responses, so that a granted lease can be renewed immediately.
 //! - *Applied* follows the responses, so that Core never reports an applied proposal as superseded. Core also needs it
 //!   for configuration changes, reads and its backlog limit.
@@ -18,6 +19,7 @@ use crate::{Fault, boot, limits};
 use disk::Disk;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use store::auth::AuthChange;
 use store::{AppliedEvents, Entry, LeaseChange, Refusal, Reply, Store, View};
 
 /// A file of the revision log, with the index and the file length that syncing it makes durable.
@@ -25,9 +27,12 @@ pub type Sync<F> = (Arc<F>, Index, u64);
 
 /// An action for the caller to execute.
 pub enum Effect<D: Disk> {
+    /// Update the tokens of this member.
+    Auth(Vec<AuthChange>),
     /// Call [`publish`] with the View and its events.
     Publish(View<D>, AppliedEvents),
-    /// Like `Publish`, for the View of an installed snapshot, which has no events.
+    /// Like `Publish`, for the View of an installed snapshot, which has no events. Drop all simple tokens first,
+    /// because the snapshot may hide a change of a password.
     Replace(View<D>),
     /// Pass these changes to the lease driver.
     Leases(Vec<LeaseChange>),
@@ -177,6 +182,9 @@ impl<D: Disk> StoreDriver<D> {
         let caught_up = lagged && applied.index >= self.committed_at_start;
         let notifies = !applied.roster.is_empty() || applied.alarms_changed || caught_up;
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
+        if !applied.auth.is_empty() {
+            self.effects.push_back(Effect::Auth(applied.auth));
+        }
         // Publish even without events: a compaction has none, but cancels watches of compacted revisions.
         self.effects.push_back(Effect::Publish(self.store.view(), applied.events));
         if !applied.leases.is_empty() {
@@ -277,6 +285,7 @@ mod tests {
 
     fn names(effects: &[Effect<SimDisk>]) -> Vec<&'static str> {
         let name = |effect: &Effect<SimDisk>| match effect {
+            Effect::Auth(_) => "auth",
             Effect::Publish(..) => "publish",
             Effect::Replace(_) => "replace",
             Effect::Leases(_) => "leases",
@@ -299,6 +308,15 @@ mod tests {
         assert_eq!(names(&effects(&mut driver)), ["publish", "leases", "answer", "applied"]);
         driver.replaced(1);
         assert_eq!(names(&effects(&mut driver)), ["replace", "replace leases", "applied", "notify"]);
+    }
+
+    #[test]
+    fn tokens_are_updated_before_the_view_is_published() {
+        let mut driver = driver();
+        let role = proto::etcdserverpb::AuthRoleAddRequest { name: "reader".into() };
+        let add = entry(&driver, InternalRaftRequest { auth_role_add: Some(role), ..Default::default() });
+        driver.apply(&[add], |_, _| {}).unwrap();
+        assert_eq!(names(&effects(&mut driver)), ["auth", "publish", "answer", "applied"]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::Rejection;
 use crate::ids::{RequestId, Term};
 use bytes::Bytes;
 use prost::Message;
-use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::VecDeque;
 
 /// A command for the log, already encoded.
@@ -20,9 +20,9 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Encodes a request under this id.
+    /// Encodes a request under this id. The caller in its header is kept.
     pub fn new(id: RequestId, mut request: InternalRaftRequest, only_in: Option<Term>) -> Proposal {
-        request.header = Some(RequestHeader { id, ..RequestHeader::default() });
+        request.header.get_or_insert_default().id = id;
         Proposal { id, data: request.encode_to_vec().into(), only_in }
     }
 }

@@ -15,7 +15,7 @@ pub struct Response {
     pub canceled: bool,
     /// The compacted revision if a compaction cancelled the watch, otherwise 0.
     pub compact_revision: i64,
-    /// Why the watch was refused; empty for a compaction, as in etcd.
+    /// Why the watch was refused or cancelled; empty for a compaction, as in etcd.
     pub cancel_reason: String,
     /// More of the same batch follows.
     pub fragment: bool,

@@ -3,6 +3,7 @@
 mod catching_up;
 mod creating;
 mod delivery;
+mod permissions;
 mod progress;
 mod replaced;
 mod unpublished;
@@ -194,7 +195,7 @@ fn bytes(text: &str) -> Bytes {
 }
 
 fn entry(index: u64, request: pb::InternalRaftRequest) -> Entry {
-    let header = Some(pb::RequestHeader { id: index, ..Default::default() });
+    let header = Some(pb::RequestHeader { id: index, ..Caller::root().header() });
     let data = pb::InternalRaftRequest { header, ..request }.encode_to_vec().into();
     Entry { index, term: 1, kind: store::EntryKind::Normal, data }
 }

@@ -21,6 +21,15 @@ pub(super) enum End {
 }
 
 impl End {
+    /// The `range_end` of a request for such a range.
+    pub fn range_end(&self) -> &[u8] {
+        match self {
+            End::Single => b"",
+            End::Before(end) => end,
+            End::Open => b"\0",
+        }
+    }
+
     pub fn covers(&self, from: &[u8], key: &[u8]) -> bool {
         match self {
             End::Single => key == from,

@@ -8,6 +8,7 @@ use crate::ids::{RequestId, Term};
 use crate::limits;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseRevokeRequest};
 use std::collections::{BTreeMap, VecDeque};
+use store::auth::Caller;
 use store::{LeaseChange, LeaseId, View};
 
 /// What a proposal is for.
@@ -231,9 +232,14 @@ fn seconds(renewal: Renewal) -> Option<i64> {
     }
 }
 
+/// Always names root, because authentication may be enabled before the entry is applied.
 fn revoke(id: LeaseId) -> Box<InternalRaftRequest> {
     let revoke = Some(LeaseRevokeRequest { id });
-    Box::new(InternalRaftRequest { lease_revoke: revoke, ..InternalRaftRequest::default() })
+    Box::new(InternalRaftRequest {
+        header: Some(Caller::root().header()),
+        lease_revoke: revoke,
+        ..InternalRaftRequest::default()
+    })
 }
 
 fn checkpoint(leases: &[(LeaseId, i64)]) -> Box<InternalRaftRequest> {
@@ -293,6 +299,16 @@ mod tests {
         assert!(driver.rejected(41) && !driver.rejected(41));
         driver.poll(20_001);
         assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
+    }
+
+    #[test]
+    fn an_expired_lease_is_revoked_as_root() {
+        let mut driver = driver();
+        driver.poll(10_001);
+        let Some(Effect::Propose(_, request, term)) = driver.next_effect() else { panic!("a proposal") };
+        let data = crate::core::Proposal::new(5, *request, Some(term)).data;
+        let header = <InternalRaftRequest as prost::Message>::decode(data).unwrap().header.unwrap();
+        assert_eq!((header.id, &header.username[..], header.auth_revision), (5, "root", u64::MAX));
     }
 
     #[test]

@@ -235,9 +235,25 @@ fn a_partly_archived_log_is_not_read_again() {
 }
 
 #[test]
-fn users_that_only_the_log_has_are_refused_before_anything_is_written() {
+fn users_that_only_the_log_has_are_imported() {
     let disk = etcd();
-    let user = pb::AuthUserAddRequest { name: "root".into(), ..Default::default() };
+    let user = pb::AuthUserAddRequest { name: "root".into(), hashed_password: "YQ==".into(), ..Default::default() };
+    let request = pb::InternalRaftRequest { auth_user_add: Some(user), ..Default::default() };
+    let added = raftpb::Entry { data: request.encode_to_vec().into(), ..entry(LAST + 1) };
+    write(&disk, FILE, &log((1..=LAST).map(entry).chain([added]), COMMIT).0);
+    import(&disk, settings()).unwrap();
+
+    // Forcing a new cluster applies the whole log.
+    let mut store = Store::open(disk.clone(), dirs::STORE, settings()).unwrap();
+    let (mut log, mut recovered) = Log::open(disk, dirs::LOG, crate::limits::LOG_SEGMENT_BYTES).unwrap();
+    boot::force_new::make_sole_member(&mut log, &mut store, &mut recovered).unwrap();
+    assert_eq!(store.view().auth().user("root").unwrap().password, "a");
+}
+
+#[test]
+fn an_unhashed_password_in_the_log_is_refused_before_anything_is_written() {
+    let disk = etcd();
+    let user = pb::AuthUserAddRequest { name: "root".into(), password: "plain".into(), ..Default::default() };
     let request = pb::InternalRaftRequest { auth_user_add: Some(user), ..Default::default() };
     let added = raftpb::Entry { data: request.encode_to_vec().into(), ..entry(LAST + 1) };
     write(&disk, FILE, &log((1..=LAST).map(entry).chain([added]), COMMIT).0);

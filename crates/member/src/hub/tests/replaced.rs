@@ -3,7 +3,7 @@
 use super::*;
 
 /// Installs a snapshot of another store that has applied `requests`.
-fn replace(fixture: &mut Fixture, requests: Vec<pb::InternalRaftRequest>) {
+pub(super) fn replace(fixture: &mut Fixture, requests: Vec<pb::InternalRaftRequest>) {
     let ahead = SimDisk::new(4, SimFaults::default());
     let mut other = Store::create(ahead, "store", settings()).unwrap();
     let entries: Vec<Entry> = requests.into_iter().zip(1..).map(|(request, index)| entry(index, request)).collect();
