@@ -3,6 +3,7 @@
 use crate::buffered::BufferedSocket;
 use crate::error::explain;
 use crate::socket::{Detached, Socket};
+use crate::verify::CertificateInfo;
 use rustls::pki_types::CertificateDer;
 use std::io;
 use std::net::SocketAddr;
@@ -56,6 +57,14 @@ impl Stream {
             Stream::Plain(_) => None,
             Stream::Tls(encrypted) => encrypted.tls.get_ref().1.peer_certificates()?.first(),
         }
+    }
+
+    /// The common name of the verified client certificate, which may be empty. `None` without such a certificate, and
+    /// for outgoing connections. Each call parses the certificate.
+    pub fn common_name(&self) -> Option<String> {
+        let Stream::Tls(encrypted) = self else { return None };
+        let tokio_rustls::TlsStream::Server(_) = encrypted.tls else { return None };
+        Some(CertificateInfo::of(self.peer_certificate()?).ok()?.common_name)
     }
 
     /// The negotiated application protocol (ALPN).

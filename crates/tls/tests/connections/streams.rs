@@ -46,3 +46,21 @@ async fn a_connection_moves_between_runtimes_and_transfers_large_data() {
     sending.await.unwrap();
     assert!(read == expected, "{} of {BYTES} bytes came", read.len());
 }
+
+#[tokio::test]
+async fn only_a_verified_client_has_a_common_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let (authority, pair) = new_authority(directory.path());
+    let ann = authority.sign("ann", &[]).unwrap();
+    let client = Client::new(client(&authority.certificate(), Some(&ann))).unwrap();
+    for verifies in [true, false] {
+        let mut settings = server(&authority.certificate(), &pair);
+        settings.clients = settings.clients.filter(|_| verifies);
+        let server = Server::new(settings).unwrap();
+        let (near, far) = sockets().await;
+        let (accepted, connected) =
+            tokio::join!(server.accept(near, TIMEOUT), client.connect(far, "127.0.0.1", TIMEOUT));
+        assert_eq!(accepted.unwrap().common_name().as_deref(), verifies.then_some("ann"));
+        assert_eq!(connected.unwrap().common_name(), None);
+    }
+}
