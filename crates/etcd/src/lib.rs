@@ -6,6 +6,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod ask;
+pub mod auth;
 pub mod boot;
 pub mod clock;
 pub mod cluster;

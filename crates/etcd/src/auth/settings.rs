@@ -1,0 +1,50 @@
+//! The validated values of `--auth-token`, `--auth-token-ttl` and `--bcrypt-cost`.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::jwt::Keys;
+
+/// The costs that bcrypt defines. Each step doubles the work.
+pub const BCRYPT_COSTS: RangeInclusive<u32> = 4..=31;
+/// The default cost of new password hashes.
+pub const BCRYPT_COST_DEFAULT: u32 = 10;
+/// The default lifetime of both kinds of token.
+pub const TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(300);
+
+/// The settings of tokens and passwords.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Settings {
+    /// The tokens that this member issues and accepts.
+    pub tokens: TokenKind,
+    /// The cost of new password hashes, within [`BCRYPT_COSTS`].
+    pub bcrypt_cost: u32,
+}
+
+/// A kind of token, with its options.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TokenKind {
+    /// Random tokens that every member keeps in memory.
+    Simple {
+        /// The lifetime after the last use.
+        ttl: Duration,
+    },
+    /// Signed tokens.
+    Jwt {
+        /// The algorithm and its keys.
+        keys: Arc<Keys>,
+        /// The lifetime after the login.
+        ttl: Duration,
+    },
+    /// JWT with a key that etcd starts with, but that cannot be used here. Logins fail.
+    UnsupportedKey,
+    /// No tokens. Only certificates identify users.
+    None,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings { tokens: TokenKind::Simple { ttl: TOKEN_TTL_DEFAULT }, bcrypt_cost: BCRYPT_COST_DEFAULT }
+    }
+}
