@@ -1,4 +1,4 @@
-//! Builds a [`Config`] from flag values and validates it. Does no I/O.
+//! Builds a [`Config`] from flag values and validates it. Does no I/O of its own.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use super::{
     ClusterState, Config, DEFAULT_NAME, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, Gates, LEASE_CHECKPOINT_INTERVAL,
-    QUOTA_BYTES_DEFAULT, Security, Url, WATCH_PROGRESS_INTERVAL_MIN, compaction, gates, host, log, record, unused, url,
+    QUOTA_BYTES_DEFAULT, Security, Url, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, gates, host, log, record,
+    unused, url,
 };
-use crate::flags::{Value, Values};
+use crate::flags::{Read, Value, Values};
 use crate::logging::{Level, Note};
 
 /// The minimum interval between keepalive pings to a client.
@@ -21,8 +22,8 @@ const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
 
 impl Config {
-    /// Reads and validates the values. Warnings are added to `notes`.
-    pub fn new(values: &Values, notes: &mut Vec<Note>) -> Result<Config, String> {
+    /// Reads and validates the values. Key files are read with `read`. Warnings are added to `notes`.
+    pub fn new(values: &Values, read: Read<'_>, notes: &mut Vec<Note>) -> Result<Config, String> {
         let (log, targets) = log::settings(values)?;
         let name = values.text("name");
         let lacks_advertised = values.is_given("listen-client-urls") && !values.is_given("advertise-client-urls");
@@ -72,6 +73,7 @@ impl Config {
             keepalive: keepalive(values),
             socket_reuse_port: values.boolean("socket-reuse-port"),
             security,
+            auth: auth::settings(values, read, notes)?,
             cors: url::to_strings(&values.urls("cors")),
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),

@@ -1,8 +1,10 @@
 //! A member's configuration: typed, validated and immutable.
 //!
-//! [`Config::new`] validates the flag values and uses etcd's error messages where they exist. It does no I/O. Checks
-//! that depend on the data directory or on name resolution run at startup, through methods here and in [`cluster`].
+//! [`Config::new`] validates the flag values and uses etcd's error messages where they exist. It reads files only
+//! through its argument. Checks that depend on the data directory or on name resolution run at startup, through
+//! methods here and in [`cluster`].
 
+mod auth;
 pub mod cluster;
 mod compaction;
 mod from_flags;
@@ -115,6 +117,8 @@ pub struct Config {
     pub socket_reuse_port: bool,
     /// TLS.
     pub security: Security,
+    /// Tokens and passwords.
+    pub auth: crate::auth::Settings,
     /// Allowed origins of cross-origin requests. Empty allows all.
     pub cors: Vec<String>,
     /// Allowed `Host` names of HTTP requests without TLS. Empty allows all.

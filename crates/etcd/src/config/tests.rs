@@ -71,7 +71,7 @@ fn errors_match_etcd() {
             "--discovery-fallback=proxy",
             "v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"",
         ),
-        ("--auth-token=foo", "--auth-token \"foo\": auth: invalid auth options"),
+        ("--auth-token=foo", "--auth-token \"foo\": auth: invalid auth options; the type must be simple or jwt"),
         (
             "--tls-min-version=TLS1.3 --tls-max-version=TLS1.2",
             "min version (TLS1.3) is greater than max version (TLS1.2) (--tls-min-version, --tls-max-version)",

@@ -12,9 +12,5 @@ pub(super) fn check(values: &Values) -> Result<(), String> {
     if matches!(interval, Value::Duration(..=0)) {
         return Err(format!("--compact-hash-check-time must be >0 (set to {interval})"));
     }
-    let token = values.text("auth-token");
-    if !matches!(token.split(',').next(), Some("" | "simple" | "jwt")) {
-        return Err(format!("--auth-token {token:?}: auth: invalid auth options"));
-    }
     Ok(())
 }

@@ -151,7 +151,7 @@ fn configure(mut values: Values, read: Read<'_>, notes: &mut Vec<Note>) -> Resul
     if host::is_needed(&values) {
         values.host = host::find(read);
     }
-    Config::new(&values, notes)
+    Config::new(&values, read, notes)
 }
 
 /// The path of the configuration file. An empty string means unset.

@@ -224,7 +224,6 @@ const NO_BBOLT: &str = "data is not kept in bbolt";
 const NO_FILES: &str = "old log segments and snapshots are removed as soon as nothing needs them";
 const NO_DEFRAG: &str = "space is reclaimed automatically, there is no defragmentation";
 const NO_V2: &str = "there is no v2 store";
-const NO_AUTH: &str = "there is no authentication yet";
 const COMPARED: &str = "members are always compared";
 const WITH_DISCOVERY: &str = "it only applies with --discovery-endpoints";
 const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";
@@ -326,9 +325,9 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "cors", Origins, "*", "Comma-separated whitelist of origins for CORS, or cross-origin resource sharing, (empty or * means allow all)."),
     works(Security, "host-whitelist", List, "*", "Acceptable hostnames from HTTP client requests, if server is not secure (empty or * means allow all)."),
 
-    ignored(NO_AUTH, Auth, "auth-token", Text, "simple", "Specify a v3 authentication token type and its options ('simple' or 'jwt')."),
-    ignored(NO_AUTH, Auth, "bcrypt-cost", Uint, "10", "Specify the cost / strength of the bcrypt algorithm for hashing auth passwords. Valid values are between 4 and 31."),
-    ignored(NO_AUTH, Auth, "auth-token-ttl", Uint, "300", "Time (in seconds) of the auth-token-ttl."),
+    works(Auth, "auth-token", Text, "simple", "Specify a v3 authentication token type and its options ('simple' or 'jwt')."),
+    works(Auth, "bcrypt-cost", Uint, "10", "Specify the cost / strength of the bcrypt algorithm for hashing auth passwords. Valid values are between 4 and 31."),
+    works(Auth, "auth-token-ttl", Uint, "300", "Time (in seconds) of the auth-token-ttl."),
 
     works(Monitoring, "enable-pprof", Bool, "false", "Enable runtime profiling data via HTTP server. Address is at client URL + \"/debug/pprof/\"."),
     works(Monitoring, "metrics", Text, "basic", "Set level of detail for exported metrics, specify 'extensive' to include server side grpc histogram metrics."),

@@ -68,7 +68,7 @@ const MANIFESTS: [(&str, &str, &str); 8] = [
         "the Bitnami chart",
         "ETCD_CERT_FILE=CERT ETCD_KEY_FILE=KEY ETCD_CLIENT_CERT_AUTH=true ETCD_TRUSTED_CA_FILE=CA \
          ETCD_PEER_AUTO_TLS=true ETCD_ON_K8S=yes ETCD_START_FROM_SNAPSHOT=no ETCD_DISASTER_RECOVERY=no ETCD_LOG_LEVEL=info \
-         ETCD_AUTH_TOKEN=jwt,priv-key=/opt/bitnami/etcd/certs/token/jwt-token.pem,sign-method=RS256,ttl=10m \
+         ETCD_AUTH_TOKEN=jwt,priv-key=JWT,sign-method=RS256,ttl=10m \
          ETCD_INITIAL_CLUSTER_TOKEN=etcd-cluster-k8s ETCD_INITIAL_CLUSTER_STATE=new",
         "",
     ),
@@ -90,12 +90,15 @@ async fn a_member_starts_with_common_manifests() {
         let spare = Ports::reserve();
         let authority = Authority::new(&cluster.directory, "test authority").expect("an authority");
         let pair = authority.sign("member", &["127.0.0.1".to_owned()]).expect("a certificate");
+        let token_key = cluster.directory.join("jwt-token.pem");
+        std::fs::write(&token_key, include_bytes!("../../src/auth/jwt/fixtures/rsa.key")).expect("a key file");
         let file = |path: &Path| path.display().to_string();
         let expand = |text: &str| {
             let text = text.replace("METRICS", &spare.port(0).to_string()).replace("HTTP", &spare.port(1).to_string());
             let text = text.replace("=CERT", &format!("={}", file(&pair.certificate)));
             let text = text.replace("=KEY", &format!("={}", file(&pair.key)));
             let text = text.replace("=CA", &format!("={}", file(&authority.certificate())));
+            let text = text.replace("=JWT", &format!("={}", file(&token_key)));
             text.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
         };
         let member = &mut cluster.members[0];
