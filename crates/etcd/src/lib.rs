@@ -7,6 +7,7 @@
 
 pub(crate) mod access;
 pub mod ask;
+pub mod auth;
 pub mod boot;
 pub mod clock;
 pub mod cluster;
