@@ -7,10 +7,7 @@ use crate::handle::{Error, Handle, View};
 use bytes::Bytes;
 use std::net::IpAddr;
 use store::Refusal;
-use store::auth::{Caller, Operation};
-
-/// The user who must exist before authentication can be enabled.
-pub const ROOT: &str = "root";
+use store::auth::{Caller, Operation, ROOT};
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]

@@ -5,11 +5,11 @@
 
 use super::answer::propose_raw;
 use super::gate::Permit;
-use crate::access::{ROOT, lasting};
+use crate::access::lasting;
 use crate::handle::{Error, Handle, View};
 use proto::etcdserverpb::InternalRaftRequest;
 use store::Reply;
-use store::auth::{Caller, Operation};
+use store::auth::{Caller, Operation, ROOT};
 
 /// A user at this member.
 pub(super) struct Actor {
