@@ -144,10 +144,13 @@ impl<Q: Queue> Guard<'_, Q> {
         self.ready.notify_one();
     }
 
-    /// Wakes the dedicated thread for new work, unless an owner will see that work when it finishes.
-    pub fn wake_if_idle(&self) {
-        if self.is_idle() {
-            self.wake();
+    /// Unlocks the queue and wakes the dedicated thread for new work, unless an owner will see that work when it
+    /// finishes. In the other order, the thread would wake only to wait for the lock.
+    pub fn wake_if_idle(self) {
+        let is_idle = self.is_idle();
+        drop(self.state);
+        if is_idle {
+            self.ready.notify_one();
         }
     }
 

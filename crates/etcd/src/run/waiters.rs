@@ -85,7 +85,10 @@ impl<T> Ticket<T> {
 
 impl<T> Drop for Ticket<T> {
     fn drop(&mut self) {
-        self.waiters.shard(self.id).remove(&self.id);
+        // The waiter was removed before its result was sent.
+        if !self.receiver.is_terminated() {
+            self.waiters.shard(self.id).remove(&self.id);
+        }
     }
 }
 
