@@ -15,7 +15,7 @@ impl Service for Fixed {
         Ok(Method { index: 0, streaming: false })
     }
 
-    async fn unary(&self, _: Method, _: Metadata, _: Bytes) -> Result<Answer, Status> {
+    async fn unary(&self, _: Method, _: &Metadata, _: Bytes) -> Result<Answer, Status> {
         Ok(self.0.clone().into())
     }
 

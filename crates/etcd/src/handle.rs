@@ -236,7 +236,7 @@ impl Handle {
                 // Either an alarm is active, or the quota was reached after the check above.
                 let view = self.view();
                 if !view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + cost >= quota {
-                    self.raise_no_space(quota).await?;
+                    Box::pin(self.raise_no_space(quota)).await?;
                 }
             }
             outcome
@@ -423,7 +423,7 @@ impl Handle {
         // Raise the alarm again if it was disarmed while the quota is still exceeded.
         let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
         if !view.alarms().iter().any(|raised| raised == alarm) {
-            self.raise_no_space(quota).await?;
+            Box::pin(self.raise_no_space(quota)).await?;
         }
         Err(Refusal::NoSpace.into())
     }

@@ -69,7 +69,7 @@ pub async fn serve_connection<I, S>(
         unsent: UnsentBytes::default(),
         unsent_bytes_max: limits.unsent_bytes_max,
         begin: |unsent, request, respond| {
-            exchange(service.clone(), limits, (unsent, partial.clone()), request, respond)
+            exchange(service.clone(), &limits, (unsent, partial.clone()), request, respond)
         },
     };
     let mut keepalive = pin!(keepalive(pings, limits.keepalive_interval, limits.keepalive_timeout));
@@ -239,7 +239,7 @@ mod tests {
             Ok(Method { index: 0, streaming: false })
         }
 
-        async fn unary(&self, _: Method, _: Metadata, _: Bytes) -> Result<Answer, Status> {
+        async fn unary(&self, _: Method, _: &Metadata, _: Bytes) -> Result<Answer, Status> {
             let (answer, answered) = oneshot::channel();
             self.0.send(answer).expect("the test holds the receiver");
             Ok(Answer::Whole(answered.await.expect("the test sends a response")))

@@ -25,56 +25,68 @@ const MESSAGE_SENT_BYTES_MAX: usize = i32::MAX as usize;
 /// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
 
-/// Serves one request. Returns when the response is queued or the call is cancelled.
-pub(super) async fn exchange<S: Service>(
+/// A call in progress. It resolves when the response is queued or the call is cancelled.
+///
+/// Each kind of call has its own future. A combined one would be several times larger than a unary call needs, and
+/// glibc's allocator is much slower for blocks above 1 KiB.
+type Exchange = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Starts to serve one request.
+pub(super) fn exchange<S: Service>(
     service: Arc<S>,
-    limits: Limits,
+    limits: &Limits,
     (unsent, partial): (UnsentBytes, PartialBytes),
     request: Request<RecvStream>,
     respond: SendResponse<Framed>,
-) {
+) -> Exchange {
+    let Limits { stall_timeout, linger_timeout, .. } = *limits;
     let (head, body) = request.into_parts();
     let mut responder = Responder::new(respond, unsent);
     if is_refused(&head.headers) {
-        return responder.reset(Reason::PROTOCOL_ERROR);
+        responder.reset(Reason::PROTOCOL_ERROR);
+        return Box::pin(async {});
     }
-    let body = if limits.serves_http && !metadata::mentions_grpc(&head.headers) {
-        match Box::pin(plain::exchange(&*service, head, body, responder)).await {
-            Some(body) => body,
-            None => return,
-        }
-    } else if let Some(response) = reject_non_grpc(&head) {
+    if limits.serves_http && !metadata::mentions_grpc(&head.headers) {
+        return Box::pin(async move {
+            if let Some(body) = plain::exchange(&*service, head, body, responder).await {
+                linger(body, linger_timeout).await;
+            }
+        });
+    }
+    if let Some(response) = reject_non_grpc(&head) {
         responder.begin(response, true);
-        body
-    } else {
-        let parsed = parse_head(&*service, &head, limits.message_bytes_max);
-        // Free the headers now, because a call may run for a long time.
-        drop(head);
-        match parsed {
-            Ok((method, metadata, decoder)) => {
-                let mut inbound = Inbound::new(body, decoder, partial, limits.partial_bytes_max);
-                if method.streaming {
-                    Box::pin(stream(&*service, method, metadata, &mut inbound, responder)).await;
-                } else {
-                    unary(&*service, method, metadata, &mut inbound, responder, limits.stall_timeout).await;
-                }
-                inbound.into_body()
-            }
-            Err(status) => {
-                responder.finish(Err(status));
-                body
-            }
+        return Box::pin(linger(body, linger_timeout));
+    }
+    let (method, metadata, decoder) = match parse_head(&*service, &head, limits.message_bytes_max) {
+        Ok(parsed) => parsed,
+        Err(status) => {
+            responder.finish(Err(status));
+            return Box::pin(linger(body, linger_timeout));
         }
     };
-    if !body.is_end_stream() {
-        Box::pin(linger(body, limits.linger_timeout)).await;
+    let mut inbound = Inbound::new(body, decoder, partial, limits.partial_bytes_max);
+    if method.streaming {
+        return Box::pin(async move {
+            stream(&*service, method, metadata, &mut inbound, responder).await;
+            linger(inbound.into_body(), linger_timeout).await;
+        });
     }
+    Box::pin(async move {
+        let answer = unary(&*service, method, &metadata, &mut inbound, &mut responder).await;
+        if let Some(rest) = answer.and_then(|answer| send(answer, responder, metadata.deadline, stall_timeout)) {
+            rest.await;
+        }
+        linger(inbound.into_body(), linger_timeout).await;
+    })
 }
 
 /// Waits for the end of a request after its response. Most clients send END_STREAM in a separate frame after the
 /// message. Dropping the stream earlier resets it, and late frames would count as protocol errors of the client. If the
 /// client sends too much or the timeout expires, the stream is dropped anyway.
 async fn linger(mut body: RecvStream, time_limit: Duration) {
+    if body.is_end_stream() {
+        return;
+    }
     let mut left = LINGER_BYTES_MAX;
     let ended = poll_fn(|context| {
         loop {
@@ -90,30 +102,37 @@ async fn linger(mut body: RecvStream, time_limit: Duration) {
     let _ended = timeout(time_limit, ended).await;
 }
 
+/// Reads the request of a unary call and serves it. Returns `None` if the call is cancelled.
 async fn unary<S: Service>(
     service: &S,
     method: Method,
-    metadata: Metadata,
+    metadata: &Metadata,
     inbound: &mut Inbound,
-    mut responder: Responder,
-    time_limit: Duration,
-) {
-    let deadline = metadata.deadline;
+    responder: &mut Responder,
+) -> Option<Result<Answer, Status>> {
     let answer = pin!(async {
-        let Some(message) = inbound.next().await? else {
-            return Err(Status::new(Code::Unknown, "EOF"));
-        };
+        let message = inbound.next().await?.ok_or_else(|| Status::new(Code::Unknown, "EOF"))?;
         service.unary(method, metadata, message).await
     });
-    let answer = pin!(with_deadline(deadline, answer));
-    let Some(answer) = unless_reset(|context| responder.poll_reset(context), answer).await else { return };
+    let answer = pin!(with_deadline(metadata.deadline, answer));
+    unless_reset(|context| responder.poll_reset(context), answer).await
+}
+
+/// Queues the response of a unary call. For a long response it returns the future that sends it.
+fn send(
+    answer: Result<Answer, Status>,
+    mut responder: Responder,
+    deadline: Option<Instant>,
+    time_limit: Duration,
+) -> Option<Exchange> {
     let sent = match answer {
         Ok(answer) if answer.size_bytes() > MESSAGE_SENT_BYTES_MAX => Err(too_large(answer.size_bytes())),
         Ok(Answer::Whole(message)) => responder.send(message),
-        Ok(Answer::Long(message)) => return Box::pin(send_long(message, responder, deadline, time_limit)).await,
+        Ok(Answer::Long(message)) => return Some(Box::pin(send_long(message, responder, deadline, time_limit))),
         Err(status) => Err(status),
     };
     responder.finish(sent);
+    None
 }
 
 /// Sends a message piece by piece, as flow control allows. The message is dropped if the client cancels the call.

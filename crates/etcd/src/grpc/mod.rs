@@ -63,7 +63,7 @@ pub trait Service: Send + Sync + 'static {
     fn unary(
         &self,
         method: Method,
-        metadata: Metadata,
+        metadata: &Metadata,
         message: Bytes,
     ) -> impl Future<Output = Result<Answer, Status>> + Send;
 

@@ -1,6 +1,6 @@
 //! `etcdserverpb.KV`: keys and values.
 
-use super::answer::{blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
+use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
 use super::budget::{inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation};
 use super::gate::Permit;
 use crate::grpc::{Answer, Status};
@@ -37,14 +37,18 @@ pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Resul
 }
 
 /// Serves any range.
-pub(super) async fn range(permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+pub(super) async fn range(mut permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
     let timed = metrics::ReadTimer::begin(metrics::Read::Range);
-    let answer = range_untimed(permit, request).await;
+    let answer = match small_range(&mut permit, &request).await.transpose() {
+        Some(message) => message.map(Answer::Whole),
+        None => Box::pin(long_range(permit, request)).await,
+    };
     timed.end(answer.is_ok());
     answer
 }
 
-async fn range_untimed(mut permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+/// Returns the encoded response, or `None` if it is large.
+async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
     let handle = permit.handle();
     if !request.serializable {
         linearizable(handle).await?;
@@ -53,12 +57,11 @@ async fn range_untimed(mut permit: Permit<'_>, request: RangeRequest) -> Result<
         .view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
-    let (is_long, reader) = (is_long(&view, &request), handle.clone());
-    let (whole, request) = blocking_if(is_long, move || (read(&reader, &view, &request), request)).await;
-    match whole? {
-        Some(message) => Ok(Answer::Whole(message)),
-        None => long_range(permit, request).await,
+    if !is_long(&view, request) {
+        return read(handle, &view, request);
     }
+    let (handle, request) = (handle.clone(), Box::new(request.clone()));
+    blocking(move || read(&handle, &view, &request)).await
 }
 
 /// Reads a range from a View, for other services.
@@ -77,18 +80,18 @@ fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<B
     Ok(reply.map(|reply| reply.encode(&handle.header(reply.revision)).into()))
 }
 
-pub(super) async fn put(permit: Permit<'_>, request: PutRequest) -> Result<Answer, Status> {
+pub(super) fn put(permit: Permit<'_>, request: PutRequest) -> impl Future<Output = Result<Answer, Status>> + Send {
     let handle = permit.handle();
     let bytes = if request.prev_kv { handle.view().replaced_bytes(&request) } else { 0 };
     let command = InternalRaftRequest { put: Some(request), ..Default::default() };
-    propose_with_budget(permit, command, bytes).await
+    propose_with_budget(&permit, command, bytes)
 }
 
 pub(super) async fn delete_range(permit: Permit<'_>, request: DeleteRangeRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
     let (bytes, request) = if request.prev_kv { deleted_bytes(handle, request).await } else { (0, request) };
     let command = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-    propose_with_budget(permit, command, bytes).await
+    propose_with_budget(&permit, command, bytes).await
 }
 
 pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
@@ -107,18 +110,26 @@ pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answe
         }
     }
     let (bytes, request) = txn_bytes(handle, request).await;
-    propose_with_budget(permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
+    propose_with_budget(&permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
 }
 
 /// Proposes a command whose response has an estimated size of `bytes`.
-async fn propose_with_budget(permit: Permit<'_>, command: InternalRaftRequest, bytes: usize) -> Result<Answer, Status> {
+///
+/// The command is encoded before the future is created, because it is large and would be copied with the future.
+fn propose_with_budget<'a>(
+    permit: &Permit<'a>,
+    command: InternalRaftRequest,
+    bytes: usize,
+) -> impl Future<Output = Result<Answer, Status>> + Send + use<'a> {
     let handle = permit.handle();
     let proposed = propose(handle, permit.caller(), command);
-    if bytes == 0 {
-        return Ok(Answer::Whole(proposed.await?));
+    async move {
+        if bytes == 0 {
+            return Ok(Answer::Whole(proposed.await?));
+        }
+        let reservation = Box::pin(reserve_response(handle, bytes)).await?;
+        Ok(with_reservation(proposed.await?, reservation))
     }
-    let reservation = Box::pin(reserve_response(handle, bytes)).await?;
-    Ok(with_reservation(proposed.await?, reservation))
 }
 
 /// Estimates the response size of a deletion, and passes the request back.

@@ -44,7 +44,7 @@ use crate::slow::Call;
 use admission::Admission;
 use answer::{decode, status_of};
 use bytes::Bytes;
-use gate::Gate;
+use gate::{Gate, Pending};
 use proto::methods::{METHODS, path};
 use std::pin::Pin;
 use store::Refusal;
@@ -68,6 +68,12 @@ pub struct Router {
 pub type HttpHandler =
     fn(Handle, Client, ::http::Request<HttpBody>) -> Pin<Box<dyn Future<Output = ::http::Response<HttpBody>> + Send>>;
 
+/// A unary call that has been admitted.
+enum Started<'a> {
+    Answered(Bytes),
+    Pending(Pending<'a, Answer>),
+}
+
 impl Router {
     /// The services of the member behind `handle`.
     pub fn new(handle: Handle, client: Client, http: HttpHandler) -> Router {
@@ -79,7 +85,8 @@ impl Router {
         Gate::new(access, &self.client.address)
     }
 
-    async fn answer(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
+    /// Admits a unary call and starts it. This is not `async`, to keep the request out of the future of every call.
+    fn start<'a>(&'a self, path: &'static str, metadata: &'a Metadata, message: Bytes) -> Result<Started<'a>, Status> {
         self.admission.check_api_version(metadata, false)?;
         self.admission.check_not_corrupt(path)?;
         let pending = match table::row(path) {
@@ -87,7 +94,7 @@ impl Router {
                 let request = decode(message)?;
                 self.admission.check_range(metadata, &request)?;
                 if let Some(answer) = kv::range_now(&self.handle, &request) {
-                    return answer.map(Answer::Whole);
+                    return answer.map(Started::Answered);
                 }
                 start(self.gate(metadata), request)
             }
@@ -100,7 +107,7 @@ impl Router {
             }
             Some(Row::Stream(_)) | None => return Err(unknown(path)),
         };
-        pending.await
+        Ok(Started::Pending(pending))
     }
 
     /// Serves a request again if its entry was refused because the caller in its header was out of date. Such an entry
@@ -174,11 +181,15 @@ impl Service for Router {
         }
     }
 
-    async fn unary(&self, method: Method, metadata: Metadata, message: Bytes) -> Result<Answer, Status> {
+    async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
         let call = Call::begin(&self.handle, method.index, &message);
-        let answer = self.answer(METHODS[method.index].path, &metadata, message).await;
+        let answer = match self.start(METHODS[method.index].path, metadata, message) {
+            Ok(Started::Answered(message)) => Ok(Answer::Whole(message)),
+            Ok(Started::Pending(pending)) => pending.await,
+            Err(status) => Err(status),
+        };
         if let Ok(answer) = &answer {
             counted.sent(answer.size_bytes());
         }

@@ -32,11 +32,11 @@ fn a_certificate_counts_only_without_a_token_and_without_a_gateway() {
 /// Each call's future is moved into its connection's set of calls, so its size is a cost of every call.
 #[test]
 fn the_future_of_a_call_is_small() {
-    fn size<'a, F>(_: impl FnOnce(&'a Router, Metadata, Bytes) -> F) -> usize {
+    fn size<'a, F>(_: impl FnOnce(&'a Router, &'a Metadata, Bytes) -> F) -> usize {
         size_of::<F>()
     }
     let unary = size(|router: &Router, metadata, message| {
         router.unary(Method { index: 0, streaming: false }, metadata, message)
     });
-    assert!(unary <= 640, "{unary} bytes");
+    assert!(unary <= 384, "{unary} bytes");
 }

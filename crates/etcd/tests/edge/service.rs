@@ -81,13 +81,13 @@ impl Service for Echo {
         Ok(Method { index, streaming: index == 3 || index == 4 })
     }
 
-    async fn unary(&self, method: Method, metadata: Metadata, message: Bytes) -> Result<Answer, Status> {
+    async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         match PATHS[method.index] {
             "/test.Echo/Unary" => Ok(message.into()),
             "/test.Echo/Fail" => Err(Status::new(Code::DataLoss, "100% lost\n")),
             "/test.Echo/Token" => {
                 assert!(metadata.require_leader);
-                Ok(metadata.token.unwrap_or_default().into())
+                Ok(metadata.token.clone().unwrap_or_default().into())
             }
             "/test.Echo/Long" => {
                 let left = message.len();
