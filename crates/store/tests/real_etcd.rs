@@ -5,13 +5,17 @@
 
 #![allow(clippy::disallowed_methods, reason = "the files are those of another process")]
 
+#[path = "real_etcd/auth.rs"]
+mod auth;
 #[path = "../../bolt/tests/child/mod.rs"]
 mod child;
+#[path = "../../etcd/tests/cluster/ports.rs"]
+mod ports;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
@@ -71,20 +75,26 @@ impl Drop for Etcd {
     }
 }
 
+/// A port that stays reserved until the tests end.
 fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    Box::leak(Box::new(ports::Ports::reserve())).port(0)
 }
 
 impl Etcd {
     fn start(data: &str, peer: &str) -> Etcd {
+        Etcd::start_program(&binary("etcd"), data, peer)
+    }
+
+    fn start_program(program: &Path, data: &str, peer: &str) -> Etcd {
         let client = format!("http://127.0.0.1:{}", free_port());
         let log = fs::File::create(format!("{data}.log")).unwrap();
-        let child = Command::new(binary("etcd"))
+        let child = Command::new(program)
             .args(["--name", "m", "--data-dir", data, "--initial-cluster", &format!("m={peer}")])
             .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             // Commands time out after a few seconds, and a sync can take longer on a busy disk.
             .arg("--unsafe-no-fsync")
+            .args(["--bcrypt-cost", "4"])
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
@@ -123,10 +133,15 @@ impl Etcd {
 
     /// Calls the JSON gateway, for requests that etcdctl cannot send.
     fn post(&self, path: &str, body: &str) -> Value {
+        self.post_as(None, path, body)
+    }
+
+    fn post_as(&self, token: Option<&str>, path: &str, body: &str) -> Value {
+        let token = token.map_or(String::new(), |token| format!("Authorization: {token}\r\n"));
         let mut stream = TcpStream::connect(self.client.trim_start_matches("http://")).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         let length = body.len();
-        write!(stream, "POST /v3/{path} HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}").unwrap();
+        write!(stream, "POST /v3/{path} HTTP/1.0\r\n{token}Content-Length: {length}\r\n\r\n{body}").unwrap();
         let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
         let (_, body) = response.split_once("\r\n\r\n").unwrap();

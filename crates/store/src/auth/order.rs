@@ -133,6 +133,6 @@ mod tests {
             }
             checksum = permissions.iter().fold(checksum, |sum, next| sum.wrapping_mul(31) ^ next.perm_type as u64);
         }
-        assert_eq!(checksum, 0);
+        assert_eq!(checksum, 2_707_533_247_460_202_830);
     }
 }

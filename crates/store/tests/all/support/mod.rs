@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "each test file uses its own part")]
 
+pub mod auth;
 pub mod compare;
 pub mod model;
 pub mod random;
@@ -57,7 +58,7 @@ pub fn request() -> pb::InternalRaftRequest {
 
 /// A normal entry whose request id is its index.
 pub fn entry(index: u64, request: pb::InternalRaftRequest) -> Entry {
-    let header = Some(pb::RequestHeader { id: index, ..Default::default() });
+    let header = Some(pb::RequestHeader { id: index, ..request.header.unwrap_or_default() });
     let request = pb::InternalRaftRequest { header, ..request };
     Entry { index, term: 1 + index / 1000, kind: EntryKind::Normal, data: request.encode_to_vec().into() }
 }

@@ -1,0 +1,163 @@
+//! Who may do what, and what auth requests return.
+
+use crate::support::auth::*;
+use crate::support::*;
+use prost::Message;
+use proto::authpb::permission::Type::{Read, Readwrite, Write};
+use proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
+use store::Refusal::*;
+use store::auth::{AuthChange, BYTES_MAX, Caller, NAME_BYTES_MAX, Operation};
+use store::{LoginReply, Reply, Store};
+
+fn leased(key: &str, lease: i64) -> Request {
+    Request { put: Some(pb::PutRequest { prev_kv: false, ..put_request(key, "", lease) }), ..request() }
+}
+
+#[test]
+fn the_roles_of_a_user_cover_a_range_together() {
+    let (store, ann) = protected(vec![
+        permit("two", Read, "b", "c"),
+        permit("one", Readwrite, "c", "e"),
+        permit("one", Read, "cc", "d"),
+        permit("two", Read, "e", ""),
+        permit("one", Write, "e", "x"),
+        permit("one", Read, "x", "\0"),
+    ]);
+    let may = |key: &str, end: &str| {
+        store.view().may(&ann, Operation::Read { key: key.as_bytes(), range_end: end.as_bytes() })
+    };
+    for (key, end) in [("b", ""), ("b", "e"), ("b", "e\0"), ("e", ""), ("x", "\0"), ("y", "z"), ("c", "c")] {
+        assert_eq!(may(key, end), Ok(()), "{key:?} {end:?}");
+    }
+    for (key, end) in [("a", "c"), ("b", "e\0\0"), ("e\0", ""), ("e", "\0"), ("w", "\0"), ("", ""), ("f", "b")] {
+        assert_eq!(may(key, end), Err(PermissionDenied), "{key:?} {end:?}");
+    }
+}
+
+#[test]
+fn a_reversed_range_is_decided_by_the_shape_of_the_tree() {
+    let (store, ann) = protected(["b", "c", "d"].map(|key| permit("one", Read, key, "")).into());
+    assert_eq!(store.view().may(&ann, Operation::Read { key: b"c", range_end: b"a" }), Ok(()), "c is the root");
+    assert_eq!(store.view().may(&ann, Operation::Read { key: b"d", range_end: b"a" }), Err(PermissionDenied));
+}
+
+#[test]
+fn keys_need_a_current_caller_and_management_needs_root() {
+    let (mut store, ann) = protected(vec![permit("one", Write, "k", "")]);
+    let old_root = Caller { user: "root".into(), revision: 1 };
+    let stranger = Caller { user: "eve".into(), ..ann.clone() };
+    for (caller, writing, managing) in [
+        (Caller::default(), Some(UserEmpty), Some(UserEmpty)),
+        (stranger, Some(PermissionDenied), Some(UserNotFound)),
+        (ann, None, Some(PermissionDenied)),
+        (old_root, Some(AuthOldRevision), None),
+    ] {
+        assert_eq!(apply(&mut store, by(&caller, leased("k", 0))).err(), writing, "{caller:?}");
+        assert_eq!(apply(&mut store, by(&caller, add_role("new"))).err(), managing, "{caller:?}");
+    }
+    assert_eq!(store.view().revision(), 2);
+}
+
+#[test]
+fn prev_kv_is_checked_in_a_nested_branch_that_is_not_taken() {
+    use pb::request_op::Request::{RequestPut, RequestTxn};
+    let (mut store, ann) = protected(vec![permit("one", Write, "k", "")]);
+    let otherwise =
+        |request| pb::TxnRequest { failure: vec![pb::RequestOp { request: Some(request) }], ..Default::default() };
+    for (prev_kv, refusal) in [(false, None), (true, Some(PermissionDenied))] {
+        let txn = otherwise(RequestTxn(otherwise(RequestPut(pb::PutRequest { prev_kv, ..put_request("k", "", 0) }))));
+        assert_eq!(apply(&mut store, by(&ann, Request { txn: Some(txn), ..request() })).err(), refusal);
+    }
+}
+
+#[test]
+fn a_lease_needs_permission_for_its_keys() {
+    let (mut store, ann) = protected(vec![permit("one", Readwrite, "own", ""), grant(1, 60), grant(2, 60)]);
+    apply(&mut store, by(&ann, leased("own", 1))).unwrap();
+    assert_eq!(store.view().may(&ann, Operation::ListLeases), Ok(()));
+    apply(&mut store, as_root(leased("other", 1))).unwrap();
+    assert_eq!(store.view().may(&ann, Operation::ListLeases), Err(PermissionDenied));
+    assert_eq!(store.view().may(&ann, Operation::ReadLease(1)), Err(PermissionDenied));
+    assert_eq!(apply(&mut store, by(&ann, leased("own", 1))), Err(PermissionDenied));
+    assert_eq!(apply(&mut store, by(&ann, revoke(1))), Err(PermissionDenied));
+    assert!(apply(&mut store, revoke(2)).is_ok(), "it has no keys");
+    assert!(apply(&mut store, as_root(revoke(1))).is_ok());
+}
+
+#[test]
+fn checking_the_keys_of_a_large_lease_is_not_cheap() {
+    let (mut store, _) = protected(vec![grant(1, 60), grant(2, 60)]);
+    apply_all(&mut store, (0..40).map(|key| as_root(leased(&key.to_string(), 1))).collect());
+    store.flush().unwrap();
+    assert!(store.is_cheap(&[entry(1, leased("k", 2))]));
+    assert!(!store.is_cheap(&[entry(1, leased("k", 1))]));
+    apply(&mut store, disable()).unwrap();
+    assert!(store.is_cheap(&[entry(1, leased("k", 1))]));
+}
+
+#[test]
+fn alarms_precede_permissions_and_permissions_precede_the_quota() {
+    let mut store = Store::create(disk(), "store", store::Settings { quota_bytes: Some(1), ..settings() }).unwrap();
+    apply_all(&mut store, setup());
+    assert_eq!(apply(&mut store, put("k", "v")), Err(UserEmpty));
+    for (kind, refusal) in [(pb::AlarmType::Nospace, NoSpace), (pb::AlarmType::Corrupt, Corrupt)] {
+        let action = pb::alarm_request::AlarmAction::Activate.into();
+        let alarm = Some(pb::AlarmRequest { action, member_id: 1, alarm: kind.into() });
+        apply(&mut store, Request { alarm, ..request() }).unwrap();
+        assert_eq!(apply(&mut store, put("k", "v")), Err(refusal));
+    }
+    assert!(apply(&mut store, add_user("bob")).is_ok());
+}
+
+#[test]
+fn logins_and_revocations_are_reported_in_order_and_without_secrets() {
+    let (mut store, ann) = protected(Vec::new());
+    let login =
+        pb::InternalAuthenticateRequest { name: "ann".into(), simple_token: "secret".into(), ..Default::default() };
+    let login = || Request { authenticate: Some(login.clone()), ..request() };
+    let index = store.applied().0 + 1;
+    let requests =
+        vec![login(), change_password("ann", "YQ=="), delete_user("ann"), login(), disable(), disable(), login()];
+    let applied = apply_all(&mut store, requests);
+    let logged_in = AuthChange::LoggedIn { user: "ann".into(), token_prefix: "secret".into(), index };
+    let revoked = || AuthChange::TokensRevoked { user: "ann".into() };
+    use AuthChange::{Changed, Disabled};
+    assert_eq!(applied.auth, [logged_in, revoked(), Changed, revoked(), Changed, Disabled, Changed]);
+    assert_eq!(applied.outcomes[0].1, Ok(Reply::Login(LoginReply { revision: 1, index, auth_revision: ann.revision })));
+    assert_eq!(applied.outcomes[3].1, Err(AuthFailed));
+    assert_eq!(applied.outcomes[6].1, Err(AuthNotEnabled));
+    assert!(!format!("{applied:?} {:?}", store.view().auth()).contains("secret"));
+}
+
+#[test]
+fn replies_are_encoded_as_responses() {
+    let (mut store, ann) = protected(vec![permit("one", Write, "a", "b")]);
+    let perm = store.view().auth().role("one").unwrap().key_permission.clone();
+    let mut encoded = |request| {
+        let reply = apply(&mut store, by(&ann, request)).unwrap();
+        let bytes = reply.encode(&Default::default());
+        assert_eq!(bytes.len(), reply.encoded_len(&Default::default()));
+        bytes
+    };
+    let header = Some(pb::ResponseHeader { revision: 1, ..Default::default() });
+    assert_eq!(
+        encoded(Request { auth_status: Some(Default::default()), ..request() }),
+        pb::AuthStatusResponse { header, enabled: true, auth_revision: 9 }.encode_to_vec()
+    );
+    assert_eq!(
+        encoded(Request { auth_user_get: Some(pb::AuthUserGetRequest { name: "ann".into() }), ..request() }),
+        pb::AuthUserGetResponse { header, roles: vec!["one".into(), "two".into()] }.encode_to_vec()
+    );
+    assert_eq!(
+        encoded(Request { auth_role_get: Some(pb::AuthRoleGetRequest { role: "one".into() }), ..request() }),
+        pb::AuthRoleGetResponse { header, perm }.encode_to_vec()
+    );
+}
+
+#[test]
+fn names_and_the_total_size_are_limited() {
+    let (mut store, _) = protected(vec![add_user(&"n".repeat(NAME_BYTES_MAX))]);
+    assert_eq!(apply(&mut store, add_user(&"n".repeat(NAME_BYTES_MAX + 1))), Err(RequestTooLarge));
+    assert_eq!(apply(&mut store, permit("one", Read, &"k".repeat(BYTES_MAX), "")), Err(RequestTooLarge));
+    store::snapshot::check(&image_of(&store.view())[..], &[]).unwrap();
+}

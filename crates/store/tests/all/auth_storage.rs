@@ -1,0 +1,129 @@
+//! Users and roles in the revision log, the hash chain and images.
+
+use crate::support::auth::*;
+use crate::support::*;
+use disk::{SimDisk, SimFaults};
+use proto::authpb::permission::Type::{Read, Write};
+use proto::authpb::{Role, User};
+use proto::etcdserverpb::InternalRaftRequest as Request;
+use store::auth::Operation;
+use store::snapshot::RestoredCluster;
+use store::{Refusal, Store};
+
+fn content(store: &Store<SimDisk>) -> (bool, u64, Vec<User>, Vec<Role>) {
+    let view = store.view();
+    let auth = view.auth();
+    (auth.is_enabled(), auth.revision(), auth.users().cloned().collect(), auth.roles().cloned().collect())
+}
+
+fn random_request(rng: &mut Rng, revision: i64) -> Request {
+    let (user, role) = (format!("user{}", rng.below(8)), format!("role{}", rng.below(3)));
+    match rng.below(16) {
+        0 | 1 => add_user(&user),
+        2 => delete_user(&user),
+        3 | 4 => add_role(&role),
+        5 => delete_role(&role),
+        6..=8 => grant_role(&user, &role),
+        9 => permit(&role, Read, &user, ""),
+        10 => enable(),
+        11 => disable(),
+        12 => compact(revision),
+        _ => as_root(put("key", &"v".repeat(1_000))),
+    }
+}
+
+#[test]
+fn users_and_roles_survive_crashes_checkpoints_and_sweeps() {
+    let (mut disk, mut rng) = (SimDisk::new(3, SimFaults::default()), Rng::new(3));
+    let mut store = Store::create(disk.clone(), "store", short_frames()).unwrap();
+    apply_all(&mut store, setup());
+    let first = store.sync().unwrap();
+    let mut states = vec![(content(&store), store.view().link())];
+    let mut swept = 0;
+    for _ in 0..60 {
+        for _ in 0..20 {
+            let request = random_request(&mut rng, store.view().revision());
+            apply_all(&mut store, vec![request]);
+            states.push((content(&store), store.view().link()));
+            if rng.one_in(8) {
+                store.sync().unwrap();
+            }
+            swept += store.sweep(20_000).unwrap();
+        }
+        store.flush().unwrap();
+        let durable = store.durable();
+        drop(store);
+        disk = disk.restart();
+        store = Store::open(disk.clone(), "store", short_frames()).unwrap();
+        assert!(store.applied().0 >= durable);
+        states.truncate((store.applied().0 - first) as usize + 1);
+        assert_eq!(states.last(), Some(&(content(&store), store.view().link())));
+    }
+    assert!(swept > 0);
+}
+
+#[test]
+fn installing_importing_and_restoring_keep_permissions() {
+    let (source, ann) = protected(vec![permit("one", Read, "a", "")]);
+    let view = source.view();
+    let (image, data) = (image_of(&view), view.image().unwrap().snapshot_data());
+    for way in ["install", "import", "restore"] {
+        let disk = disk();
+        let mut store = Store::create(disk.clone(), "store", settings()).unwrap();
+        apply(&mut store, add_user("replaced")).unwrap();
+        match way {
+            "install" => store.install_with(&image[..], view.applied(), view.term(), view.conf_state(), &data),
+            "import" => store.import(&image[..], None, Default::default()).map(|_| ()),
+            _ => store.restore(&image[..], &RestoredCluster { index: 1, term: 1, ..Default::default() }),
+        }
+        .unwrap();
+        let check = |store: Store<SimDisk>| {
+            assert_eq!((content(&store), store.view().link()), (content(&source), view.link()), "{way}");
+            let may = |key| store.view().may(&ann, Operation::Read { key, range_end: b"" });
+            assert_eq!((may(b"a"), may(b"b")), (Ok(()), Err(Refusal::PermissionDenied)), "{way}");
+        };
+        check(store);
+        check(Store::open(disk, "store", settings()).unwrap());
+    }
+}
+
+#[test]
+fn every_difference_changes_the_hashes() {
+    let variants = [
+        vec![],
+        vec![disable()],
+        vec![disable(), enable()],
+        vec![add_user("x")],
+        vec![add_role("x")],
+        vec![change_password("ann", "YQ==")],
+        vec![grant_role("root", "one")],
+        vec![permit("one", Read, "a", "")],
+        vec![permit("one", Write, "a", "")],
+    ];
+    let views = variants.map(|requests| protected(requests).0.view());
+    for (at, one) in views.iter().enumerate() {
+        for other in &views[..at] {
+            assert_ne!(one.link().rest, other.link().rest, "{at}");
+            assert_ne!(one.hash().unwrap(), other.hash().unwrap(), "{at}");
+        }
+    }
+}
+
+/// Versions without users must agree with this one, and open its files.
+#[test]
+fn requests_that_change_nothing_leave_no_trace() {
+    let after = |requests| {
+        let mut store = Store::create(disk(), "store", settings()).unwrap();
+        apply_all(&mut store, requests);
+        (store.view().link(), store.view().size_bytes())
+    };
+    assert_eq!(after(vec![enable(), disable(), add_user(""), delete_role("x")]), after(vec![revoke(1)]));
+}
+
+#[test]
+fn a_change_of_one_user_writes_only_that_user() {
+    let (mut store, _) = protected((0..2_000).map(|number| add_user(&format!("user{number}"))).collect());
+    let before = store.stats().frame_bytes;
+    apply(&mut store, grant_role("user7", "one")).unwrap();
+    assert!(store.stats().frame_bytes - before < 200);
+}
