@@ -1,4 +1,4 @@
-//! JSON Web Tokens (RFC 7519) with etcd's claims. etcd and Quorate accept each other's tokens if they have the same key.
+//! JSON Web Tokens (RFC 7519) with etcd's claims. etcd and Quorate accept each other's tokens if they share a key.
 //!
 //! The configuration chooses the algorithm and the key. A token never does. All times are durations since 1970.
 
