@@ -16,7 +16,7 @@ use proto::methods::path;
 use crate::load::{self, endpoint::Endpoint};
 use crate::request::revision_request;
 use crate::security::Security;
-use crate::{machine, started};
+use crate::{auth, machine, started};
 
 /// How long a cluster may take to elect a leader and answer.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -83,7 +83,7 @@ impl Cluster {
             let log = directory.join(format!("m{index}.log"));
             let pid = Member::spawn(program, &arguments, &log)?;
             cluster.commands.push(format!("{} {}", program.display(), arguments.join(" ")));
-            let endpoint = Endpoint { address: format!("127.0.0.1:{client}"), tls: tls.clone() };
+            let endpoint = Endpoint::new(format!("127.0.0.1:{client}"), tls.clone());
             cluster.members.push(Member { pid, endpoint, log, program: program.to_owned(), arguments });
         }
         cluster.wait_until_ready()?;
@@ -104,6 +104,13 @@ impl Cluster {
             }
             thread::sleep(POLL);
         }
+    }
+
+    /// Enables authentication. From then on, the endpoints carry the token of a user who is not root.
+    pub fn enable_auth(&mut self) -> Result<()> {
+        let token = auth::enable(self.endpoint(self.leader()?)).context("enabling authentication")?;
+        self.members.iter_mut().for_each(|member| member.endpoint.token = Some(token.clone()));
+        self.wait_until_ready()
     }
 
     /// Kills a member, restarts it on its data, and calls `probe` until it succeeds. Returns the time since the restart

@@ -18,14 +18,16 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::cluster::{self, Cluster, Shape};
-use crate::figure::{BACKUP, FAILOVER, MEMORY, Measurement, RESTART, ROWS, Row, Sample, Setup, Side, To, lines};
+use crate::figure::{
+    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, RESTART, ROWS, Row, Sample, Setup, Side, To, lines,
+};
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
 use crate::machine::{self, Machine};
 use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
-use crate::{backup, failover, report, restart};
+use crate::{backup, failover, logins, report, restart};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -36,11 +38,14 @@ const OTHER_CORES_MAX: f64 = 0.1;
 /// A measurement that starts its own cluster: its name, its function and a formatter for its result.
 type Standalone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
 
-const STANDALONE: [Standalone; 3] = [
+const STANDALONE: [Standalone; 4] = [
     (RESTART, restart::measure, |m| {
         format!("first read {:.1} ms  resident {:?} bytes", m.first_read_us / 1e3, m.resident_after)
     }),
     (FAILOVER, failover::measure, |m| format!("longest put {:.0} ms  failed {}", m.longest_us / 1e3, m.failed)),
+    (LOGINS, logins::measure, |m| {
+        format!("put p99 {:.2} ms  {:.2} x  logins {:.1}/s", m.p99_us / 1e3, m.p99_beside_logins, m.rate)
+    }),
     (BACKUP, backup::measure, |m| {
         format!("snapshot {:.1} s  restore {:.1} s", m.snapshot_us / 1e6, m.restore_us / 1e6)
     }),
@@ -160,12 +165,15 @@ fn one_cluster(
     let members = if setup == Setup::Single { 1 } else { plan.members };
     let shape = Shape { members, is_secured: setup == Setup::Tls };
     let directory = plan.cluster_directory(round, side, &format!("{setup:?}"));
-    let cluster = Cluster::start(plan.program(side), &shape, &directory, &plan.extra)?;
+    let mut cluster = Cluster::start(plan.program(side), &shape, &directory, &plan.extra)?;
     if round == 1 {
         findings.commands.push(cluster.commands[0].clone());
         if !findings.versions.iter().any(|(known, _)| *known == side) {
             findings.versions.push((side, cluster::version(cluster.endpoint(0))?));
         }
+    }
+    if setup == Setup::Auth {
+        cluster.enable_auth()?;
     }
     thread::sleep(SETTLE);
 

@@ -37,11 +37,13 @@ pub enum Setup {
     Single,
     /// The configured number of members, with TLS for peers and clients.
     Tls,
+    /// The configured number of members, without TLS. Requests carry the token of a user who is not root.
+    Auth,
 }
 
 impl Setup {
     /// All setups, in the order in which they run.
-    pub const ALL: [Self; 3] = [Self::Plain, Self::Single, Self::Tls];
+    pub const ALL: [Self; 4] = [Self::Plain, Self::Single, Self::Tls, Self::Auth];
 }
 
 /// One load of the comparison.
@@ -66,12 +68,15 @@ pub const BACKUP: &str = "backup";
 /// The name of the leader failure measurement, which has its own cluster.
 pub const FAILOVER: &str = "failover";
 
+/// The name of the measurement of puts during a storm of logins, which has its own cluster.
+pub const LOGINS: &str = "logins";
+
 const fn row(name: &'static str, kind: Kind, to: To, connections: usize, in_flight: usize) -> Row {
     Row { name, setup: Setup::Plain, kind, to, connections, in_flight }
 }
 
 /// Every load, in the order in which they run.
-pub const ROWS: [Row; 15] = [
+pub const ROWS: [Row; 18] = [
     row("put-leader", Kind::Put, To::Leader, 10, 100),
     row("put-follower", Kind::Put, To::Follower, 10, 100),
     row("put-100", Kind::Put, To::Leader, 100, 1),
@@ -87,6 +92,9 @@ pub const ROWS: [Row; 15] = [
     Row { setup: Setup::Tls, ..row("put-100-tls", Kind::Put, To::Leader, 100, 1) },
     Row { setup: Setup::Tls, ..row("put-one-tls", Kind::Put, To::Leader, 1, 1) },
     Row { setup: Setup::Tls, ..row("range-tls", Kind::Range, To::Follower, 10, 100) },
+    Row { setup: Setup::Auth, ..row("put-leader-auth", Kind::Put, To::Leader, 10, 100) },
+    Row { setup: Setup::Auth, ..row("put-one-auth", Kind::Put, To::Leader, 1, 1) },
+    Row { setup: Setup::Auth, ..row("range-auth", Kind::Range, To::Follower, 10, 100) },
 ];
 
 /// The result of one load on one cluster.
@@ -115,6 +123,8 @@ pub struct Measurement {
     pub loaded_snapshot_us: f64,
     /// The p99 of puts while snapshots are taken, divided by the p99 without.
     pub p99_beside_snapshots: f64,
+    /// The p99 of puts during a storm of logins, divided by the p99 without.
+    pub p99_beside_logins: f64,
     /// During a leader failure: the longest latency of any request, and the number of failed requests.
     pub longest_us: f64,
     pub failed: f64,
@@ -177,7 +187,7 @@ pub struct Figure {
 
 /// Every figure, in the order of the table.
 #[rustfmt::skip]
-pub const FIGURES: [Figure; 36] = {
+pub const FIGURES: [Figure; 42] = {
     use {Goal::*, Unit::*};
     const fn figure(
         name: &'static str, load: &'static str, unit: Unit, goal: Option<Goal>, read: fn(&Measurement) -> f64,
@@ -199,6 +209,12 @@ pub const FIGURES: [Figure; 36] = {
         figure("TLS: put, c100 m1", "put-100-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("TLS: put, one client, median", "put-one-tls", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("TLS: linearizable range, c10 m100", "range-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("auth: put to the leader, c10 m100", "put-leader-auth", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("auth: put, one client, median", "put-one-auth", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
+        figure("auth: linearizable range, c10 m100", "range-auth", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
+        figure("put p99 with / without logins", LOGINS, Times, None, |m| m.p99_beside_logins),
+        figure("put p99 with logins", LOGINS, Milliseconds, None, |m| m.p99_us / 1e3),
+        figure("logins, c32 m1", LOGINS, PerSecond, None, |m| m.rate),
         figure("watch events, 10 x 100, one put", "watch", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("p99 from a put to its events", "watch", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("watch events, 10 x 100, ten puts", "watch-10", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
@@ -290,7 +306,7 @@ mod tests {
     fn every_figure_has_its_load() {
         for figure in FIGURES {
             assert!(
-                [MEMORY, RESTART, BACKUP, FAILOVER].contains(&figure.load)
+                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS].contains(&figure.load)
                     || ROWS.iter().any(|row| row.name == figure.load),
                 "{}",
                 figure.load

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   main ──▶ compare ──▶ cluster ──▶ started        processes
-//!     │         │  │        └──────▶ security       certificates
-//!     │         │  ├───▶ restart, backup, failover, origin
+//!     │         │  │        └──────▶ security, auth certificates, users
+//!     │         │  ├───▶ restart, backup, failover, logins, origin
 //!     │         │  └───▶ figure ───▶ report         numbers
 //!     └──▶ load ◀┘
 //!           └──▶ request, keyspace, grpc, http2     bytes
@@ -13,6 +13,7 @@
 //! and compares them. `bench paired` compares two builds side by side. Every reply is decoded and checked. The load
 //! generator must never be the bottleneck, so it has its own minimal HTTP/2 client, on one thread.
 
+mod auth;
 mod backup;
 mod cluster;
 mod compare;
@@ -23,6 +24,7 @@ mod histogram;
 mod http2;
 mod keyspace;
 mod load;
+mod logins;
 mod machine;
 mod origin;
 mod paired;
@@ -181,7 +183,7 @@ fn endpoints(matches: &ArgMatches) -> Result<Vec<Endpoint>> {
             "https" => client.clone(),
             _ => bail!("{url}: only http:// and https:// endpoints are supported"),
         };
-        Ok(Endpoint { address: address.to_owned(), tls })
+        Ok(Endpoint::new(address.to_owned(), tls))
     };
     urls.iter().map(endpoint).collect()
 }

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
+    AuthenticateRequest, AuthenticateResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
+    LeaseKeepAliveResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest,
+    WatchRequest, WatchResponse,
 };
 
 use crate::grpc;
@@ -22,6 +23,10 @@ const FIRST_LEASE: i64 = 0x6265_6e63_6800_0000;
 /// passes the check, and no lease expires during a load.
 const TTLS: usize = 997;
 const TTL_MIN: i64 = 1000;
+
+/// The user of the loads that run with authentication.
+pub const USER: &str = "bench";
+pub const PASSWORD: &str = "bench-password";
 
 /// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +43,8 @@ pub enum Kind {
     KeepAlive,
     /// A watcher of one key is created. The watch load checks its events.
     Watch,
+    /// [`USER`] logs in. The key number is ignored.
+    Login,
 }
 
 impl Kind {
@@ -63,6 +70,7 @@ impl Kind {
             Self::Grant => proto::methods::path::LEASE_GRANT,
             Self::KeepAlive => proto::methods::path::LEASE_KEEP_ALIVE,
             Self::Watch => proto::methods::path::WATCH,
+            Self::Login => proto::methods::path::AUTHENTICATE,
         }
     }
 
@@ -76,7 +84,7 @@ impl Kind {
         match self {
             Self::Range | Self::SerializableRange => Some(Self::Put),
             Self::KeepAlive => Some(Self::Grant),
-            Self::Put | Self::Grant | Self::Watch => None,
+            Self::Put | Self::Grant | Self::Watch | Self::Login => None,
         }
     }
 
@@ -91,6 +99,7 @@ impl Kind {
                 let serializable = self == Self::SerializableRange;
                 grpc::frame(&RangeRequest { key, serializable, ..Default::default() }, out);
             }
+            Self::Login => grpc::frame(&login_request(), out),
             Self::Grant => grpc::frame(&LeaseGrantRequest { id: lease(number), ttl: ttl(number) }, out),
             Self::KeepAlive => grpc::frame(&LeaseKeepAliveRequest { id: lease(number) }, out),
             Self::Watch => {
@@ -106,6 +115,13 @@ impl Kind {
     /// A description of the violation.
     pub fn check(self, keyspace: &Keyspace, number: usize, floor: i64, body: &[u8]) -> Result<i64, String> {
         match self {
+            Self::Login => {
+                let reply: AuthenticateResponse = grpc::message(body)?;
+                if reply.token.is_empty() {
+                    return Err("a login returned no token".to_owned());
+                }
+                revision_of(reply.header)
+            }
             Self::Put => {
                 let revision = revision_of(grpc::message::<PutResponse>(body)?.header)?;
                 if revision <= floor {
@@ -179,6 +195,11 @@ fn revision_of(header: Option<ResponseHeader>) -> Result<i64, String> {
 /// A range of a key that never exists. Its reply has the current revision.
 pub fn revision_request() -> impl Message {
     RangeRequest { key: Bytes::from_static(b"\0"), ..Default::default() }
+}
+
+/// The request with which [`USER`] logs in.
+pub fn login_request() -> AuthenticateRequest {
+    AuthenticateRequest { name: USER.into(), password: PASSWORD.into() }
 }
 
 #[cfg(test)]

@@ -76,6 +76,7 @@ pub struct Connection {
     scheme: Scheme,
     authority: String,
     path: String,
+    token: Option<String>,
     /// Bytes for the socket. The caller takes them from the front.
     pub outbox: Vec<u8>,
     allowed: ServerLimits,
@@ -97,7 +98,7 @@ pub struct Connection {
 
 impl Connection {
     /// Creates a connection with the preface and settings in its outbox.
-    pub fn new(scheme: Scheme, authority: &str, path: &str) -> Self {
+    pub fn new(scheme: Scheme, authority: &str, path: &str, token: Option<&str>) -> Self {
         let mut outbox = PREFACE.to_vec();
         FrameHeader { length: 12, kind: kind::SETTINGS, flags: 0, stream: 0 }.write(&mut outbox);
         for (name, value) in [(setting::ENABLE_PUSH, 0), (setting::INITIAL_WINDOW_SIZE, REPLY_WINDOW)] {
@@ -109,6 +110,7 @@ impl Connection {
             scheme,
             authority: authority.to_owned(),
             path: path.to_owned(),
+            token: token.map(str::to_owned),
             outbox,
             allowed: ServerLimits {
                 window: WINDOW,
@@ -324,7 +326,8 @@ impl Connection {
             }
         }
         FrameHeader { length: 0, kind: kind::SETTINGS, flags: flag::ACK, stream: 0 }.write(&mut self.outbox);
-        let blocks = || RequestBlocks::new(self.scheme, &self.authority, &self.path, self.allowed.table_size);
+        let token = self.token.as_deref();
+        let blocks = || RequestBlocks::new(self.scheme, &self.authority, &self.path, token, self.allowed.table_size);
         self.blocks.get_or_insert_with(blocks);
         Ok(())
     }

@@ -158,14 +158,15 @@ pub struct RequestBlocks {
 
 impl RequestBlocks {
     /// Encodes the blocks for this path. `table_size` is the capacity of the server's dynamic table.
-    pub fn new(scheme: Scheme, authority: &str, path: &str, table_size: usize) -> Self {
-        let own = [
+    pub fn new(scheme: Scheme, authority: &str, path: &str, token: Option<&str>, table_size: usize) -> Self {
+        let mut own = vec![
             (4u8, "", path),              // :path
             (1, "", authority),           // :authority
             (31, "", "application/grpc"), // content-type
             (58, "", "quorate-bench"),    // user-agent
             (0, "te", "trailers"),
         ];
+        own.extend(token.map(|token| (0, "token", token)));
         let fixed = [0x80 | 3, 0x80 | scheme as u8]; // :method POST, :scheme
         if table_size < TABLE_SIZE {
             // If the table is small, do not use it.
@@ -275,7 +276,7 @@ mod tests {
             (long.as_str(), TABLE_SIZE, Scheme::Https, ":scheme=https"),
             ("/a.B/C", 0, Scheme::Https, ":scheme=https"),
         ] {
-            let blocks = RequestBlocks::new(scheme, "127.0.0.1:2379", path, table_size);
+            let blocks = RequestBlocks::new(scheme, "127.0.0.1:2379", path, Some("abc.7"), table_size);
             let mut decoder = Decoder::new();
             let first = read(&mut decoder, &blocks.first).unwrap();
             let path = format!(":path={path}");
@@ -287,6 +288,7 @@ mod tests {
                 "content-type=application/grpc",
                 "user-agent=quorate-bench",
                 "te=trailers",
+                "token=abc.7",
             ];
             assert_eq!(first, wanted);
             assert_eq!(read(&mut decoder, &blocks.later).unwrap(), wanted);

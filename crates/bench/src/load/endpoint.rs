@@ -1,4 +1,4 @@
-//! The address of a server and its TLS settings.
+//! The address of a server, its TLS settings and the token for it.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -8,15 +8,22 @@ use anyhow::{Result, anyhow};
 use tls::{Client, ClientSettings, Pair, Trust};
 
 /// One server.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Endpoint {
     /// `host:port`.
     pub address: String,
     /// `None` for plaintext.
     pub tls: Option<Rc<Client>>,
+    /// Sent with every request.
+    pub token: Option<String>,
 }
 
 impl Endpoint {
+    /// An endpoint without a token.
+    pub fn new(address: String, tls: Option<Rc<Client>>) -> Self {
+        Self { address, tls, token: None }
+    }
+
     /// The address without its port.
     pub fn host(&self) -> &str {
         self.address.rsplit_once(':').map_or(&self.address, |(host, _)| host)
@@ -48,7 +55,7 @@ mod tests {
     #[test]
     fn a_host_is_an_address_without_its_port() {
         for (address, host) in [("127.0.0.1:2379", "127.0.0.1"), ("[::1]:2379", "[::1]"), ("node", "node")] {
-            let endpoint = Endpoint { address: address.to_owned(), tls: None };
+            let endpoint = Endpoint::new(address.to_owned(), None);
             assert_eq!(endpoint.host(), host);
         }
     }

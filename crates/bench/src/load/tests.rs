@@ -58,7 +58,7 @@ fn a_lost_connection_ends_the_load() {
     with_server(Fault::Closes, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
         assert!(run(endpoints, &keyspace, &load(Kind::Put, 2000)).is_err());
-        let closed_port = [Endpoint { address: "127.0.0.1:1".to_owned(), tls: None }];
+        let closed_port = [Endpoint::new("127.0.0.1:1".to_owned(), None)];
         assert!(run(&closed_port, &keyspace, &load(Kind::Put, 1)).is_err());
     });
 }
@@ -153,7 +153,7 @@ fn every_load_runs_with_tls() {
     let directory = tempfile::tempdir().unwrap();
     let security = Security::new(directory.path()).unwrap();
     with_secured_server(&security, |address| {
-        let endpoints = [Endpoint { address, tls: Some(security.client().unwrap()) }];
+        let endpoints = [Endpoint::new(address, Some(security.client().unwrap()))];
         let keyspace = Rc::new(Keyspace::new(50, 256));
         for kind in [Kind::Put, Kind::Range] {
             let outcome = run(&endpoints, &keyspace, &load(kind, 500)).unwrap();
@@ -174,7 +174,7 @@ fn tls_needs_certificates_on_both_sides() {
     let put = PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
     with_secured_server(&security, |address| {
         let call = |tls| {
-            let endpoint = Endpoint { address: address.clone(), tls };
+            let endpoint = Endpoint::new(address.clone(), tls);
             call::<PutResponse>(&endpoint, Kind::Put.path(), &put).map_err(|error| format!("{error:#}"))
         };
         assert_eq!(call(Some(security.client().unwrap())).unwrap().header.unwrap().revision, 2);

@@ -55,7 +55,8 @@ impl Wire {
             }
         };
         let inbox = BytesMut::with_capacity(READ_BYTES);
-        let mut wire = Self { transport, connection: Connection::new(scheme, &endpoint.address, path), inbox };
+        let connection = Connection::new(scheme, &endpoint.address, path, endpoint.token.as_deref());
+        let mut wire = Self { transport, connection, inbox };
         while !wire.connection.is_ready() {
             wire.flush()?;
             timeout(TIMEOUT, wire.read()).await.with_context(|| format!("{endpoint} sent no settings"))??;

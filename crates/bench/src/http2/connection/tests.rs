@@ -10,7 +10,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 fn ready() -> Connection {
-    let mut connection = Connection::new(Scheme::Http, "a", "/p");
+    let mut connection = Connection::new(Scheme::Http, "a", "/p", None);
     let settings = frame(kind::SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 2]);
     assert!(!connection.is_ready());
     assert!(deliver(&mut connection, &settings).unwrap().is_empty());

@@ -59,7 +59,7 @@ struct State {
 
 /// Runs `test` with the endpoint of a server that runs on another thread.
 pub fn with_server<T>(fault: Fault, test: impl FnOnce(&[Endpoint]) -> T) -> T {
-    serving(fault, None, |address| test(&[Endpoint { address, tls: None }]))
+    serving(fault, None, |address| test(&[Endpoint::new(address, None)]))
 }
 
 /// Like `with_server`, with TLS. The server requires a client certificate issued by its CA.
