@@ -9,6 +9,9 @@ use store::auth::Auth;
 
 /// Logs the differences between two states.
 pub(super) fn log_changes(before: &Auth, after: &Auth) {
+    if !tracing::event_enabled!(tracing::Level::INFO) {
+        return;
+    }
     let mut notes = Vec::new();
     for role in after.roles() {
         role_notes(before.role(text(&role.name)), role, &mut notes);
