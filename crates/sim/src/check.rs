@@ -1,6 +1,7 @@
 //! The checkers, one file per guarantee. They inspect the record of a run.
 
 pub mod agree;
+pub mod auth;
 pub mod chain;
 pub mod lease;
 pub mod once;
@@ -12,25 +13,27 @@ pub mod revocations;
 pub mod watch;
 pub mod writes;
 
-use crate::model::{Model, ModelResponse};
+use crate::model::Model;
 use crate::record::Record;
+use auth::Decisions;
 use disk::SimDisk;
 use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::BTreeMap;
 use store::{Entry, EntryKind, Refusal, View};
 
-/// Checks everything.
+/// Checks everything. Returns the counts of decisions about permissions.
 ///
 /// # Panics
 /// If a guarantee is violated. The message names it.
-pub fn all(record: &Record, views: Vec<View<SimDisk>>) {
+pub fn all(record: &Record, views: Vec<View<SimDisk>>) -> Decisions {
     agree::check(&views);
     for (expected, &index) in (record.initial.0 + 1..).zip(record.committed.keys()) {
         assert_eq!(index, expected, "the committed log has no holes");
     }
-    let model = responses(record);
+    let (model, decisions) = responses(record);
     agree::with_model(&views, &model);
+    decisions
 }
 
 /// Checks that all responses were correct, and returns the model after the committed log. Nothing more can be checked
@@ -38,29 +41,33 @@ pub fn all(record: &Record, views: Vec<View<SimDisk>>) {
 ///
 /// # Panics
 /// If a guarantee is violated.
-pub fn responses(record: &Record) -> Model {
+pub fn responses(record: &Record) -> (Model, Decisions) {
     let (index, mut model) = record.initial.clone();
     let mut reads = reads::Reads::new(record);
+    let mut permissions = auth::Checker::new(&record.auth);
     // A member that has just joined holds nothing yet.
-    reads.at(0, &Model::default());
-    reads.at(index, &model);
+    for (index, model) in [(0, &Model::default()), (index, &model)] {
+        reads.at(index, model);
+        permissions.at(index, model);
+    }
     for (&index, entry) in &record.committed {
-        if let Some((id, response)) = execute(record, &mut model, entry) {
-            writes::check(record, id, index, &response);
+        if let Some(request) = request_of(entry) {
+            command(record, &mut model, &mut permissions, index, request);
         }
         reads.at(index, &model);
+        permissions.at(index, &model);
     }
     reads.finish();
     writes::all_committed(record);
     watch::check(record, &model);
-    model
+    (model, permissions.finish())
 }
 
 /// Returns the model after the committed log up to `index`.
 pub fn model_at(record: &Record, index: u64) -> Model {
     let (_, mut model) = record.initial.clone();
     for entry in record.committed.range(..=index).map(|(_, entry)| entry) {
-        execute(record, &mut model, entry);
+        execute(&mut model, entry);
     }
     model
 }
@@ -70,27 +77,53 @@ pub fn model_at(record: &Record, index: u64) -> Model {
 ///
 /// # Panics
 /// If a guarantee is violated.
-pub fn served(record: &Record, views: Vec<View<SimDisk>>) {
-    responses(record);
+pub fn served(record: &Record, views: Vec<View<SimDisk>>) -> Decisions {
+    let (_, decisions) = responses(record);
     let mut waiting: BTreeMap<u64, Vec<View<SimDisk>>> = BTreeMap::new();
     views.into_iter().for_each(|view| waiting.entry(view.applied()).or_default().push(view));
     let mut model = Model::default();
     for (&index, entry) in &record.committed {
-        execute(record, &mut model, entry);
+        execute(&mut model, entry);
         for view in waiting.remove(&index).unwrap_or_default() {
             agree::compare_if_readable(&view, &model);
         }
     }
     assert!(waiting.keys().all(|index| *index == 0), "members have applied uncommitted indexes: {:?}", waiting.keys());
+    decisions
 }
 
-/// Applies a committed entry to the model. Returns its request id and response, if it is a command.
-fn execute(record: &Record, model: &mut Model, entry: &Entry) -> Option<(u64, Result<ModelResponse, Refusal>)> {
-    if entry.kind != EntryKind::Normal || entry.data.is_empty() {
-        return None;
-    }
-    let request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
+/// Applies a committed command to the model, and checks its outcome.
+fn command(
+    record: &Record,
+    model: &mut Model,
+    permissions: &mut auth::Checker,
+    index: u64,
+    request: InternalRaftRequest,
+) {
     let id = request.header.as_ref().map_or(0, |header| header.id);
     revocations::check(&record.ends, model, id, &request);
-    Some((id, model.apply(&request)))
+    // Alarms refuse a request before its permissions are checked.
+    if record.answers.get(&id).is_some_and(|answer| !matches!(answer.outcome, Err(Refusal::NoSpace | Refusal::Corrupt)))
+    {
+        permissions.decisions.count(model, model.may_apply(&request));
+    }
+    let response = model.apply(&request);
+    writes::check(record, id, index, &response);
+    if response.is_ok() {
+        request.lease_revoke.iter().for_each(|revoke| lease::revoked(record, revoke.id, id));
+        permissions.succeeded(index, request);
+    }
+}
+
+/// Applies a committed entry to the model without a check.
+fn execute(model: &mut Model, entry: &Entry) {
+    if let Some(request) = request_of(entry) {
+        let _ = model.apply(&request);
+    }
+}
+
+/// Decodes an entry if it is a command.
+fn request_of(entry: &Entry) -> Option<InternalRaftRequest> {
+    let is_command = entry.kind == EntryKind::Normal && !entry.data.is_empty();
+    is_command.then(|| InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode"))
 }

@@ -8,7 +8,7 @@
 //!   world ── the event queue, ordered by time and insertion
 //!     ├── net      partitions, delays, loss and duplication
 //!     ├── member   Core, Log, Store, Hub, Keeper of one running member
-//!     ├── load     clients: puts, deletes, transactions, ranges, leases, watches
+//!     ├── load     clients: puts, deletes, transactions, ranges, leases, watches, users and roles
 //!     ├── faults   the kinds of faults and their schedule
 //!     ├── ledger   which faults had an effect, and which overlapped
 //!     └── record   committed entries, responses and watch events

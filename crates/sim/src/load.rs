@@ -1,5 +1,7 @@
 //! Generates client requests.
 
+pub mod auth;
+
 use bytes::Bytes;
 use fastrand::Rng;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};

@@ -1,5 +1,6 @@
 //! `sim replay SEED`, `sim seeds N`, `sim minutes N`, `sim beyond N`, `sim mutants N`, `sim matrix N`; see `usage`.
 
+use sim::check::auth::Decisions;
 use sim::check::queues::QueueSizes;
 use sim::faults::{HEAL, KINDS, NAMES, can_overlap};
 use sim::ledger::FaultStats;
@@ -119,6 +120,8 @@ impl Total {
         sum.renewals += one.renewals;
         sum.revoked += one.revoked;
         sum.limit_hits.add(&one.limit_hits);
+        sum.decisions.add(&one.decisions);
+        sum.watches_revoked += one.watches_revoked;
         sum.replaced += one.replaced;
         self.kinds.add(&outcome.kinds);
         self.most.merge_max(&outcome.peak_queues);
@@ -181,6 +184,7 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
         total.failed.len(),
     );
     println!("peak queue sizes: {:?}; limits reached: {:?}", total.most, counts.limit_hits);
+    print_decisions(&counts);
     print_fault_stats(&total.kinds, false);
     report_failures(&total, "")
 }
@@ -202,8 +206,18 @@ fn beyond(seeds: Range<u64>) -> ExitCode {
         counts.crashes,
         total.failed.len(),
     );
+    print_decisions(&counts);
     print_fault_stats(&total.kinds, true);
     report_failures(&total, " --beyond")
+}
+
+fn print_decisions(counts: &Counts) {
+    let Decisions { allowed, refused, outdated } = counts.decisions;
+    println!(
+        "with authentication: {allowed} requests allowed, {refused} refused, {outdated} of them for an old auth \
+         revision; {} watches lost their permission",
+        counts.watches_revoked
+    );
 }
 
 /// Prints the fault kinds that had no effect and the pairs that never overlapped.

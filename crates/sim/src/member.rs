@@ -367,6 +367,11 @@ impl Member {
         self.store.store().view()
     }
 
+    /// The index of the last applied entry.
+    pub fn applied(&self) -> u64 {
+        self.store.store().applied().0
+    }
+
     /// Whether this member considers itself the leader.
     pub fn leads(&self) -> bool {
         self.leads.is_some()

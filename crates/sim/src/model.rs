@@ -1,6 +1,11 @@
 //! A reference model of etcd on a plain map: the effect and response of each committed command. It is written for
 //! clarity and shares no code with Store.
 
+mod access;
+mod accounts;
+mod span;
+
+use access::Access;
 use bytes::Bytes;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -12,6 +17,10 @@ use proto::etcdserverpb::{
 use proto::mvccpb::KeyValue;
 use std::collections::{BTreeMap, BTreeSet};
 use store::{AlarmKind, Refusal};
+
+pub use access::{LocalRequest, may_keep_watching};
+pub use accounts::{Accounts, AuthResponse, ROOT, User};
+pub use span::covers;
 
 type Key = Vec<u8>;
 
@@ -30,6 +39,8 @@ pub enum ModelResponse {
     Compaction(CompactionResponse),
     /// A lease revocation response.
     Revoked(LeaseRevokeResponse),
+    /// A response of the Auth service, with its header.
+    Auth(Option<ResponseHeader>, AuthResponse),
     /// No client-visible response.
     Nothing,
 }
@@ -64,6 +75,8 @@ pub struct Model {
     txn_changed: bool,
     /// Active alarms: kind and member.
     alarms: BTreeSet<(i32, u64)>,
+    /// Users and roles.
+    pub accounts: Accounts,
 }
 
 /// The branch that a transaction takes, followed by those of its nested transactions in order. All branches are chosen
@@ -85,6 +98,7 @@ impl Default for Model {
             changes_of: BTreeMap::new(),
             txn_changed: false,
             alarms: BTreeSet::new(),
+            accounts: Accounts::default(),
         }
     }
 }
@@ -115,6 +129,10 @@ impl Model {
         }
         if grows && self.alarms.iter().any(|(active, _)| *active == AlarmKind::NO_SPACE.0) {
             return Err(Refusal::NoSpace);
+        }
+        self.may_apply(request)?;
+        if let Some(response) = self.accounts.apply(request)? {
+            return Ok(ModelResponse::Auth(header(self.revision), response));
         }
         if let Some(put) = &request.put {
             self.check_put(put)?;
@@ -159,6 +177,17 @@ impl Model {
             return Ok(ModelResponse::Revoked(LeaseRevokeResponse { header: header(self.next_revision()) }));
         }
         Ok(ModelResponse::Nothing)
+    }
+
+    /// Checks the permissions of the caller in a command's header.
+    pub fn may_apply(&self, request: &InternalRaftRequest) -> Result<(), Refusal> {
+        let (user, revision) = request.header.as_ref().map_or(("", 0), |by| (&by.username, by.auth_revision));
+        Access { accounts: &self.accounts, keys: &self.keys, user, revision }.entry(request)
+    }
+
+    /// Checks the permissions of a user whose token has this auth revision.
+    pub fn may(&self, user: &str, revision: u64, request: &LocalRequest) -> Result<(), Refusal> {
+        Access { accounts: &self.accounts, keys: &self.keys, user, revision }.local(request)
     }
 
     /// Whether a CORRUPT alarm is active. All writes are then rejected.
@@ -430,15 +459,6 @@ fn number(union: Option<&TargetUnion>) -> i64 {
             | TargetUnion::Lease(number),
         ) => *number,
         _ => 0,
-    }
-}
-
-/// Whether a range contains a key, following etcd's conventions.
-pub fn covers(from: &[u8], end: &[u8], key: &[u8]) -> bool {
-    match end {
-        b"" => key == from,
-        b"\0" => key >= from,
-        end => key >= from && key < end,
     }
 }
 

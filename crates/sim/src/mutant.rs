@@ -153,4 +153,18 @@ pub enum Mutant {
     AnswersBeforeLeases,
     /// Swaps two effects: Core receives the applied index before the responses are sent.
     AppliedBeforeAnswers,
+    /// Swaps two effects: the View is published before tokens are issued and revoked.
+    PublishesBeforeTokens,
+    /// A write with an old auth revision is applied.
+    AcceptsOldRevisions,
+    /// A transaction that contains another one needs no permission (like CVE-2026-33343).
+    NestedTxnsUnchecked,
+    /// Every permission is stored as one to read and write.
+    GrantsReadWrite,
+    /// A read of all keys from one key on needs only the permission for that key (GHSA-xg4h-6gfc-h4m8).
+    ChecksFirstKeyOnly,
+    /// Open watches are not checked again when permissions change.
+    WatchOutlivesPermission,
+    /// The revocation of an expired lease is proposed without a caller.
+    ExpiresAsNobody,
 }

@@ -15,13 +15,22 @@ pub struct Rngs {
     pub faults: Rng,
     /// Seeds of members and their disks.
     pub members: Rng,
+    /// Users, roles and callers.
+    pub auth: Rng,
 }
 
 impl Rngs {
     /// The streams of a seed.
     pub fn new(seed: u64) -> Rngs {
         let stream = |number: u64| Rng::with_seed(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ (number << 56));
-        Rngs { net: stream(1), disk: stream(2), load: stream(3), faults: stream(4), members: stream(5) }
+        Rngs {
+            net: stream(1),
+            disk: stream(2),
+            load: stream(3),
+            faults: stream(4),
+            members: stream(5),
+            auth: stream(6),
+        }
     }
 }
 

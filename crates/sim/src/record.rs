@@ -1,5 +1,6 @@
 //! The history of a run for the checkers: committed entries, responses and watch events.
 
+use crate::check::auth::{Decisions, Observations};
 use crate::check::once::Applied;
 use crate::check::queues::QueueSizes;
 use crate::check::raft::{self, Logs};
@@ -43,10 +44,14 @@ pub struct Record {
     pub fastest_tick: u64,
     /// Leases whose revocation some member has applied.
     pub ended: BTreeSet<i64>,
-    /// The first committed request that revokes each lease.
+    /// The first committed request to revoke each lease. It may have been refused.
     pub ended_by: BTreeMap<i64, u64>,
     /// Revocations that clients have asked for.
     pub revocations: BTreeSet<u64>,
+    /// Leases that ended before their TTL had passed, after a client had asked for it.
+    pub ended_early: BTreeSet<i64>,
+    /// The users, roles and decisions of the members.
+    pub auth: Observations,
     /// The state of the raft checker.
     pub raft: Logs,
     /// The state of the revocation checker.
@@ -88,6 +93,10 @@ pub struct Counts {
     pub renewals: u64,
     /// Leases revoked by clients.
     pub revoked: u64,
+    /// Decisions about permissions. Set at the end of the run.
+    pub decisions: Decisions,
+    /// Watches that were cancelled because their user lost a permission.
+    pub watches_revoked: u64,
     /// Limits that were reached.
     pub limit_hits: LimitHits,
 }

@@ -35,6 +35,7 @@ pub mod renewals_on_a_hung_disk;
 pub mod rest_after_stall;
 pub mod restored_and_read;
 pub mod restored_from_backup;
+pub mod revoked_in_snapshot;
 pub mod rotten_disk;
 pub mod slow_watch_and_compaction;
 pub mod snapshot_beside_sweep;
@@ -46,6 +47,7 @@ pub mod sweep_cut_short;
 pub mod torn_tail;
 pub mod two_snapshots;
 pub mod txns_that_fail;
+pub mod users_restored;
 pub mod votes_forgotten;
 pub mod watch_across_snapshot;
 pub mod watch_bytes;
@@ -64,7 +66,7 @@ pub use variant::Variant;
 pub type Scenario = fn(Variant) -> Outcome;
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 50] = [
+pub const ALL: [(&str, Scenario); 52] = [
     ("alarm_of_nobody", alarm_of_nobody::run),
     ("alarm_then_power", alarm_then_power::run),
     ("alarm_twice", alarm_twice::run),
@@ -98,6 +100,7 @@ pub const ALL: [(&str, Scenario); 50] = [
     ("rest_after_stall", rest_after_stall::run),
     ("restored_and_read", restored_and_read::run),
     ("restored_from_backup", restored_from_backup::run),
+    ("revoked_in_snapshot", revoked_in_snapshot::run),
     ("rotten_disk", rotten_disk::run),
     ("slow_watch_and_compaction", slow_watch_and_compaction::run),
     ("snapshot_beside_sweep", snapshot_beside_sweep::run),
@@ -109,6 +112,7 @@ pub const ALL: [(&str, Scenario); 50] = [
     ("torn_tail", torn_tail::run),
     ("two_snapshots", two_snapshots::run),
     ("txns_that_fail", txns_that_fail::run),
+    ("users_restored", users_restored::run),
     ("votes_forgotten", votes_forgotten::run),
     ("watch_across_snapshot", watch_across_snapshot::run),
     ("watch_bytes", watch_bytes::run),

@@ -1,5 +1,6 @@
 //! The simulated cluster, its clients and the event loop.
 
+mod auth;
 mod backups;
 mod beyond;
 mod chain_check;
@@ -66,12 +67,15 @@ pub struct Settings {
     pub members: Option<usize>,
     /// Go beyond the fault model: corrupt the disks of any number of members.
     pub beyond: bool,
+    /// Add users, roles and permissions to the load.
+    pub auth: bool,
 }
 
 impl Settings {
-    /// The settings that `cargo x sim` uses for a seed.
+    /// The settings that `cargo x sim` uses for a seed. One seed in four has users and roles.
     pub fn of(seed: u64) -> Settings {
-        Settings { seed, duration: 20 * SECOND, verbose: false, mutant: None, members: None, beyond: false }
+        let auth = seed % 4 == 2;
+        Settings { seed, duration: 20 * SECOND, verbose: false, mutant: None, members: None, beyond: false, auth }
     }
 }
 
@@ -117,6 +121,8 @@ pub struct World {
     plan: Plan,
     tuning: Tuning,
     mix: Mix,
+    /// The share of requests that go to the Auth service, or `None` in a run without users.
+    auth_percent: Option<u8>,
     /// The longest pause of a client between two requests.
     think_time: Micros,
     /// The request timeout of clients.
@@ -197,6 +203,7 @@ impl World {
             plan,
             tuning: Tuning::draw(&mut rngs.faults, settings.mutant),
             mix: Mix::default(),
+            auth_percent: settings.auth.then(|| [3, 10, 25][rngs.auth.usize(..3)]),
             think_time: [5_000, 20_000, 60_000, 250_000][rngs.load.usize(..4)],
             client_timeout: client_state::TIMEOUT,
             clients_at: None,

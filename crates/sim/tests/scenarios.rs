@@ -283,6 +283,16 @@ fn a_watch_from_minus_one_is_refused() {
 }
 
 #[test]
+fn a_revocation_in_a_snapshot_applies_to_requests_and_open_watches() {
+    run_seeds(scenario::revoked_in_snapshot::run);
+}
+
+#[test]
+fn users_and_roles_survive_a_restore_and_restarts() {
+    run_seeds(scenario::users_restored::run);
+}
+
+#[test]
 fn corrupt_disks_on_any_number_of_members_cause_no_wrong_response() {
     let (mut halted, mut answered) = (0, 0);
     for seed in 0..24 {

@@ -1,5 +1,6 @@
 //! Checks that all members have the same state, and that it matches the committed log.
 
+use super::auth::accounts_of;
 use crate::model::Model;
 use disk::SimDisk;
 use prost::Message;
@@ -39,6 +40,7 @@ pub fn compare_if_readable(view: &View<SimDisk>, model: &Model) -> bool {
     let leases: Vec<i64> = view.leases().map(|(id, _)| id).collect();
     let promised: Vec<i64> = model.leases.keys().copied().collect();
     assert_eq!(leases, promised, "a member's leases match the committed log");
+    assert_eq!(accounts_of(view.auth()), model.accounts, "a member's users and roles match the committed log");
     let Ok(reply) = view.range(&everything) else { return false };
     let held = RangeResponse::decode(&reply.encode(&Header::default())[..]).expect("the response decodes");
     assert_eq!(held, expected, "a member's keys match the committed log");

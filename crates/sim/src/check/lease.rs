@@ -30,6 +30,15 @@ pub fn reported_expired(record: &Record, now: Micros, id: i64) {
     }
 }
 
+/// Checks the request that has revoked a lease in the model.
+///
+/// # Panics
+/// If the lease ended early, although the revocations of clients were refused.
+pub fn revoked(record: &Record, id: i64, request: u64) {
+    let by_client = record.revocations.contains(&request);
+    assert!(by_client || !record.ended_early.contains(&id), "lease {id} expired early after a refused revocation");
+}
+
 /// The minimum lifetime of a lease, measured with the fastest clock of the run.
 fn min_lifetime(record: &Record, ttl_seconds: i64) -> Micros {
     ttl_seconds as u64 * 1_000_000 * record.fastest_tick / TICK
@@ -46,13 +55,14 @@ pub fn changed(record: &mut Record, now: Micros, change: &LeaseChange) {
         }
         LeaseChange::Revoked { id } => {
             record.ended.insert(id);
-            // The entry is committed, so the record shows whether a client requested the revocation.
-            if record.ended_by.get(&id).is_some_and(|request| record.revocations.contains(request)) {
-                return;
-            }
             let Some((granted, ttl_seconds)) = record.leases.get(&id).copied() else { return };
             let age = now.saturating_sub(granted);
             let least = min_lifetime(record, ttl_seconds);
+            // The entry is committed, so the record shows whether a client requested the revocation.
+            if age < least && record.ended_by.get(&id).is_some_and(|request| record.revocations.contains(request)) {
+                record.ended_early.insert(id);
+                return;
+            }
             assert!(age >= least, "lease {id} of {ttl_seconds} s ended {age} µs after it was granted or renewed");
         }
         LeaseChange::Checkpointed { .. } => {}

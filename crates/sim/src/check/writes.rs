@@ -1,12 +1,13 @@
 //! Checks writes: their order respects real time, their responses match that order, and every response has a committed
 //! entry.
 
-use crate::model::ModelResponse;
+use crate::model::{AuthResponse, ModelResponse};
 use crate::record::{Answer, Record};
 use prost::Message;
 use proto::etcdserverpb::{
-    CompactionResponse, DeleteRangeResponse, LeaseGrantResponse, LeaseRevokeResponse, PutResponse, RangeResponse,
-    ResponseHeader, TxnResponse,
+    AuthEnableResponse, AuthRoleGetResponse, AuthStatusResponse, AuthUserListResponse, CompactionResponse,
+    DeleteRangeResponse, LeaseGrantResponse, LeaseRevokeResponse, PutResponse, RangeResponse, ResponseHeader,
+    TxnResponse,
 };
 use store::{Header, Refusal};
 
@@ -34,7 +35,21 @@ fn compare(place: &str, expected: &ModelResponse, answer: &Answer, bytes: &[u8])
         ModelResponse::Grant(expected) => same_bytes(place, expected, &answer.header, bytes),
         ModelResponse::Compaction(expected) => same_bytes(place, expected, &answer.header, bytes),
         ModelResponse::Revoked(expected) => same_bytes(place, expected, &answer.header, bytes),
+        ModelResponse::Auth(header, expected) => compare_auth(place, *header, expected.clone(), &answer.header, bytes),
         ModelResponse::Nothing => {}
+    }
+}
+
+/// Responses of the same shape have the same encoding, so one message type stands for each shape.
+fn compare_auth(place: &str, header: Option<ResponseHeader>, expected: AuthResponse, by: &Header, bytes: &[u8]) {
+    match expected {
+        AuthResponse::Empty => same_bytes(place, &AuthEnableResponse { header }, by, bytes),
+        AuthResponse::Status(enabled, auth_revision) => {
+            same_bytes(place, &AuthStatusResponse { header, enabled, auth_revision }, by, bytes);
+        }
+        AuthResponse::Names(users) => same_bytes(place, &AuthUserListResponse { header, users }, by, bytes),
+        AuthResponse::Permissions(perm) => same_bytes(place, &AuthRoleGetResponse { header, perm }, by, bytes),
+        AuthResponse::Login => {}
     }
 }
 
@@ -56,6 +71,7 @@ macro_rules! has_header {
 
 has_header! {
     PutResponse DeleteRangeResponse TxnResponse LeaseGrantResponse LeaseRevokeResponse CompactionResponse RangeResponse
+    AuthEnableResponse AuthStatusResponse AuthUserListResponse AuthRoleGetResponse
 }
 
 /// Compares a response with the expected one byte for byte, including the header.

@@ -114,6 +114,7 @@ impl Leases {
     fn mutate(&self, what: &Proposed, mut request: InternalRaftRequest) -> Option<InternalRaftRequest> {
         match (self.mutant, what) {
             (Some(Mutant::ForgetsEnds), Proposed::Revocation(lease)) if lease % 5 == 0 => return None,
+            (Some(Mutant::ExpiresAsNobody), Proposed::Revocation(_)) => request.header = None,
             (Some(Mutant::RenewsOverCheckpoints), Proposed::Clearing(_)) => return None,
             (Some(Mutant::CheckpointsTooLittle), Proposed::Checkpoints(_)) => {
                 let checkpoints = request.lease_checkpoint.iter_mut().flat_map(|all| &mut all.checkpoints);

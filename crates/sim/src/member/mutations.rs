@@ -2,12 +2,14 @@
 
 use super::Member;
 use super::job::request_id;
+use crate::model::ROOT;
 use crate::mutant::Mutant;
 use member::core::{Input, Proposal};
 use member::hub::Response;
 use prost::Message as _;
+use proto::authpb::permission::Type;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{InternalRaftRequest, PutRequest, TxnRequest, WatchCreateRequest};
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest};
 use raft::MessageKind;
 use store::{Entry, EntryKind};
 
@@ -62,6 +64,27 @@ impl Member {
                 _ => {}
             }
             before = own;
+        }
+    }
+
+    /// Mutates callers and permissions in the same way on every member, so that only the model can detect it.
+    pub(super) fn tamper_with_auth(&self, entries: &mut [Entry]) {
+        use Mutant::{AcceptsOldRevisions, GrantsReadWrite, NestedTxnsUnchecked};
+        let Some(mutant @ (AcceptsOldRevisions | GrantsReadWrite | NestedTxnsUnchecked)) = self.tuning.mutant else {
+            return;
+        };
+        let is_txn = |op: &RequestOp| matches!(op.request, Some(Request::RequestTxn(_)));
+        for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Normal) {
+            let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
+            let Some(header) = request.header.as_mut().filter(|header| header.auth_revision > 0) else { continue };
+            let permission = request.auth_role_grant_permission.as_mut().and_then(|grant| grant.perm.as_mut());
+            match (mutant, &request.txn, permission) {
+                (AcceptsOldRevisions, ..) => header.auth_revision = u64::MAX,
+                (NestedTxnsUnchecked, Some(txn), _) if txn.success.iter().any(is_txn) => header.username = ROOT.into(),
+                (GrantsReadWrite, _, Some(permission)) => permission.set_perm_type(Type::Readwrite),
+                _ => continue,
+            }
+            entry.data = request.encode_to_vec().into();
         }
     }
 

@@ -38,6 +38,7 @@ impl Member {
             Some(Job::Apply(Apply::Entries(mut entries))) => {
                 self.batches += 1;
                 self.tamper(&mut entries);
+                self.tamper_with_auth(&mut entries);
                 if self.corrupts_next {
                     self.corrupts_next = !entries.iter_mut().any(mutations::flip_bit);
                 }
@@ -96,6 +97,7 @@ impl Member {
         let effect = self.store.next_effect()?;
         match (self.tuning.mutant, &effect) {
             (Some(Mutant::AnswersBeforePublish), Some(Effect::Publish(..)))
+            | (Some(Mutant::PublishesBeforeTokens), Some(Effect::Auth(_)))
             | (Some(Mutant::AnswersBeforeLeases), Some(Effect::Leases(_)))
             | (Some(Mutant::AppliedBeforeAnswers), Some(Effect::Answer(_))) => {
                 self.swapped = effect;
@@ -105,7 +107,7 @@ impl Member {
         }
     }
 
-    /// Executes an effect. The world sends the responses.
+    /// Executes an effect. The world sends the responses and records the changes of tokens.
     pub fn execute(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
         match effect {
             Effect::Publish(view, events) => publish(self, view, Some(events))?,
@@ -126,7 +128,7 @@ impl Member {
                 }
             }
             // Nothing here waits for changes of the members or alarms.
-            Effect::Notify | Effect::Answer(_) => {}
+            Effect::Notify | Effect::Answer(_) | Effect::Auth(_) => {}
         }
         Ok(())
     }

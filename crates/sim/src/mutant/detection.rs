@@ -7,14 +7,16 @@ use crate::world::{Settings, run};
 /// The kind of run that must detect a mutant.
 #[derive(Clone, Copy)]
 pub enum Detector {
-    /// A random run, as in `cargo x sim`.
+    /// A random run, as in `cargo x sim`, without users.
     World,
+    /// A random run with users and roles.
+    WorldWithAuth,
     /// One scenario.
     Scenario(Scenario),
 }
 
 /// Each mutant, the run that must detect it, and the number of seeds that this may take.
-pub const ALL: [(Mutant, Detector, u64); 71] = [
+pub const ALL: [(Mutant, Detector, u64); 78] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::ForgetsVotes, Detector::Scenario(scenario::votes_forgotten::run), 12),
@@ -86,13 +88,21 @@ pub const ALL: [(Mutant, Detector, u64); 71] = [
     (Mutant::AnswersBeforePublish, Detector::World, 8),
     (Mutant::AnswersBeforeLeases, Detector::World, 8),
     (Mutant::AppliedBeforeAnswers, Detector::World, 8),
+    (Mutant::PublishesBeforeTokens, Detector::WorldWithAuth, 12),
+    (Mutant::AcceptsOldRevisions, Detector::Scenario(scenario::users_restored::run), 12),
+    (Mutant::NestedTxnsUnchecked, Detector::WorldWithAuth, 12),
+    (Mutant::GrantsReadWrite, Detector::WorldWithAuth, 12),
+    (Mutant::ChecksFirstKeyOnly, Detector::WorldWithAuth, 12),
+    (Mutant::WatchOutlivesPermission, Detector::Scenario(scenario::revoked_in_snapshot::run), 12),
+    (Mutant::ExpiresAsNobody, Detector::WorldWithAuth, 12),
 ];
 
 impl Detector {
     /// Runs a seed with a mutant. Returns the panic message, or `None` if the mutant was not detected.
     pub fn catches(self, mutant: Mutant, seed: u64) -> Option<String> {
         let outcome = std::panic::catch_unwind(|| match self {
-            Detector::World => run(Settings { mutant: Some(mutant), ..Settings::of(seed) }),
+            Detector::World => run(Settings { mutant: Some(mutant), auth: false, ..Settings::of(seed) }),
+            Detector::WorldWithAuth => run(Settings { mutant: Some(mutant), auth: true, ..Settings::of(seed) }),
             Detector::Scenario(scenario) => scenario(Variant { seed, mutant: Some(mutant) }),
         });
         let panic = outcome.err()?;
@@ -104,6 +114,7 @@ impl Detector {
     pub fn name(self) -> &'static str {
         match self {
             Detector::World => "world",
+            Detector::WorldWithAuth => "world with auth",
             Detector::Scenario(run) => {
                 let known = scenario::ALL.iter().find(|(_, scenario)| std::ptr::fn_addr_eq(*scenario, run));
                 known.map_or("a scenario", |(name, _)| name)

@@ -37,7 +37,7 @@ impl World {
             assert_eq!(self.committed(), committed, "a cluster without a majority commits nothing");
             assert_eq!(self.leader(), None, "a cluster without a majority has no leader");
         }
-        check::served(&self.record, self.views());
+        self.record.counts.decisions = check::served(&self.record, self.views());
         self.outcome()
     }
 

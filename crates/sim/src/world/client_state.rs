@@ -2,6 +2,7 @@
 
 use crate::time::{Micros, SECOND};
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
+use store::auth::Caller;
 
 /// A simulated client.
 #[derive(Debug, Default)]
@@ -16,6 +17,7 @@ pub(super) struct InFlight {
     pub number: u64,
     /// The request's id.
     pub id: u64,
+    pub caller: Caller,
     /// The write, kept for a retry.
     pub write: Option<Box<InternalRaftRequest>>,
     pub known_before: u64,

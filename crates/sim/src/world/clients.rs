@@ -2,8 +2,9 @@
 
 use super::client_state::{InFlight, Renewing};
 use super::{CLUSTER, Event, World};
-use crate::check;
+use crate::check::{self, auth::Observation};
 use crate::load::{self, Request};
+use crate::model::LocalRequest;
 use crate::mutant::Mutant;
 use crate::record::{Answer, Read};
 use member::core::Input;
@@ -32,7 +33,7 @@ impl World {
         }
         let revision = self.record.counts.answered as i64 / 2;
         let (monotonic, member_id) = (self.slots[slot].monotonic(self.now), self.slots[slot].id);
-        let Some(member) = self.slots[slot].alive.as_mut() else { return self.at(again, Event::Request(client)) };
+        let Some(member) = self.slots[slot].alive.as_ref() else { return self.at(again, Event::Request(client)) };
         let view = member.view();
         if corruption::is_marked_corrupt(view.alarms(), member_id) {
             // The edge rejects requests on a corrupt member.
@@ -40,7 +41,15 @@ impl World {
             return self.at(again, Event::Request(client));
         }
         let revision = view.revision().max(revision.min(1));
-        let asked = load::ask(&mut self.rngs.load, &self.mix, number, revision, &leases);
+        let mut asked = load::ask(&mut self.rngs.load, &self.mix, number, revision, &leases);
+        let caller = self.draw_caller(&view, &mut asked, &leases);
+        if let Request::KeepAlive(lease) = asked
+            && !self.permits(&view, &caller, LocalRequest::Renew(lease))
+        {
+            self.record.counts.answered += 1;
+            return self.at(again, Event::Request(client));
+        }
+        let member = self.slots[slot].alive.as_mut().expect("the member is running");
         let id = member.ids.next_id();
         let skips_round = self.tuning.mutant == Some(Mutant::ReadsWithoutRound);
         let known_before = self.record.known;
@@ -74,7 +83,7 @@ impl World {
             }
         };
         let at_once = read.as_ref().is_some_and(|request| request.serializable || skips_round);
-        self.clients[client].open = Some(InFlight { number, id, write, known_before, read, renewal });
+        self.clients[client].open = Some(InFlight { number, id, caller, write, known_before, read, renewal });
         self.pending.insert((slot, id), client);
         self.at(self.now + self.client_timeout, Event::Timeout(client, number));
         if at_once {
@@ -125,6 +134,10 @@ impl World {
         self.record.known = self.record.known.max(index);
         let header = self.header(slot);
         self.record.counts.revoked += u64::from(matches!(outcome, Ok(Reply::LeaseRevoke(_))));
+        if let Ok(Reply::Login(login)) = &outcome {
+            assert_eq!(login.index, index, "a login reports the index of its entry");
+            self.record.auth.add(index, Observation::Login(login.auth_revision));
+        }
         let outcome = outcome.map(|reply| reply.encode(&header).into());
         self.record.answers.insert(id, Answer { known_before: open.known_before, header, outcome });
     }
@@ -140,6 +153,9 @@ impl World {
         let header = self.header(slot);
         let member = self.slots[slot].alive.as_ref().expect("the responding member is running");
         let view = member.view();
+        if !self.permits(&view, &open.caller, LocalRequest::Read(request.key.clone(), request.range_end.clone())) {
+            return;
+        }
         let outcome = match view.range(&request) {
             Ok(reply) => Ok(reply.encode(&header).into()),
             Err(ReadError::Refusal(refusal)) => Err(refusal),

@@ -76,6 +76,7 @@ impl World {
         let (now, monotonic) = (self.now, self.slots[slot].monotonic(self.now));
         let Some(member) = self.running(slot, incarnation) else { return };
         member.store_busy = false;
+        let applied_before = member.applied();
         let done = match member.work_store() {
             Ok(done) => done,
             Err(fault) => return self.failed(slot, &fault.to_string()),
@@ -86,13 +87,25 @@ impl World {
         for &(request, index) in &done.requests {
             check::once::applied(&mut self.record.applied, (slot, incarnation), request, index);
         }
+        let mut auth_changes = Vec::new();
         while let Some(member) = self.running(slot, incarnation) {
             let effect = match member.next_effect() {
                 Ok(Some(effect)) => effect,
                 Ok(None) => break,
                 Err(fault) => return self.failed(slot, &fault.to_string()),
             };
+            match &effect {
+                // Changes that are reported after their View is published count as missing.
+                Effect::Publish(view, _) => self.observe_batch(view, applied_before, std::mem::take(&mut auth_changes)),
+                Effect::Replace(view) => self.observe_snapshot(slot, view),
+                _ => {}
+            }
+            let member = self.running(slot, incarnation).expect("the member is running");
             let done = match effect {
+                Effect::Auth(changes) => {
+                    auth_changes = changes;
+                    Ok(())
+                }
                 Effect::Answer(outcomes) => {
                     check::order::responds(member, &outcomes);
                     for (id, outcome) in outcomes {

@@ -95,6 +95,7 @@ impl World {
             Ok(member) => {
                 let held = member.current_view();
                 check::chain::applied(&mut self.record, slot, held.applied(), held.link());
+                self.record.auth.holds(&held);
                 check::raft::restarted(&mut self.record.raft, machine.id, &member.core);
                 machine.alive = Some(Box::new(member));
                 let (incarnation, first) = (machine.incarnation, self.now + machine.tick);

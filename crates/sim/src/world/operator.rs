@@ -21,6 +21,7 @@ const CAUGHT_UP: u64 = 20;
 impl World {
     pub(super) fn operate(&mut self) {
         self.at(self.now + POLL_INTERVAL, Event::Operate);
+        self.set_up_auth();
         let Some(leader) = self.leader() else { return };
         let Some((kind, id, promote)) = self.next_change(leader) else { return };
         let member = self.slots[leader].alive.as_mut().expect("the leader is running");

@@ -30,7 +30,7 @@ impl World {
     pub fn finish_with(mut self, quiesced: impl FnOnce()) -> Outcome {
         self.quiesce();
         quiesced();
-        check::all(&self.record, self.views());
+        self.record.counts.decisions = check::all(&self.record, self.views());
         for (slot, machine) in self.slots.iter().enumerate() {
             check::queues::quiesced(slot, &machine.disk);
         }

@@ -15,7 +15,7 @@ use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 impl World {
     /// Creates a cluster of `count` members on a reliable network. Faults come only from [`World::inject`].
     pub fn scripted(variant: Variant, count: usize) -> World {
-        let settings = Settings { mutant: variant.mutant, ..Settings::of(variant.seed) };
+        let settings = Settings { mutant: variant.mutant, auth: false, ..Settings::of(variant.seed) };
         World::with(settings, Rngs::new(variant.seed), count, NetProfile::reliable(), Plan::none())
     }
 
@@ -95,8 +95,8 @@ impl World {
     ///
     /// # Panics
     /// If a response was wrong.
-    pub fn end(self) -> Outcome {
-        check::responses(&self.record);
+    pub fn end(mut self) -> Outcome {
+        (_, self.record.counts.decisions) = check::responses(&self.record);
         self.outcome()
     }
 

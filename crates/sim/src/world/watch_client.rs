@@ -1,7 +1,9 @@
 //! A watching client. It has one stream at a time with several watches, which resume on the next stream after a
 //! disconnect.
 
+use crate::check::auth::{Observation, WatchPeriod};
 use crate::load;
+use crate::model::{LocalRequest, ROOT};
 use crate::record::{Record, Run, WatchEvent, WatchHistory};
 use crate::time::Micros;
 use bytes::Bytes;
@@ -12,6 +14,8 @@ use proto::etcdserverpb::WatchCreateRequest;
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::mvccpb::KeyValue;
 use std::collections::VecDeque;
+use store::Refusal;
+use store::auth::Caller;
 
 /// A watching client.
 #[derive(Debug, Default)]
@@ -41,6 +45,10 @@ pub(super) struct Watch {
     /// The id that the client chooses, or 0.
     chosen: i64,
     state: State,
+    /// The caller of the last create request.
+    pub caller: Caller,
+    /// The first index for which the caller's permission is not recorded yet.
+    pub unchecked_from: u64,
     /// Whether the watch was created before.
     pub has_begun: bool,
     /// The next expected revision, or 0 if it is not known yet.
@@ -142,6 +150,17 @@ impl Watch {
         }
     }
 
+    /// The read that the watch needs the permission for.
+    pub fn read(&self) -> LocalRequest {
+        LocalRequest::Read(self.key.clone(), self.range_end.clone())
+    }
+
+    /// Returns the period since the last call, which ends at `index`.
+    fn period_until(&mut self, index: u64) -> WatchPeriod {
+        let from = std::mem::replace(&mut self.unchecked_from, index);
+        WatchPeriod { user: self.caller.user.clone(), read: self.read(), from }
+    }
+
     /// Describes the watch for the checker.
     fn watched(&self) -> WatchHistory {
         WatchHistory {
@@ -214,18 +233,17 @@ impl Watcher {
         Some(id)
     }
 
-    /// Handles a response.
+    /// Handles a response from a member that has applied `index`.
     ///
     /// # Panics
     /// If the response is invalid on its own. Its contents are compared with the log later.
-    pub fn receive(&mut self, record: &mut Record, response: Response) -> Reaction {
+    pub fn receive(&mut self, record: &mut Record, response: Response, index: u64) -> Reaction {
         record.max_watch_revision = record.max_watch_revision.max(response.revision);
         if response.compact_revision > 0 {
             record.cancelled_for.insert(response.compact_revision);
         }
         if response.created {
-            self.created(record, &response);
-            return Reaction::Nothing;
+            return self.created(record, &response, index);
         }
         if response.watch_id == -1 {
             self.on_progress(record, &response);
@@ -237,6 +255,14 @@ impl Watcher {
         };
         let Some(number) = self.watches.iter().position(known) else { panic!("unknown watch: {response:?}") };
         let watch = &mut self.watches[number];
+        if response.canceled && !response.cancel_reason.is_empty() {
+            assert_eq!(refusal_of(&response), Refusal::PermissionDenied, "only a lost permission ends an open watch");
+            record.auth.add(index, Observation::Cancelled(watch.period_until(index)));
+            record.counts.watches_revoked += 1;
+            watch.state = State::Gone;
+            return Reaction::Create(number);
+        }
+        record.auth.add(index, Observation::Served(watch.period_until(index)));
         if response.canceled {
             return watch.canceled(number, &response);
         }
@@ -269,10 +295,18 @@ impl Watcher {
         Reaction::Nothing
     }
 
-    /// Handles the response to a create request.
-    fn created(&mut self, record: &mut Record, response: &Response) {
+    /// Handles the response to a create request. A refused watch is created again by another caller.
+    fn created(&mut self, record: &mut Record, response: &Response, index: u64) -> Reaction {
         let (number, published) = self.creating.pop_front().expect("a create request is pending");
-        assert!(!response.canceled, "a valid watch is not refused: {response:?}");
+        let watch = &mut self.watches[number];
+        let decision = if response.canceled { Err(refusal_of(response)) } else { Ok(()) };
+        record.auth.add(index, Observation::Decision(watch.caller.clone(), watch.read(), decision));
+        if response.canceled {
+            // Root ends the retries.
+            assert!(watch.caller.user != ROOT || decision == Err(Refusal::AuthOldRevision), "root may watch all keys");
+            return Reaction::Create(number);
+        }
+        watch.unchecked_from = index;
         assert!(response.events.is_empty(), "no events in the response to a create request");
         assert!(
             response.revision >= published,
@@ -296,6 +330,7 @@ impl Watcher {
         let runs = std::mem::take(&mut watched.runs);
         *watched = WatchHistory { runs, ..watch.watched() };
         watched.runs.push(Run { from: watch.next, upto: watch.next - 1, events: Vec::new() });
+        Reaction::Nothing
     }
 
     /// Handles a progress response, which covers all watches of the stream.
@@ -309,6 +344,15 @@ impl Watcher {
             }
         }
     }
+}
+
+/// Returns why a watch was refused or cancelled.
+fn refusal_of(response: &Response) -> Refusal {
+    assert!(response.events.is_empty(), "a refusal has no events: {response:?}");
+    [Refusal::PermissionDenied, Refusal::UserEmpty, Refusal::AuthOldRevision]
+        .into_iter()
+        .find(|refusal| response.cancel_reason.ends_with(&refusal.to_string()))
+        .unwrap_or_else(|| panic!("a valid watch is refused only because of its caller: {response:?}"))
 }
 
 impl Watch {

@@ -40,12 +40,15 @@ impl World {
     /// Creates a watch on its client's stream.
     fn create_watch(&mut self, number: usize, watch: usize) {
         let Some((slot, stream)) = self.watchers[number].at else { return };
-        let Some(member) = self.slots[slot].alive.as_mut() else { return };
-        let current = member.view().revision();
+        let Some(view) = self.slots[slot].alive.as_ref().map(|member| member.view()) else { return };
+        let (caller, passed) = self.draw_watch_caller(&view, &self.watchers[number].watches[watch].read());
+        self.watchers[number].watches[watch].caller = caller;
+        let member = self.slots[slot].alive.as_mut().expect("the member is running");
+        let current = view.revision();
         let resumes = self.watchers[number].watches[watch].has_begun;
         let mut request = self.watchers[number].create(watch, current);
         member.mutate_watch(&mut request, current, resumes);
-        member.hub.create(stream, &request);
+        member.hub.create_as(stream, &request, Ok(passed));
         self.trace.note(self.now, [9, slot as u64, stream], || format!("watcher {number} at m{slot}: {request:?}"));
     }
 
@@ -186,7 +189,7 @@ impl World {
             let Response { watch_id, revision, events, .. } = &response;
             format!("watcher {number} receives {} events of watch {watch_id} at revision {revision}", events.len())
         });
-        match self.watchers[number].receive(&mut self.record, response) {
+        match self.watchers[number].receive(&mut self.record, response, member.applied()) {
             Reaction::Nothing => {}
             Reaction::Cancel(id) => member.hub.cancel(stream, id),
             Reaction::Create(watch) => self.create_watch(number, watch),
