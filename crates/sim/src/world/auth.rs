@@ -94,7 +94,8 @@ impl World {
             return Default::default();
         }
         let caller = auth::caller(&mut self.rngs.auth, view.auth().revision());
-        if self.tuning.mutant == Some(Mutant::WatchOutlivesPermission) && self.decide(view, &caller, read).is_ok() {
+        let checks_once = self.tuning.mutant == Some(Mutant::WatchOutlivesPermission) && view.auth().is_enabled();
+        if checks_once && self.decide(view, &caller, read).is_ok() {
             return (caller, Caller::root());
         }
         (caller.clone(), caller)
