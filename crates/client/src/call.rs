@@ -27,6 +27,7 @@ use crate::backoff::{back_off, back_off_after_loss};
 use crate::config::{Config, Credentials, Tls};
 use crate::endpoints::{ConnectionRef, Endpoints};
 use crate::error::{Error, Result, Status, Trouble, connection_error};
+use crate::token::Token;
 
 /// The maximum number of attempts of a call that was sent, and of dials per endpoint for a call without a deadline.
 pub(crate) const ATTEMPTS_MAX: usize = 100;
@@ -54,9 +55,16 @@ pub struct Client {
 #[derive(Debug)]
 struct Shared {
     config: Config,
-    endpoints: Endpoints,
-    /// The current token. The lock is held during a fetch, so concurrent calls share one fetch.
-    token: Mutex<Option<MetadataValue<Ascii>>>,
+    endpoints: Arc<Endpoints>,
+    login: Arc<Login>,
+}
+
+/// The auth token, and the endpoints that issue it.
+#[derive(Debug)]
+pub(crate) struct Login {
+    pub(crate) endpoints: Arc<Endpoints>,
+    /// The lock is held during a login, so concurrent calls share one login.
+    pub(crate) token: Mutex<Token>,
 }
 
 impl Client {
@@ -65,10 +73,16 @@ impl Client {
     /// Fails on invalid endpoints, on unusable TLS files, and outside a tokio runtime. Unreachable endpoints are only
     /// detected by the first call.
     pub fn new(config: Config) -> Result<Self> {
+        Self::with_login(config, None)
+    }
+
+    fn with_login(config: Config, login: Option<Arc<Login>>) -> Result<Self> {
+        let endpoints = Arc::new(Endpoints::new(&config)?);
+        let login = login.unwrap_or_else(|| Arc::new(Login { endpoints: endpoints.clone(), token: Mutex::default() }));
         Ok(Self {
             timeout: config.timeout,
             require_leader: config.require_leader,
-            shared: Arc::new(Shared { endpoints: Endpoints::new(&config)?, token: Mutex::new(None), config }),
+            shared: Arc::new(Shared { config, endpoints, login }),
         })
     }
 
@@ -83,12 +97,22 @@ impl Client {
         I: IntoIterator,
         I::Item: Into<String>,
     {
-        Self::new(Config {
+        Self::new(self.config_for(endpoints))
+    }
+
+    /// Like [`Client::to`], for members of the same cluster. The new client shares the auth token, and logs in at this
+    /// client's endpoints. It can therefore reach a learner, which refuses logins.
+    pub fn to_members(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Result<Self> {
+        Self::with_login(self.config_for(endpoints), Some(self.shared.login.clone()))
+    }
+
+    fn config_for(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Config {
+        Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
             timeout: self.timeout,
             require_leader: self.require_leader,
             ..self.shared.config.clone()
-        })
+        }
     }
 
     /// A client with the same settings for another cluster, with different TLS settings and credentials.
@@ -113,16 +137,6 @@ impl Client {
     pub fn with_require_leader(mut self) -> Self {
         self.require_leader = true;
         self
-    }
-
-    /// Fetches the auth token, so that a wrong password is detected before the first call. Does nothing without a name
-    /// and a password.
-    pub async fn log_in(&self) -> Result<()> {
-        let mut pending = None;
-        let needs_login = matches!(self.shared.config.credentials, Some(Credentials::User { .. }));
-        let deadline = self.deadline().filter(|_| needs_login);
-        let result = with_deadline(deadline, self.token(&mut pending)).await;
-        self.explain_timeout(result.map(drop), pending)
     }
 
     /// The endpoints whose last attempt failed, with the reasons.
@@ -187,7 +201,7 @@ impl Client {
     {
         let endpoints = &self.shared.endpoints;
         let mut tries = 0;
-        let mut renewed = false;
+        let mut refreshes = self.refreshes();
         let mut refused: Vec<ConnectionRef<'_>> = Vec::new();
         let mut refusal = None;
         loop {
@@ -196,7 +210,7 @@ impl Client {
                 Ok(pick) => pick,
                 Err(error) => return Err(refusal.unwrap_or(error)),
             };
-            let mut request = self.request(message.clone(), token.as_ref());
+            let mut request = self.request(message.clone(), token.value());
             if let Some(at) = deadline {
                 request.set_timeout(at.saturating_duration_since(Instant::now()));
             }
@@ -212,7 +226,7 @@ impl Client {
 
             *pending = None;
             tries += 1;
-            let error = connection.failed(&status, deadline);
+            let error = token.failed(connection.failed(&status, deadline));
             let is_lost = connection_error(&status).is_some();
             if is_unprocessed {
                 if is_past(deadline) {
@@ -221,9 +235,7 @@ impl Client {
                 if deadline.is_none() && tries >= ATTEMPTS_MAX {
                     return Err(error);
                 }
-            } else if !renewed && self.token_is_stale(&error) {
-                renewed = true;
-                self.clear_token(token).await;
+            } else if refreshes.should_retry(&error).await {
                 continue;
             } else if refused_by_learner(&error) && refused.len() + 1 < endpoints.len() {
                 refused.push(connection);
@@ -278,6 +290,10 @@ impl Client {
         &self.shared.endpoints
     }
 
+    pub(crate) fn login(&self) -> &Login {
+        &self.shared.login
+    }
+
     fn check_size<M: Message>(&self, message: &M) -> Result<()> {
         let (size, max) = (message.encoded_len(), self.shared.config.request_bytes_max);
         if size <= max {
@@ -287,43 +303,6 @@ impl Client {
             Code::ResourceExhausted,
             format!("trying to send message larger than max ({size} vs. {max})"),
         )))
-    }
-
-    /// The token to send, fetched when there is none yet.
-    pub(crate) async fn token<'a>(&'a self, pending: &mut Pending<'a>) -> Result<Option<MetadataValue<Ascii>>> {
-        let Some(credentials) = &self.shared.config.credentials else {
-            return Ok(None);
-        };
-        let mut held = self.shared.token.lock().await;
-        if held.is_none() {
-            let token = match credentials {
-                Credentials::Token(token) => Some(token.clone()),
-                Credentials::User { name, password } => self.authenticate(name, password, pending).await?,
-            };
-            let printable = |token: String| {
-                let bad = |_| Error::Config("the auth token is not printable ASCII".to_owned());
-                token.parse::<MetadataValue<Ascii>>().map_err(bad)
-            };
-            *held = token.map(printable).transpose()?;
-        }
-        Ok(held.clone())
-    }
-
-    /// Whether the error is caused by the token and a new token can be fetched.
-    pub(crate) fn token_is_stale(&self, error: &Error) -> bool {
-        let renewable = matches!(self.shared.config.credentials, Some(Credentials::User { .. }));
-        renewable
-            && (error.says("etcdserver: invalid auth token")
-                || error.says("etcdserver: revision of auth store is old")
-                || error.says("etcdserver: user name is empty"))
-    }
-
-    /// Clears the token, unless another call has already renewed it.
-    pub(crate) async fn clear_token(&self, used: Option<MetadataValue<Ascii>>) {
-        let mut held = self.shared.token.lock().await;
-        if *held == used {
-            *held = None;
-        }
     }
 }
 

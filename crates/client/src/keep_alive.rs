@@ -25,6 +25,7 @@ impl Client {
     /// Renews a lease once. An unknown lease is an error.
     pub async fn lease_keep_alive_once(&self, id: i64) -> Result<LeaseKeepAliveResponse> {
         let mut failures = 0;
+        let mut refreshes = self.refreshes();
         loop {
             match self.renew(id).await {
                 Ok(response) if response.ttl <= 0 => {
@@ -34,6 +35,7 @@ impl Client {
                     failures += 1;
                     back_off(failures - 1).await;
                 }
+                Err(error) if refreshes.should_retry(&error).await => {}
                 result => return result,
             }
         }
@@ -76,6 +78,7 @@ impl KeepAlive {
         sleep_until(self.send_at).await;
         let first_timeout = self.client.config().connect_timeout + FIRST_RESPONSE_GRACE;
         let expires_at = *self.expires_at.get_or_insert_with(|| Instant::now() + first_timeout);
+        let mut refreshes = self.client.refreshes();
         loop {
             let now = Instant::now();
             let left = expires_at.saturating_duration_since(now);
@@ -110,6 +113,7 @@ impl KeepAlive {
                     self.failures += 1;
                     back_off(self.failures - 1).await;
                 }
+                Err(error) if refreshes.should_retry(&error).await => self.stream = None,
                 Err(error) => return Err(error),
             }
         }

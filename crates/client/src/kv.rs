@@ -20,17 +20,23 @@ impl Client {
     /// Reads a range as a stream and merges the chunks. The call timeout covers the whole stream. Servers before 3.7
     /// return `Unimplemented`.
     pub async fn range_stream(&self, request: RangeRequest) -> Result<RangeResponse> {
-        let mut pending = None;
-        let result = with_deadline(self.deadline(), self.chunks(request, &mut pending)).await;
-        self.explain_timeout(result, pending)
+        let deadline = self.deadline();
+        let mut refreshes = self.refreshes();
+        loop {
+            let mut pending = None;
+            match with_deadline(deadline, self.chunks(request.clone(), &mut pending)).await {
+                Err(error) if refreshes.should_retry(&error).await => {}
+                result => return self.explain_timeout(result, pending),
+            }
+        }
     }
 
     /// The last chunk carries the header, `more` and `count`.
     async fn chunks<'a>(&'a self, request: RangeRequest, pending: &mut Pending<'a>) -> Result<RangeResponse> {
-        let mut chunks: Streaming<RangeStreamResponse> =
+        let (mut chunks, token): (Streaming<RangeStreamResponse>, _) =
             self.server_stream(path::RANGE_STREAM, request, pending).await?;
         let mut merged = RangeResponse::default();
-        let broken = |status| Error::from_transport(&status, None);
+        let broken = |status| token.failed(Error::from_transport(&status, None));
         while let Some(chunk) = chunks.message().await.map_err(broken)? {
             let chunk = chunk.range_response.unwrap_or_default();
             merged.kvs.extend(chunk.kvs);

@@ -8,6 +8,10 @@
 //! A call that changes keys or members is retried only if no server can have processed it: it was never sent, or the
 //! server reported it as unprocessed. A write is therefore never applied twice.
 //!
+//! A client with a name and a password logs in at its first call. It logs in again and repeats the call, a limited
+//! number of times, if the token has expired, if it predates a change of permissions, or if authentication was enabled
+//! since. This includes streams.
+//!
 //! Two types outlive a call. [`Watcher`] survives broken connections without losing or repeating an event, and
 //! [`KeepAlive`] keeps a lease from expiring.
 //!
@@ -51,12 +55,14 @@ mod error;
 mod keep_alive;
 mod kv;
 mod lease;
+mod login;
 mod maintenance;
 mod metrics;
 mod peer_urls;
 pub mod range;
 mod snapshot;
 mod streams;
+mod token;
 mod watch;
 
 pub use call::Client;

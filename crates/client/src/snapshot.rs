@@ -37,36 +37,34 @@ impl Snapshot {
 impl Client {
     /// Downloads a member's snapshot. Use [`Client::at`] to choose the member. The client's timeout does not apply.
     ///
-    /// Until the first chunk arrives, the request is retried on `Unavailable`.
+    /// Until the first chunk arrives, the request is retried on `Unavailable` and on a stale token.
     pub async fn snapshot(&self) -> Result<Snapshot> {
         let mut tries = 0;
-        let mut is_renewed = false;
+        let mut refreshes = self.refreshes();
         loop {
-            let token = self.token(&mut None).await?;
             let mut pending = None;
-            let opened: Result<Streaming<SnapshotResponse>> =
+            let opened: Result<(Streaming<SnapshotResponse>, _)> =
                 self.server_stream(path::SNAPSHOT, SnapshotRequest {}, &mut pending).await;
             let error = match opened {
                 // Dialling has already been retried.
                 Err(error) if !self.is_connected() => return Err(error),
                 Err(error) => error,
-                Ok(mut rest) => {
+                Ok((mut rest, token)) => {
                     let from = pending.expect("an open stream has a server").to_handle();
                     match rest.message().await {
                         Ok(first) => return Ok(Snapshot { first, rest, from }),
-                        Err(status) => from.failed(&status),
+                        Err(status) => token.failed(from.failed(&status)),
                     }
                 }
             };
-            tries += 1;
-            if !is_renewed && self.token_is_stale(&error) {
-                is_renewed = true;
-                self.clear_token(token).await;
-            } else if error.code() != Some(Code::Unavailable) || tries >= ATTEMPTS_MAX {
-                return Err(error);
-            } else {
-                back_off(tries).await;
+            if refreshes.should_retry(&error).await {
+                continue;
             }
+            tries += 1;
+            if error.code() != Some(Code::Unavailable) || tries >= ATTEMPTS_MAX {
+                return Err(error);
+            }
+            back_off(tries).await;
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::backoff::back_off_after_loss;
 use crate::call::{ATTEMPTS_MAX, Pending};
 use crate::endpoints::{ConnectionHandle, ConnectionRef};
 use crate::error::{Error, Result};
+use crate::token::Token;
 
 /// The capacity of a stream's request queue.
 const QUEUED_REQUESTS_MAX: usize = 16;
@@ -23,6 +24,8 @@ const QUEUED_REQUESTS_MAX: usize = 16;
 #[derive(Debug)]
 pub(crate) struct Bidi<M, R> {
     connection: ConnectionHandle,
+    /// The token that the stream was opened with. It cannot be replaced.
+    pub(crate) token: Token,
     requests: mpsc::Sender<M>,
     responses: Streaming<R>,
 }
@@ -41,7 +44,7 @@ impl<M, R> Bidi<M, R> {
     /// The next response; None when the server has ended the stream.
     pub(crate) async fn receive(&mut self) -> Result<Option<R>> {
         let received = self.responses.message().await;
-        received.map_err(|status| Error::from_transport(&status, None))
+        received.map_err(|status| self.token.failed(Error::from_transport(&status, None)))
     }
 }
 
@@ -65,27 +68,33 @@ impl Client {
             let (requests, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
             let queued = requests.try_send(first.clone());
             assert!(queued.is_ok(), "a new queue is not full");
-            let request = self.request(ReceiverStream::new(receiver), token.as_ref());
+            let request = self.request(ReceiverStream::new(receiver), token.value());
             *pending = Some(connection);
             let opened = open(self.grpc(channel), path, request, None).await;
             *pending = None;
             match opened {
-                Err(failed) => self.prepare_retry(connection, &failed, &mut lost).await?,
+                Err(failed) => self.prepare_retry(connection, &token, &failed, &mut lost).await?,
                 Ok(response) => {
                     connection.answered();
-                    return Ok(Bidi { connection: connection.to_handle(), requests, responses: response.into_inner() });
+                    return Ok(Bidi {
+                        connection: connection.to_handle(),
+                        token,
+                        requests,
+                        responses: response.into_inner(),
+                    });
                 }
             }
         }
     }
 
-    /// Opens a server stream. `pending` keeps the connection afterwards, while the responses arrive.
+    /// Opens a server stream, and returns it with the token that was sent. `pending` keeps the connection afterwards,
+    /// while the responses arrive.
     pub(crate) async fn server_stream<'a, M, R>(
         &'a self,
         path: &'static str,
         message: M,
         pending: &mut Pending<'a>,
-    ) -> Result<Streaming<R>>
+    ) -> Result<(Streaming<R>, Token)>
     where
         M: Message + Clone + 'static,
         R: Message + Default + 'static,
@@ -94,24 +103,30 @@ impl Client {
         loop {
             let token = self.token(pending).await?;
             let (connection, channel) = self.shared_endpoints().pick(self.dials_max(&[]), &[]).await?;
-            let request = self.request(once(message.clone()), token.as_ref());
+            let request = self.request(once(message.clone()), token.value());
             *pending = Some(connection);
             match open(self.grpc(channel), path, request, None).await {
                 Err(failed) => {
                     *pending = None;
-                    self.prepare_retry(connection, &failed, &mut lost).await?;
+                    self.prepare_retry(connection, &token, &failed, &mut lost).await?;
                 }
                 Ok(response) => {
                     connection.answered();
-                    return Ok(response.into_inner());
+                    return Ok((response.into_inner(), token));
                 }
             }
         }
     }
 
     /// Backs off for a retry if no server has processed the stream. Returns the error otherwise.
-    async fn prepare_retry(&self, connection: ConnectionRef<'_>, failed: &Failed, lost: &mut usize) -> Result<()> {
-        let error = connection.failed(&failed.status, None);
+    async fn prepare_retry(
+        &self,
+        connection: ConnectionRef<'_>,
+        token: &Token,
+        failed: &Failed,
+        lost: &mut usize,
+    ) -> Result<()> {
+        let error = token.failed(connection.failed(&failed.status, None));
         if !failed.is_unprocessed || *lost >= ATTEMPTS_MAX {
             return Err(error);
         }

@@ -32,10 +32,31 @@ const BACKOFF_RESET: Duration = Duration::from_secs(2);
 impl Client {
     /// Opens a stream with one watcher, for programs that manage watchers themselves. See [`Client::watch`] for a watch
     /// that reconnects.
+    ///
+    /// If the first watcher is refused because the auth token is stale, the stream is opened again with a new token. A
+    /// stream keeps its token, so a later watcher that is refused for this reason needs a new stream.
     pub async fn watch_stream(&self, first: WatchCreateRequest) -> Result<WatchStream> {
         let first = request(RequestUnion::CreateRequest(first));
-        let bidi = self.bidi(path::WATCH, first, &mut None).await?;
-        Ok(WatchStream { bidi })
+        let mut refreshes = self.refreshes();
+        loop {
+            let opened = self.open_watch_stream(first.clone()).await;
+            let refusal = match &opened {
+                Ok(stream) => stream.unread.as_ref().and_then(Watcher::cancellation),
+                Err(error) => Some(error.clone()),
+            };
+            match refusal {
+                Some(error) if refreshes.should_retry(&error).await => {}
+                _ => return opened,
+            }
+        }
+    }
+
+    async fn open_watch_stream(&self, first: WatchRequest) -> Result<WatchStream> {
+        let mut stream = WatchStream { bidi: self.bidi(path::WATCH, first, &mut None).await?, unread: None };
+        if self.has_password() {
+            stream.unread = stream.next().await?;
+        }
+        Ok(stream)
     }
 
     /// Creates a watch that reconnects. Nothing is sent before [`Watcher::next`] is called.
@@ -58,6 +79,8 @@ impl Client {
 #[derive(Debug)]
 pub struct WatchStream {
     bidi: Bidi<WatchRequest, WatchResponse>,
+    /// The first response, if it was read to check the token.
+    unread: Option<WatchResponse>,
 }
 
 impl WatchStream {
@@ -80,7 +103,14 @@ impl WatchStream {
 
     /// The next response, or `None` if the server has closed the stream. Cancel safe.
     pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
-        self.bidi.receive().await
+        if self.unread.is_some() {
+            return Ok(self.unread.take());
+        }
+        let response = self.bidi.receive().await?;
+        if let Some(reason) = response.as_ref().and_then(Watcher::cancellation) {
+            self.bidi.token.failed(reason);
+        }
+        Ok(response)
     }
 }
 
