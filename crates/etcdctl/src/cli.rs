@@ -9,7 +9,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 
 use crate::flag::{Flag, Kind};
-use crate::verb::{Rest, Verb, arguments};
+use crate::verb::{Verb, arguments};
 
 /// A titled group of commands in the help.
 #[derive(Debug)]
@@ -272,7 +272,6 @@ pub fn parse_alone(verb: &Verb, words: &[Vec<u8>]) -> Result<ArgMatches, String>
     use std::os::unix::ffi::OsStringExt;
     let words: Vec<OsString> = words.iter().cloned().map(OsString::from_vec).collect();
     let command = verb.command().no_binary_name(true);
-    assert!(verb.rest != Rest::Anything, "unimplemented commands are never parsed alone");
     command.try_get_matches_from(&words).map_err(|error| error_message(&[], &[verb], &words, &error))
 }
 

@@ -99,8 +99,7 @@ const PREFIX: &str = "ETCDCTL_";
 /// Read by `watch` itself.
 const WATCH_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 
-/// A client and the output options.
-#[derive(Debug)]
+/// A client and the output options. It has no `Debug`, because the environment may hold a password.
 pub struct Session {
     /// The client, without a timeout.
     pub client: Client,
@@ -108,6 +107,8 @@ pub struct Session {
     pub style: Style,
     /// How long a short command may take.
     pub command_timeout: Duration,
+    /// How long a login may take.
+    dial_timeout: Option<Duration>,
     /// Values from environment variables, by flag name.
     environment: BTreeMap<&'static str, String>,
 }
@@ -115,11 +116,13 @@ pub struct Session {
 impl Session {
     /// Creates a session from the flags and the environment. The only request is the login, if a user is given.
     pub async fn open(matches: &ArgMatches) -> Result<Self> {
-        Self::open_with(matches, &[]).await
+        let session = Self::without_login(matches, &[])?;
+        session.log_in(&session.client).await?;
+        Ok(session)
     }
 
-    /// Like [`Session::open`], for a command that inherits flags from its group.
-    pub async fn open_with(matches: &ArgMatches, shared: &[Flag]) -> Result<Self> {
+    /// Creates a session without any request. `shared` are the flags that the command inherits from its group.
+    pub fn without_login(matches: &ArgMatches, shared: &[Flag]) -> Result<Self> {
         let environment = environment(matches, shared)?;
         let values = Values { matches, environment: &environment };
         if values.is_on(&DEBUG)? {
@@ -168,10 +171,14 @@ impl Session {
             error => Failure::from(error).exiting(Exit::BadConnection),
         };
         let client = Client::new(config).map_err(bad_connection)?;
-        let login_client = client.clone().with_timeout(dial_timeout);
-        login_client.log_in().await.map_err(bad_connection)?;
         tokio::spawn(log_failing_endpoints(client.clone(), command_timeout));
-        Ok(Self { client, style, command_timeout, environment })
+        Ok(Self { client, style, command_timeout, dial_timeout, environment })
+    }
+
+    /// Logs a client in within `--dial-timeout`, if it has a password.
+    pub async fn log_in(&self, client: &Client) -> Result<()> {
+        let result = client.clone().with_timeout(self.dial_timeout).log_in().await;
+        result.map_err(|error| Failure::from(error).exiting(Exit::BadConnection))
     }
 
     /// The client with `--command-timeout` applied.
@@ -274,7 +281,7 @@ impl Values<'_> {
                 Kind::Text => self.text(flag),
                 Kind::Texts => format!("[{}]", self.texts(flag)?.join(",")),
             };
-            lines.push(format!("{}={value}", variable(flag)));
+            lines.push(assignment(&variable(flag), &value));
         }
         lines.sort();
         for line in lines {
@@ -287,6 +294,16 @@ impl Values<'_> {
 /// The name of a flag's environment variable.
 fn variable(flag: &Flag) -> String {
     format!("{PREFIX}{}", flag.name.to_uppercase().replace('-', "_"))
+}
+
+/// Formats `NAME=value` without passwords and tokens. The name may be one that no flag has.
+fn assignment(name: &str, value: &str) -> String {
+    let is_secret = name.contains("PASS") || name.contains("TOKEN");
+    match value.split_once(':') {
+        _ if is_secret && !value.is_empty() => format!("{name}=***"),
+        Some((user, _)) if name.contains("USER") => format!("{name}={user}:***"),
+        _ => format!("{name}={value}"),
+    }
 }
 
 /// Reads the environment variables of flags.
@@ -314,7 +331,7 @@ fn environment(matches: &ArgMatches, shared: &[Flag]) -> Result<BTreeMap<&'stati
             None if WATCH_VARIABLES.contains(&&*name) && !value.is_empty() => {}
             _ => {
                 let message = "unrecognized environment variable";
-                let both = format!("{name}={value}");
+                let both = assignment(&name, &value);
                 log::line("warn", message, &[("environment-variable", &both)]);
             }
         }
@@ -327,17 +344,5 @@ fn credentials(values: &Values<'_>) -> Result<Option<Credentials>> {
     if !token.is_empty() {
         return Ok(Some(Credentials::Token(token)));
     }
-    let (user, password) = (values.text(&USER), values.text(&PASSWORD));
-    if user.is_empty() {
-        return Ok(None);
-    }
-    let (name, password) = if !password.is_empty() {
-        (user, password)
-    } else if let Some((name, password)) = user.split_once(':') {
-        (name.to_owned(), password.to_owned())
-    } else {
-        let password = password::ask()?;
-        (user, password)
-    };
-    Ok(Some(Credentials::User { name, password }))
+    password::credentials(&values.text(&USER), values.text(&PASSWORD), "Password: ")
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use crate::cli::{HELP_FLAG, Program};
 use crate::flag::{Flag, Kind};
 use crate::go;
-use crate::verb::{Rest, Verb};
+use crate::verb::Verb;
 
 /// The minimum width of the column of command names.
 const NAME_WIDTH_MIN: usize = 11;
@@ -120,15 +120,12 @@ fn verbs(out: &mut String, program: &Program, verbs: impl Iterator<Item = &'stat
     }
 }
 
-/// The one-line description of a command. Unimplemented commands are marked.
+/// The one-line description of a command.
 fn summary(program: &Program, verb: &Verb) -> String {
-    match verb.rest {
-        Rest::Anything => format!("{} (not implemented yet)", verb.short),
-        _ if !verb.verbs.is_empty() && program.lists_global.is_some() => {
-            format!("{}. Use `{} {} --help` to see subcommands", verb.short, program.name, verb.name())
-        }
-        _ => verb.short.to_owned(),
+    if verb.verbs.is_empty() || program.lists_global.is_none() {
+        return verb.short.to_owned();
     }
+    format!("{}. Use `{} {} --help` to see subcommands", verb.short, program.name, verb.name())
 }
 
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {

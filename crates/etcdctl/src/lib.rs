@@ -5,8 +5,6 @@
 //! cluster, and a module in `print` formats the resulting [`print::Answer`]. No code exits the process; [`main`]
 //! returns the exit code.
 //!
-//! Commands that are not implemented yet are recognized and report that.
-//!
 //! [`utl`] is a second program, etcdutl. It shares the parser, the help and the exit codes.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -24,6 +22,7 @@ mod out;
 mod password;
 mod print;
 mod secure;
+mod text;
 pub mod utl;
 mod verb;
 

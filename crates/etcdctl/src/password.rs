@@ -1,13 +1,16 @@
-//! The password prompt.
+//! Passwords from flags, from standard input and from a prompt.
 //!
 //! Echo is disabled during input and must be restored after Ctrl-C. SIGINT would prevent that, so Ctrl-C is temporarily
 //! configured to end the line instead.
 
-use std::io::{BufRead, IsTerminal};
+use std::io::{BufRead, IsTerminal, Read};
 use std::process::{Command, Stdio};
+
+use client::Credentials;
 
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
+use crate::text::utf8;
 
 /// The byte that Ctrl-C sends.
 const INTERRUPT: u8 = 3;
@@ -15,20 +18,35 @@ const INTERRUPT: u8 = 3;
 const INTERRUPTED: Exit = Exit::Program(255);
 /// `stty` settings: no echo, and Ctrl-C ends the line instead of raising a signal.
 const HIDDEN: [&str; 4] = ["-echo", "-isig", "eol", "^C"];
+/// The most bytes that are read for one password. Servers accept only 72.
+const INPUT_BYTES_MAX: u64 = 64 * 1024;
 
-/// The password of the user that a command runs as.
-pub fn ask() -> Result<String> {
-    ask_for("Password: ")
+/// The credentials from the flags for `name[:password]` and for the password. Prompts if neither has a password. As in
+/// etcd's client, there is no login with an empty name or password.
+pub fn credentials(user: &str, password: String, prompt: &str) -> Result<Option<Credentials>> {
+    let (name, password) = match user.split_once(':') {
+        _ if user.is_empty() || !password.is_empty() => (user, password),
+        Some((name, password)) => (name, password.to_owned()),
+        None => (user, ask(prompt)?),
+    };
+    let is_complete = !name.is_empty() && !password.is_empty();
+    Ok(is_complete.then(|| Credentials::User { name: name.to_owned(), password }))
+}
+
+/// Reads a line without a prompt, and returns its first word, like Go's `Scanf("%s")`.
+pub fn read_word() -> Result<String> {
+    let line = line(&mut std::io::stdin().lock().take(INPUT_BYTES_MAX), false)?;
+    Ok(utf8(line.unwrap_or_default())?.split_whitespace().next().unwrap_or_default().to_owned())
 }
 
 /// Prints the prompt and reads a line, without its newline.
-pub fn ask_for(prompt: &str) -> Result<String> {
+pub fn ask(prompt: &str) -> Result<String> {
     let stdin = std::io::stdin();
     let before = if stdin.is_terminal() { stty(&["-g"]) } else { None };
     let hidden = before.as_deref().is_some_and(|_| stty(&HIDDEN).is_some());
     // Prompt only after echo is off, because the user may type immediately.
     let prompted = out::write(prompt.as_bytes());
-    let typed = prompted.and_then(|()| Ok(line(&mut stdin.lock(), hidden)?));
+    let typed = prompted.and_then(|()| Ok(line(&mut stdin.lock().take(INPUT_BYTES_MAX), hidden)?));
     if let Some(settings) = &before {
         // Reading the settings succeeded, so restoring them should too.
         drop(stty(&[settings]));
@@ -36,7 +54,7 @@ pub fn ask_for(prompt: &str) -> Result<String> {
     // The newline of the input was not echoed.
     out::line("")?;
     match typed? {
-        Some(line) => Ok(String::from_utf8_lossy(&line).trim_end_matches('\r').to_owned()),
+        Some(line) => Ok(utf8(line)?.trim_end_matches('\r').to_owned()),
         None => Err(Failure::silent(INTERRUPTED)),
     }
 }
@@ -86,7 +104,7 @@ mod tests {
         assert_eq!(typed(b"sec\x03ret\n", true), None);
         assert_eq!(typed(b"sec\x03ret\n", false).as_deref(), Some(&b"sec\x03ret"[..]));
         // A terminal may deliver the input in several reads.
-        let mut pieces = std::io::Read::chain(&b"sec"[..], &b"ret\n"[..]);
+        let mut pieces = Read::chain(&b"sec"[..], &b"ret\n"[..]);
         assert_eq!(line(&mut pieces, true).unwrap().as_deref(), Some(&b"secret"[..]));
     }
 }

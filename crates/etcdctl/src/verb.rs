@@ -35,8 +35,6 @@ pub enum Rest {
     Arguments,
     /// Arguments, and after `--` another program's command line.
     Program,
-    /// Anything at all, flags included.
-    Anything,
 }
 
 const ARGUMENTS: &str = "args";
@@ -86,7 +84,6 @@ impl Verb {
             Rest::Program => command
                 .arg(arguments)
                 .arg(Arg::new(PROGRAM).num_args(0..).last(true).value_parser(value_parser!(OsString))),
-            Rest::Anything => command.arg(arguments.trailing_var_arg(true).allow_hyphen_values(true).hide(true)),
         };
         command
     }

@@ -5,10 +5,9 @@ use std::time::Instant;
 use clap::ArgMatches;
 
 use super::deprecated::{LOCK_TIMEOUT, print_deprecation};
-use super::endpoint::{CLUSTER, endpoints};
+use super::endpoint::{CLUSTER, endpoints, open};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
-use crate::global::Session;
 use crate::go;
 use crate::log;
 use crate::out;
@@ -30,7 +29,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         print_deprecation("defrag");
         return utl::defrag::defragment(&dir, LOCK_TIMEOUT);
     }
-    let session = Session::open(matches).await?;
+    let session = open(matches, &[]).await?;
     let mut has_failed = false;
     for endpoint in endpoints(&session, matches).await? {
         let started = Instant::now();

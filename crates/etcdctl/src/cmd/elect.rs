@@ -1,6 +1,7 @@
 //! `elect`: campaigns in an election, or observes its leader.
 
 use clap::ArgMatches;
+use client::Code;
 use proto::etcdserverpb::{RangeResponse, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
@@ -9,6 +10,7 @@ use super::queue::{Signals, Waiter, first, prefix_of};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
+use crate::log;
 use crate::print::Answer;
 use crate::verb::{Verb, arguments};
 
@@ -62,7 +64,7 @@ async fn observe(session: &Session, name: &[u8]) -> Result<()> {
 /// Prints each leader and its proposals indefinitely.
 async fn follow(session: &Session, name: &[u8]) -> Result<()> {
     loop {
-        let found = first(&session.client, name).await?;
+        let found = first(&session.client, name).await.map_err(unreadable)?;
         let header = found.header.unwrap_or_default();
         let leader = match found.kvs.into_iter().next() {
             Some(kv) => RangeResponse { header: Some(header), kvs: vec![kv], ..RangeResponse::default() },
@@ -127,6 +129,15 @@ async fn follow_leader(session: &Session, leader: RangeResponse) -> Result<()> {
 
 fn at(header: proto::etcdserverpb::ResponseHeader, revision: i64) -> proto::etcdserverpb::ResponseHeader {
     proto::etcdserverpb::ResponseHeader { revision, ..header }
+}
+
+/// As in etcd's etcdctl, the reason for a refused read appears only in the log.
+fn unreadable(error: client::Error) -> Failure {
+    if error.code() == Some(Code::Unavailable) {
+        return error.into();
+    }
+    log::line("warn", "cannot read the election", &[("error", &error.to_string())]);
+    observer_lost()
 }
 
 fn observer_lost() -> Failure {

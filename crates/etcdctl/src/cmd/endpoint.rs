@@ -2,6 +2,7 @@
 //!
 //! Each endpoint gets its own client, because the results are specific to one member.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use clap::ArgMatches;
@@ -49,11 +50,11 @@ The items in the lists are endpoint, ID, version, storage version, db size, in u
 
 /// `endpoint health`
 pub async fn health(matches: &ArgMatches) -> Result<()> {
-    let session = Session::open_with(matches, &[CLUSTER]).await?;
+    let session = Arc::new(Session::without_login(matches, &[CLUSTER])?);
     let mut checks = Vec::new();
     for endpoint in endpoints(&session, matches).await? {
-        let client = session.timed().at(&endpoint);
-        checks.push(tokio::spawn(async move { check(endpoint, client).await }));
+        let session = session.clone();
+        checks.push(tokio::spawn(async move { check(&session, endpoint).await }));
     }
     let mut all = Vec::new();
     for check in checks {
@@ -69,11 +70,16 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
 }
 
 /// An endpoint is healthy if a linearizable read succeeds or is denied permission, and no alarm is active.
-async fn check(endpoint: String, client: client::Result<Client>) -> Health {
-    let client = match client {
+async fn check(session: &Session, endpoint: String) -> Health {
+    let connect = async {
+        let client = session.timed().at(&endpoint)?;
+        session.log_in(&client).await.map(|()| client)
+    };
+    let client = match connect.await {
         Ok(client) => client,
-        Err(error) => {
-            return Health { endpoint, error: error.to_string(), took: String::new() };
+        Err(failure) => {
+            log::troubles(&failure.troubles);
+            return Health { endpoint, error: failure.text.unwrap_or_default(), took: String::new() };
         }
     };
     let started = Instant::now();
@@ -114,11 +120,14 @@ async fn alarms(client: &Client) -> String {
 
 /// `endpoint status`
 pub async fn status(matches: &ArgMatches) -> Result<()> {
-    let session = Session::open_with(matches, &[CLUSTER]).await?;
+    let session = open(matches, &[CLUSTER]).await?;
     let mut all = Vec::new();
     let mut failed = false;
+    let is_cluster = session.is_on(&CLUSTER, matches)?;
     for endpoint in endpoints(&session, matches).await? {
-        let call = async { session.timed().at(&endpoint)?.status().await };
+        // Given endpoints may belong to different clusters, so each needs its own login.
+        let client = if is_cluster { session.timed().to_members([&endpoint]) } else { session.timed().at(&endpoint) };
+        let call = async { client?.status().await };
         match call.await {
             Ok(response) => all.push((endpoint, response)),
             Err(error) => {
@@ -137,7 +146,7 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
 
 /// `endpoint hashkv`
 pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
-    let session = Session::open_with(matches, &[CLUSTER]).await?;
+    let session = open(matches, &[CLUSTER]).await?;
     let revision = REV.number(matches);
     let mut all = Vec::new();
     let mut failed = None;
@@ -156,11 +165,21 @@ pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
     failed.map_or(Ok(()), Err)
 }
 
+/// Opens a session. With `--cluster` the login is left to [`endpoints`], where a failure has another exit code.
+pub async fn open(matches: &ArgMatches, shared: &[Flag]) -> Result<Session> {
+    let session = Session::without_login(matches, shared)?;
+    if !session.is_on(&CLUSTER, matches)? {
+        session.log_in(&session.client).await?;
+    }
+    Ok(session)
+}
+
 /// The endpoints given, or those of all members.
 pub async fn endpoints(session: &Session, matches: &ArgMatches) -> Result<Vec<String>> {
     if !session.is_on(&CLUSTER, matches)? {
         return Ok(session.client.endpoints().to_vec());
     }
+    session.log_in(&session.client).await.map_err(|failure| failure.exiting(Exit::Error))?;
     let request = MemberListRequest { linearizable: true };
     let listed = session.timed().member_list(request).await;
     let listed = listed.map_err(|error| {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::ArgMatches;
+use client::Client;
 use client::range::{FROM_KEY, prefix_end};
-use client::{Client, Credentials};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
@@ -84,7 +84,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let [destination] = arguments.as_slice() else {
         return Err(Failure::arguments("make-mirror takes one destination argument"));
     };
-    let credentials = credentials(&DEST_USER.value(matches), DEST_PASSWORD.value(matches))?;
+    let credentials =
+        password::credentials(&DEST_USER.value(matches), DEST_PASSWORD.value(matches), "Destination Password: ")?;
     let session = Session::open(matches).await?;
     let secure = TlsFlags {
         cert: DEST_CERT.value(matches),
@@ -96,6 +97,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let endpoints = vec![String::from_utf8_lossy(destination).into_owned()];
     let destination = session.client.elsewhere(endpoints, secure.tls()?, credentials);
     let destination = destination.map_err(|error| Failure::from(error).exiting(Exit::BadConnection))?;
+    session.log_in(&destination).await?;
     let keys = Keys::of(matches)?;
     let copied = Arc::new(AtomicU64::new(0));
     tokio::spawn(count(copied.clone()));
@@ -107,17 +109,6 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         _ => mirror.copy_all().await? + 1,
     };
     mirror.follow(next).await
-}
-
-/// The credentials for the destination cluster.
-fn credentials(user: &str, password: String) -> Result<Option<Credentials>> {
-    let (name, password) = match user.split_once(':') {
-        _ if user.is_empty() => return Ok(None),
-        _ if !password.is_empty() => (user, password),
-        Some((name, password)) => (name, password.to_owned()),
-        None => (user, password::ask_for("Destination Password: ")?),
-    };
-    Ok(Some(Credentials::User { name: name.to_owned(), password }))
 }
 
 /// Periodically prints the number of copied changes.

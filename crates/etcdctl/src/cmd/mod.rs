@@ -24,9 +24,10 @@ pub mod move_leader;
 pub mod options;
 pub mod put;
 pub mod queue;
+pub mod role;
 pub mod snapshot;
-pub mod stub;
 pub mod txn;
+pub mod user;
 pub mod version;
 pub mod watch;
 
@@ -35,7 +36,7 @@ use clap::ArgMatches;
 use crate::cli::{Group, HELP, Program};
 use crate::fail::Result;
 use crate::global::GLOBAL;
-use crate::verb::{Rest, Verb};
+use crate::verb::Verb;
 
 /// `etcdctl`
 pub static ETCDCTL: Program = Program {
@@ -66,7 +67,7 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group { title: "Concurrency commands", verbs: &[lock::VERB, elect::VERB] },
-    Group { title: "Authentication commands", verbs: &[auth::VERB, stub::USER, stub::ROLE] },
+    Group { title: "Authentication commands", verbs: &[auth::VERB, user::VERB, role::VERB] },
     Group {
         title: "Utility commands",
         verbs: &[make_mirror::VERB, check::VERB, completion::VERB, version::VERB, options::VERB, HELP],
@@ -76,9 +77,6 @@ const GROUPS: &[Group] = &[
 /// Runs the command at the end of this path.
 pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     let names: Vec<&str> = path.iter().map(|verb| verb.name()).collect();
-    if path.iter().any(|verb| verb.rest == Rest::Anything) {
-        return stub::run(&names);
-    }
     match names.as_slice() {
         ["get"] => get::run(matches).await,
         ["put"] => put::run(matches).await,
@@ -101,6 +99,21 @@ pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
         ["endpoint", "status"] => endpoint::status(matches).await,
         ["endpoint", "hashkv"] => endpoint::hash_kv(matches).await,
         ["auth", "status"] => auth::status(matches).await,
+        ["auth", "enable"] => auth::enable(matches).await,
+        ["auth", "disable"] => auth::disable(matches).await,
+        ["user", "add"] => user::add(matches).await,
+        ["user", "delete"] => user::delete(matches).await,
+        ["user", "get"] => user::get(matches).await,
+        ["user", "list"] => user::list(matches).await,
+        ["user", "passwd"] => user::change_password(matches).await,
+        ["user", "grant-role"] => user::grant_role(matches).await,
+        ["user", "revoke-role"] => user::revoke_role(matches).await,
+        ["role", "add"] => role::add(matches).await,
+        ["role", "delete"] => role::delete(matches).await,
+        ["role", "get"] => role::get(matches).await,
+        ["role", "list"] => role::list(matches).await,
+        ["role", "grant-permission"] => role::grant_permission(matches).await,
+        ["role", "revoke-permission"] => role::revoke_permission(matches).await,
         ["alarm", "disarm"] => alarm::disarm(matches).await,
         ["alarm", "list"] => alarm::list(matches).await,
         ["move-leader"] => move_leader::run(matches).await,

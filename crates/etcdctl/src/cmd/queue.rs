@@ -161,9 +161,9 @@ fn if_created(key: &[u8], created: i64, then: Request) -> TxnRequest {
 }
 
 /// Reads the first key of the queue.
-pub async fn first(client: &Client, name: &[u8]) -> Result<RangeResponse> {
+pub async fn first(client: &Client, name: &[u8]) -> client::Result<RangeResponse> {
     let oldest = RangeRequest { sort_order: SortOrder::Ascend.into(), ..by_age(&prefix_of(name)) };
-    Ok(client.range(oldest).await?)
+    client.range(oldest).await
 }
 
 /// The key prefix of a queue.

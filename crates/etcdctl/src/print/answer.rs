@@ -1,12 +1,14 @@
 //! The results of commands, before formatting.
 
 use proto::etcdserverpb::{
-    AlarmResponse, AuthStatusResponse, DeleteRangeResponse, DowngradeResponse, HashKvResponse, LeaseGrantResponse,
+    AlarmResponse, AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse,
+    AuthUserListResponse, DeleteRangeResponse, DowngradeResponse, HashKvResponse, LeaseGrantResponse,
     LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeResponse, LeaseTimeToLiveResponse, MemberAddResponse,
     MemberListResponse, MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse, MoveLeaderResponse,
-    PutResponse, RangeResponse, StatusResponse, TxnResponse, WatchResponse,
+    PutResponse, RangeResponse, ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
 };
 
+use super::auth::AuthChange;
 use super::joining;
 
 /// The result of a command.
@@ -57,6 +59,16 @@ pub enum Answer {
     Alarms(AlarmResponse),
     /// `auth status`
     Auth(AuthStatusResponse),
+    /// A change of a user or a role, whose response has only a header
+    AuthChange(AuthChange, Option<ResponseHeader>),
+    /// `user get` of this name
+    User(String, AuthUserGetResponse),
+    /// `user list`
+    Users(AuthUserListResponse),
+    /// `role get` of this name
+    Role(String, AuthRoleGetResponse),
+    /// `role list`
+    Roles(AuthRoleListResponse),
 }
 
 /// The health of one endpoint.

@@ -2,6 +2,7 @@
 
 use std::fmt::{Display, Write};
 
+use proto::authpb::{Permission, permission};
 use proto::etcdserverpb::{
     DeleteRangeResponse, HashKvResponse, MemberListResponse, PutResponse, RangeResponse, ResponseHeader,
     StatusResponse, TxnResponse, response_op::Response,
@@ -83,12 +84,23 @@ pub fn text(answer: &Answer, hex: bool) -> Result<String> {
                 out.end();
             }
         }
+        Answer::AuthChange(_, header) => out.header(header.as_ref()),
+        Answer::Role(_, response) => {
+            out.header(response.header.as_ref());
+            response.perm.iter().for_each(|permission| out.permission(permission));
+        }
+        Answer::Roles(response) => {
+            out.header(response.header.as_ref());
+            out.names("Roles", &response.roles);
+        }
         Answer::MemberAdd(..)
         | Answer::MemberRemove(..)
         | Answer::MemberUpdate(..)
         | Answer::MemberPromote(..)
         | Answer::MoveLeader(..)
         | Answer::Downgrade(..)
+        | Answer::User(..)
+        | Answer::Users(_)
         | Answer::Auth(_) => return Err(unsupported("fields")),
     }
     Ok(out.text)
@@ -106,6 +118,21 @@ impl Fields {
 
     fn quoted(&mut self, name: &str, bytes: &[u8]) {
         self.field(name, quote(bytes));
+    }
+
+    fn names(&mut self, field: &str, names: &[String]) {
+        let names: String = names.iter().map(|name| format!(" {}", quote(name.as_bytes()))).collect();
+        writeln!(self.text, "\"{field}\" :{names}").expect("writing to a String cannot fail");
+    }
+
+    fn permission(&mut self, permission: &Permission) {
+        // etcdctl writes a second space before the type.
+        match permission::Type::try_from(permission.perm_type) {
+            Ok(kind) => self.field("PermType", format_args!(" {}", kind.as_str_name())),
+            Err(_) => self.field("PermType", format_args!(" {}", permission.perm_type)),
+        }
+        self.quoted("Key", &permission.key);
+        self.quoted("RangeEnd", &permission.range_end);
     }
 
     fn member(&mut self, name: &str, id: u64) {

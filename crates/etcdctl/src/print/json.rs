@@ -3,6 +3,7 @@
 //! Field names and order follow the protobuf messages, except for leases and watches, where etcdctl prints the Go
 //! client's own structs.
 
+use proto::authpb::Permission;
 use proto::etcdserverpb::{
     AlarmMember, DeleteRangeResponse, HashKvResponse, Member, PutResponse, RangeResponse, ResponseHeader, ResponseOp,
     StatusResponse, TxnResponse, WatchResponse, response_op::Response,
@@ -56,6 +57,13 @@ pub fn line(answer: &Answer, hex: bool) -> String {
         Answer::Alarms(response) => {
             with_header(response.header.as_ref()).list("alarms", &response.alarms, alarm).finish()
         }
+        Answer::AuthChange(_, header) => with_header(header.as_ref()).finish(),
+        Answer::User(_, response) => names(response.header, "roles", &response.roles),
+        Answer::Users(response) => names(response.header, "users", &response.users),
+        Answer::Role(_, response) => {
+            with_header(response.header.as_ref()).list("perm", &response.perm, permission).finish()
+        }
+        Answer::Roles(response) => names(response.header, "roles", &response.roles),
         Answer::Auth(response) => with_header(response.header.as_ref())
             .boolean("enabled", response.enabled)
             .number("authRevision", response.auth_revision)
@@ -91,6 +99,18 @@ fn inline_header(header: Option<&ResponseHeader>) -> Object {
 /// An object that begins with a header.
 fn with_header(of: Option<&ResponseHeader>) -> Object {
     Object::new().maybe("header", of.map(header))
+}
+
+fn names(header: Option<ResponseHeader>, field: &str, names: &[String]) -> String {
+    with_header(header.as_ref()).list(field, names, |name| string(name)).finish()
+}
+
+fn permission(permission: &Permission) -> String {
+    Object::new()
+        .number("permType", permission.perm_type)
+        .bytes("key", &permission.key)
+        .bytes("range_end", &permission.range_end)
+        .finish()
 }
 
 fn pair(pair: &KeyValue) -> String {

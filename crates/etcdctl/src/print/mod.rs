@@ -5,6 +5,7 @@
 //! has taken effect.
 
 mod answer;
+mod auth;
 mod fields;
 pub mod joining;
 mod json;
@@ -16,6 +17,7 @@ mod style;
 mod table;
 
 pub use answer::{Answer, Health};
+pub use auth::AuthChange;
 pub use style::{Format, Style};
 
 use crate::fail::Result;

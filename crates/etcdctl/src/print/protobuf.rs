@@ -1,7 +1,7 @@
 //! `--write-out=protobuf`: the encoded message, without a trailing newline.
 
 use prost::Message;
-use proto::etcdserverpb::{ResponseHeader, WatchResponse};
+use proto::etcdserverpb::{AuthUserAddResponse, ResponseHeader, WatchResponse};
 
 use super::Answer;
 use super::style::unsupported;
@@ -23,6 +23,12 @@ pub fn bytes(answer: &Answer) -> Result<Vec<u8>> {
         Answer::Downgrade(_, response) => Ok(response.encode_to_vec()),
         Answer::MoveLeader(_, _, response) => Ok(response.encode_to_vec()),
         Answer::Alarms(response) => Ok(response.encode_to_vec()),
+        Answer::User(_, response) => Ok(response.encode_to_vec()),
+        Answer::Users(response) => Ok(response.encode_to_vec()),
+        Answer::Role(_, response) => Ok(response.encode_to_vec()),
+        Answer::Roles(response) => Ok(response.encode_to_vec()),
+        // The responses to all changes have the same encoding.
+        Answer::AuthChange(_, header) => Ok(AuthUserAddResponse { header: *header }.encode_to_vec()),
         Answer::Auth(response) => Ok(response.encode_to_vec()),
         // Go's client wraps these responses in types that encode only the header.
         Answer::Grant(response) => Ok(header(response.header)),

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
 };
 use proto::mvccpb::KeyValue;
 
-use super::{Answer, Style, rows};
+use super::{Answer, Style, auth, rows};
 
 /// The answer, line by line.
 pub fn bytes(answer: &Answer, style: &Style) -> Vec<u8> {
@@ -67,6 +67,11 @@ pub fn bytes(answer: &Answer, style: &Style) -> Vec<u8> {
             out.line(&format!("Downgrade {verb} success, cluster version {}", response.version));
         }
         Answer::Alarms(response) => out.alarms(response),
+        Answer::AuthChange(change, _) => return auth::change(change),
+        Answer::User(name, response) => return auth::user(name, &response.roles),
+        Answer::Role(name, response) => return auth::role(name, &response.perm),
+        Answer::Users(response) => response.users.iter().for_each(|user| out.line(user)),
+        Answer::Roles(response) => response.roles.iter().for_each(|role| out.line(role)),
         Answer::Auth(response) => {
             out.line(&format!("Authentication Status: {}", response.enabled));
             out.line(&format!("AuthRevision: {}", response.auth_revision));

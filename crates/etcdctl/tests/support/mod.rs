@@ -95,7 +95,7 @@ impl Member {
         let unique = format!("quorate-etcdctl-{}-{count}", std::process::id());
         let directory = std::env::temp_dir().join(unique);
         // On a busy disk, an fsync can exceed the command timeout.
-        etcd.arg("--data-dir").arg(&directory).args(["--log-level", "error", "--unsafe-no-fsync"]);
+        etcd.arg("--data-dir").arg(&directory).args(["--log-level", "error", "--unsafe-no-fsync", "--bcrypt-cost=4"]);
         let child = etcd.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("etcd starts");
         Self { child, directory, endpoint: format!("127.0.0.1:{client}") }
     }
@@ -285,10 +285,11 @@ fn exit(child: &mut Child) -> Option<i32> {
     child.wait().expect("an exit status").code()
 }
 
-/// Standard error without the log lines.
+/// Standard error without the log lines, and without the errors of `stty`, which etcd's etcdctl runs even on a pipe.
 fn without_log(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
-    let output: Vec<&str> = text.lines().filter(|line| !line.starts_with("{\"level\"")).collect();
+    let is_noise = |line: &str| line.starts_with("{\"level\"") || line.contains("stty: ");
+    let output: Vec<&str> = text.lines().filter(|line| !is_noise(line)).collect();
     output.join("\n")
 }
 

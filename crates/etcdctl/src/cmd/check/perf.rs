@@ -54,7 +54,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let prefix = PREFIX.value(matches);
     let session = Session::open(matches).await?;
     must_be_empty(&session.client.clone().with_timeout(Some(DURATION)), &prefix, "'").await?;
-    let client = |_| session.client.to(session.client.endpoints().iter().cloned());
+    let client = |_| session.client.to_members(session.client.endpoints());
     let clients: Vec<Client> = (0..count).map(client).collect::<client::Result<_>>()?;
 
     let mut cancellation = Cancellation::new(Some(DURATION))?;

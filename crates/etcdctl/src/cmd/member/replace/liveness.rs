@@ -18,7 +18,7 @@ pub enum Liveness {
 pub async fn probe(client: &Client, member: &Member) -> Liveness {
     let mut liveness = Liveness::Unreachable("it has not started".to_owned());
     for url in &member.client_urls {
-        let request = async { client.at(url)?.status().await };
+        let request = async { client.to_members([url])?.status().await };
         match request.await {
             Ok(status) if status.header.is_some_and(|header| header.member_id == member.id) => {
                 return Liveness::Reachable(url.clone(), Box::new(status));
