@@ -15,6 +15,7 @@ class Client:
     def __init__(self, fixture, index=0):
         self.fixture, self.index = fixture, index
         self.connection = fixture.connection(index)
+        self.token = None
 
     def request(self, method, path, body=None, connection=None):
         """Sends a request with only the headers that lua-resty-http sets."""
@@ -23,6 +24,8 @@ class Client:
         sent = json.dumps(body).encode() if body else b""
         connection.putrequest(method, path, skip_accept_encoding=True)
         connection.putheader("User-Agent", "lua-resty-http/0.17.1 (Lua) ngx_lua/10026")
+        if self.token:
+            connection.putheader("Authorization", self.token)
         if method == "POST":
             connection.putheader("Content-Length", str(len(sent)))
         connection.endheaders(sent)
@@ -33,6 +36,11 @@ class Client:
         response = self.request("POST", "/v3" + path, body)
         answer = json.loads(response.read())
         assert response.status < 500, f"{path} has the status {response.status}: {answer}"
+        return answer
+
+    def log_in(self, name, password):
+        answer = self.call("/auth/authenticate", {"name": name, "password": password})
+        self.token = answer.get("token")
         return answer
 
     def version(self):

@@ -11,6 +11,7 @@ import time
 import traceback
 
 import apisix
+import auth
 import openstack
 import openstack_watch
 import patroni_class
@@ -37,6 +38,7 @@ PARTS = [
     ("apisix-watch", apisix.watched),
     ("apisix-lease", apisix.leases),
     # Patroni patches urllib3's connection code for the whole process, so its parts run last.
+    ("auth", auth.passwords),
     ("patroni-keys", patroni_class.keys),
     ("patroni-leader", patroni_class.leader),
     ("patroni-expiry", patroni_class.expiry),

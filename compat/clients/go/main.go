@@ -41,6 +41,7 @@ type part struct {
 
 func main() {
 	parts := []part{
+		{"auth", authentication},
 		{"kv", keyValue},
 		{"ranges", ranges},
 		{"txn", transactions},

@@ -5,6 +5,7 @@
 'use strict';
 
 const { Fixture } = require('./fixture');
+const { passwords } = require('./auth');
 const { campaigns, locks, softwareTransactions } = require('./concurrency');
 const { compaction, keys, namespaces, ranges, refusals, transactions } = require('./kv');
 const { leases } = require('./lease');
@@ -18,6 +19,7 @@ const PART_TIMEOUT = 40_000;
 const EXIT_TIMEOUT = 75;
 
 const PARTS = [
+  ['auth', passwords],
   ['kv', keys],
   ['ranges', ranges],
   ['txn', transactions],

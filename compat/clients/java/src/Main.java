@@ -26,6 +26,7 @@ public final class Main {
     }
 
     private static final List<Part> PARTS = List.of(
+        new Part("auth", Passwords::logins),
         new Part("kv", Keys::keys),
         new Part("ranges", Keys::ranges),
         new Part("txn", Transactions::branches),

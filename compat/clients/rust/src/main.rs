@@ -3,6 +3,7 @@
 //! Each part is a test case. All but the last, which kills the leader, leave the cluster usable. The assertions hold
 //! for etcd and for any compatible server.
 
+mod auth;
 mod concurrency;
 mod kv;
 mod lease;
@@ -36,6 +37,7 @@ async fn main() {
     let client = connect(&endpoints).await;
     let fixture = Fixture { endpoints, pids: list("COMPAT_PIDS"), client };
     let mut run = Run { failed: 0, timed_out: 0 };
+    run.part("auth", auth::passwords(fixture.clone())).await;
     run.part("kv", kv::keys(fixture.clone())).await;
     run.part("txn", kv::transactions(fixture.clone())).await;
     run.part("refusals", kv::refusals(fixture.clone())).await;
@@ -54,12 +56,17 @@ async fn main() {
 
 /// A client of these endpoints.
 pub async fn connect(endpoints: &[String]) -> Client {
+    Client::connect(endpoints, Some(options())).await.expect("a client")
+}
+
+/// The timeouts and certificates of every client.
+pub fn options() -> ConnectOptions {
     let second = Duration::from_secs(1);
     let mut options = ConnectOptions::new().with_keep_alive(second, second).with_connect_timeout(5 * second);
     if let Ok(authority) = std::env::var("COMPAT_CACERT") {
         options = options.with_tls(certificates(&authority));
     }
-    Client::connect(endpoints, Some(options)).await.expect("a client")
+    options
 }
 
 fn certificates(authority: &str) -> TlsOptions {

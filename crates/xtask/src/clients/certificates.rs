@@ -64,7 +64,9 @@ fn issue(folder: &Path, name: &str, signer: &[&str]) -> Result<()> {
     let mut command = Command::new(TOOL);
     command.current_dir(folder).args(["req", "-x509", "-config", "openssl.cnf", "-extensions", name]);
     command.args(["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-days", "1"]);
-    command.args(["-subj", &format!("/CN={name}"), "-keyout", &format!("{name}-key.pem")]);
+    // While authentication is enabled, the gateway refuses a client certificate with a common name.
+    let attribute = if name == "client" { "O" } else { "CN" };
+    command.args(["-subj", &format!("/{attribute}={name}"), "-keyout", &format!("{name}-key.pem")]);
     command.args(["-out", &format!("{name}.pem")]).args(signer);
     let output = command.output().with_context(|| format!("cannot start {TOOL}"))?;
     if !output.status.success() {

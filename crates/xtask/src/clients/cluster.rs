@@ -20,7 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const BLOCK: u16 = 24;
 
 /// The flags of every member.
-const FLAGS: [&str; 5] = [
+const FLAGS: [&str; 6] = [
+    "--bcrypt-cost=4",
     "--heartbeat-interval=50",
     "--election-timeout=500",
     "--initial-cluster-state=new",
