@@ -131,9 +131,9 @@ fn at(header: proto::etcdserverpb::ResponseHeader, revision: i64) -> proto::etcd
     proto::etcdserverpb::ResponseHeader { revision, ..header }
 }
 
-/// As in etcd's etcdctl, the reason for a refused read appears only in the log.
+/// As in etcd's etcdctl, a missing permission appears only in the log.
 fn unreadable(error: client::Error) -> Failure {
-    if error.code() == Some(Code::Unavailable) {
+    if error.code() != Some(Code::PermissionDenied) {
         return error.into();
     }
     log::line("warn", "cannot read the election", &[("error", &error.to_string())]);

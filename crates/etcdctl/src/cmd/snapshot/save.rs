@@ -11,6 +11,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Instant;
 
 use clap::ArgMatches;
+use proto::status::CODE_NAMES;
 
 use self::part::Part;
 use self::progress::Progress;
@@ -67,6 +68,16 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
 }
 
+/// Unlike other commands of etcd's etcdctl, this one prints the code of every refusal.
+fn refused(error: client::Error) -> Failure {
+    match error {
+        client::Error::Status(client::Status { code, message }) => {
+            failed(format!("rpc error: code = {} desc = {message}", CODE_NAMES[code as usize]))
+        }
+        error => failed(error),
+    }
+}
+
 /// Downloads into the file and renames it. Returns the storage version.
 async fn download(
     session: &Session,
@@ -78,7 +89,7 @@ async fn download(
     let opened = cancellation.or(session.client.snapshot()).await;
     let opened =
         opened.map_err(|cancelled| Failure { troubles: session.client.troubles(), ..cancelled.failure("") })?;
-    let mut snapshot = opened.map_err(failed)?;
+    let mut snapshot = opened.map_err(refused)?;
     log::line("info", "opened snapshot stream; downloading", &[]);
     log::line("info", "fetching snapshot", &[("endpoint", endpoint)]);
 
