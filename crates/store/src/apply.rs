@@ -127,7 +127,7 @@ fn apply_batch<'a, D: Disk>(
 pub fn check_decodable(entry: &Entry) -> Result<(), String> {
     match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => Ok(()),
-        EntryKind::Normal => command::decode(&entry.data).map(|_| ()),
+        EntryKind::Normal => command::decode(&entry.data).and_then(|(_, _, command)| command.check_supported()),
         EntryKind::ConfChange => roster::Command::decode(&entry.data).map(|_| ()).map_err(|error| error.to_string()),
         EntryKind::ConfChangeV2 => {
             roster::Command::decode_v2(&entry.data).map(|_| ()).map_err(|error| error.to_string())
@@ -167,7 +167,10 @@ impl<F: DiskFile> Applier<'_, F> {
                     .and_then(|()| auth::may(&self.state.auth, &self.state.leases, caller, command.operation()));
                 let outcome = match admitted {
                     Err(refusal) => Err(refusal),
-                    Ok(()) => self.command(entry, command, wants_response)?,
+                    Ok(()) => {
+                        command.check_supported().map_err(unknown)?;
+                        self.command(entry, command, wants_response)?
+                    }
                 };
                 (id, outcome)
             }

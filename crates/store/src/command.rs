@@ -38,6 +38,16 @@ pub(crate) enum Command {
 }
 
 impl Command {
+    /// Fails with the reason if this version can only refuse the command, but not execute it.
+    pub(crate) fn check_supported(&self) -> Result<(), String> {
+        if let Command::Auth(request) = self
+            && let auth::Request::Unsupported(reason) = &**request
+        {
+            return Err(reason.clone());
+        }
+        Ok(())
+    }
+
     /// What the caller needs permission for when the command is applied. The member that proposes it may require more.
     pub(crate) fn operation(&self) -> Operation<'_> {
         match self {
@@ -202,7 +212,7 @@ fn command(field: u32, body: Bytes) -> Result<Command, String> {
         1301 => Command::Attributes(read("cluster_member_attr_set", body)?),
         1302 => Command::Downgrade(read("downgrade_info_set", body)?),
         DOWNGRADE_VERSION_TEST => Command::Nothing,
-        _ => match auth::Request::decode(field, &body)? {
+        _ => match auth::Request::decode(field, &body) {
             Some(request) => Command::Auth(Box::new(request)),
             None => return Err(format!("a request of an unknown kind (field {field})")),
         },

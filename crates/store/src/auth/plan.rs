@@ -56,7 +56,7 @@ pub(crate) fn plan(auth: &Auth, request: &Request, index: Index) -> Outcome {
         Request::UserList => read(AuthBody::Names(auth.users().map(|user| text(&user.name)).collect())),
         Request::RoleList => read(AuthBody::Names(auth.roles().map(|role| text(&role.name)).collect())),
         Request::RoleGet(request) => read(AuthBody::Permissions(listed_permissions(role(auth, &request.role)?))),
-        Request::Malformed => Err(Refusal::InvalidAuthMgmt),
+        Request::Malformed | Request::Unsupported(_) => Err(Refusal::InvalidAuthMgmt),
     }
 }
 

@@ -32,12 +32,15 @@ pub(crate) enum Request {
     RoleRevokePermission(pb::AuthRoleRevokePermissionRequest),
     /// etcd before 3.7 logs requests for names that are not UTF-8. No user or role has such a name, so they fail.
     Malformed,
+    /// A change that cannot be applied as etcd would, with the reason. It stops the member, but only if its caller is
+    /// permitted: etcd logs the requests of any client.
+    Unsupported(String),
 }
 
 impl Request {
-    /// Decodes a field of `InternalRaftRequest`; `None` if it is not an auth request. The error describes a request
-    /// that cannot be applied. The bytes are copied, because the state must not keep an entry alive.
-    pub(crate) fn decode(field: u32, body: &[u8]) -> Result<Option<Request>, String> {
+    /// Decodes a field of `InternalRaftRequest`; `None` if it is not an auth request. The bytes are copied,
+    /// because the state must not keep an entry alive.
+    pub(crate) fn decode(field: u32, body: &[u8]) -> Option<Request> {
         let decoded = match field {
             1000 => Ok(Request::Enable),
             1011 => Ok(Request::Disable),
@@ -56,14 +59,18 @@ impl Request {
             1202 => Message::decode(body).map(Request::RoleGet),
             1203 => Message::decode(body).map(Request::RoleGrantPermission),
             1204 => Message::decode(body).map(Request::RoleRevokePermission),
-            _ => return Ok(None),
+            _ => return None,
         };
-        match decoded {
-            Ok(request) if request.needs_hashing() => Err("an unhashed password from an etcd older than 3.5".into()),
-            Ok(request) => Ok(Some(request)),
-            Err(error) if matches!(field, USER_ADD | ROLE_ADD) => Err(format!("a malformed user or role ({error})")),
-            Err(_) => Ok(Some(Request::Malformed)),
-        }
+        Some(match decoded {
+            Ok(request) if request.needs_hashing() => {
+                Request::Unsupported("an unhashed password from an etcd older than 3.5".into())
+            }
+            Ok(request) => request,
+            Err(error) if matches!(field, USER_ADD | ROLE_ADD) => {
+                Request::Unsupported(format!("a malformed user or role ({error})"))
+            }
+            Err(_) => Request::Malformed,
+        })
     }
 
     /// Whether each etcd member would hash the password with its own random salt, so that their states differ.

@@ -161,3 +161,19 @@ fn names_and_the_total_size_are_limited() {
     assert_eq!(apply(&mut store, permit("one", Read, &"k".repeat(BYTES_MAX), "")), Err(RequestTooLarge));
     store::snapshot::check(&image_of(&store.view())[..], &[]).unwrap();
 }
+
+/// etcd before 3.7 logs this request for any client.
+#[test]
+fn a_name_that_is_not_utf_8_stops_the_member_only_if_the_caller_may_add_it() {
+    const ADD_ROLE: &[u8] = b"\x82\x4b\x03\x0a\x01\xff";
+    let (mut store, ann) = protected(Vec::new());
+    let mut add_as = |caller: Caller| {
+        let mut entry = entry(store.applied().0 + 1, by(&caller, request()));
+        entry.data = [&entry.data, ADD_ROLE].concat().into();
+        assert!(store::check_decodable(&entry).is_err(), "a leader keeps it out of the log");
+        store.apply(&[entry], &|_| true).map(|mut applied| applied.outcomes.remove(0).1)
+    };
+    assert_eq!(add_as(Caller::default()).unwrap(), Err(UserEmpty));
+    assert_eq!(add_as(ann).unwrap(), Err(PermissionDenied));
+    assert!(add_as(Caller::root()).is_err());
+}
