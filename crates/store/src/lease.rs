@@ -55,6 +55,11 @@ impl Lease {
         self.keys.iter().map(|(key, ())| key)
     }
 
+    /// The first and the last attached key.
+    pub(crate) fn key_bounds(&self) -> Option<(&Bytes, &Bytes)> {
+        self.keys.bounds()
+    }
+
     /// How many keys are attached.
     pub fn key_count(&self) -> usize {
         self.keys.len()

@@ -128,6 +128,12 @@ impl<K: Ord + Clone, V: Clone> Ordered<K, V> {
         old
     }
 
+    /// The smallest and the largest key.
+    pub fn bounds(&self) -> Option<(&K, &K)> {
+        let root = self.root.as_deref().filter(|_| !self.is_empty())?;
+        Some((first_key(root), last_key(root)))
+    }
+
     /// All pairs, in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         let mut path: Vec<(&Page<K, V>, usize)> = Vec::new();
@@ -156,6 +162,13 @@ fn find<K: Borrow<Q>, V, Q: Ord + ?Sized>(rows: &[(K, V)], key: &Q) -> Result<us
 
 fn child_of<K: Borrow<Q>, P, Q: Ord + ?Sized>(children: &[(K, P)], key: &Q) -> usize {
     children[1..].partition_point(|child| child.0.borrow() <= key)
+}
+
+fn last_key<K, V>(page: &Page<K, V>) -> &K {
+    match page {
+        Page::Leaf(rows) => &rows[rows.len() - 1].0,
+        Page::Inner(children) => last_key(&children[children.len() - 1].1),
+    }
 }
 
 fn first_key<K, V>(page: &Page<K, V>) -> &K {
@@ -251,6 +264,7 @@ mod tests {
     }
 
     fn same(map: &Ordered<u64, u64>, model: &BTreeMap<u64, u64>) {
+        assert_eq!(map.bounds(), model.keys().next().zip(model.keys().next_back()));
         assert_eq!(map.len(), model.len());
         assert!(map.iter().eq(model.iter()));
     }

@@ -1,11 +1,14 @@
 //! Decides whether a caller may perform an operation. Reads and applied entries use the same function.
 
+use std::collections::BTreeSet;
+
 use proto::authpb::User;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
 
 use super::caller::{CallerRef, ROOT};
 use super::coverage::Access;
+use super::reversed::Trees;
 use super::state::{Auth, has_role};
 use crate::ids::LeaseId;
 use crate::lease::{Lease, Leases};
@@ -56,7 +59,8 @@ pub(crate) fn may(
     if !auth.is_enabled() {
         return Ok(());
     }
-    Check { auth, leases, caller, user: auth.user_by_bytes(caller.user) }.operation(operation)
+    let user = auth.user_by_bytes(caller.user);
+    Check { auth, leases, caller, user, trees: Trees::default(), checked_leases: BTreeSet::new() }.operation(operation)
 }
 
 impl Auth {
@@ -67,16 +71,19 @@ impl Auth {
     }
 }
 
-/// The inputs of one decision.
+/// The state of one decision.
 struct Check<'a> {
     auth: &'a Auth,
     leases: &'a Leases,
     caller: CallerRef<'a>,
     user: Option<&'a User>,
+    trees: Trees,
+    /// Many puts of a txn may name the same lease. Its keys are checked only once.
+    checked_leases: BTreeSet<LeaseId>,
 }
 
 impl Check<'_> {
-    fn operation(&self, operation: Operation<'_>) -> Result<(), Refusal> {
+    fn operation(&mut self, operation: Operation<'_>) -> Result<(), Refusal> {
         match operation {
             Operation::Open => Ok(()),
             Operation::Authenticated => self.authenticated(),
@@ -110,7 +117,7 @@ impl Check<'_> {
         }
     }
 
-    fn keys(&self, access: Access, key: &[u8], range_end: &[u8]) -> Result<(), Refusal> {
+    fn keys(&mut self, access: Access, key: &[u8], range_end: &[u8]) -> Result<(), Refusal> {
         if self.caller.revision == 0 {
             return Err(Refusal::UserEmpty);
         }
@@ -118,31 +125,43 @@ impl Check<'_> {
             return Err(Refusal::AuthOldRevision);
         }
         match self.user {
-            Some(user) if self.auth.grants(user, access, key, range_end) => Ok(()),
+            Some(user) if self.auth.grants(user, &mut self.trees, access, key, range_end) => Ok(()),
             _ => Err(Refusal::PermissionDenied),
         }
     }
 
-    fn attached<'a>(&self, access: Access, leases: impl IntoIterator<Item = &'a Lease>) -> Result<(), Refusal> {
+    fn attached<'a>(&mut self, access: Access, leases: impl IntoIterator<Item = &'a Lease>) -> Result<(), Refusal> {
         if self.admin().is_ok() {
             return Ok(());
         }
-        leases.into_iter().flat_map(Lease::keys).try_for_each(|key| self.keys(access, key, &[]))
+        for lease in leases {
+            let Some((first, last)) = lease.key_bounds() else { continue };
+            self.keys(access, last, &[])?;
+            // Usually one permission covers all keys, which then need not be visited.
+            if first < last && self.keys(access, first, last).is_err() {
+                lease.keys().try_for_each(|key| self.keys(access, key, &[]))?;
+            }
+        }
+        Ok(())
     }
 
-    fn put(&self, request: &PutRequest) -> Result<(), Refusal> {
+    fn put(&mut self, request: &PutRequest) -> Result<(), Refusal> {
         self.keys(Access::Write, &request.key, &[])?;
-        self.attached(Access::Write, self.leases.get(request.lease))?;
+        if let Some(lease) = self.leases.get(request.lease)
+            && self.checked_leases.insert(request.lease)
+        {
+            self.attached(Access::Write, [lease])?;
+        }
         if request.prev_kv { self.keys(Access::Read, &request.key, &[]) } else { Ok(()) }
     }
 
-    fn delete_range(&self, request: &DeleteRangeRequest) -> Result<(), Refusal> {
+    fn delete_range(&mut self, request: &DeleteRangeRequest) -> Result<(), Refusal> {
         self.keys(Access::Write, &request.key, &request.range_end)?;
         if request.prev_kv { self.keys(Access::Read, &request.key, &request.range_end) } else { Ok(()) }
     }
 
     /// Decoding has limited the depth to [`crate::nested::DEPTH_MAX`].
-    fn txn(&self, request: &TxnRequest) -> Result<(), Refusal> {
+    fn txn(&mut self, request: &TxnRequest) -> Result<(), Refusal> {
         for compare in &request.compare {
             self.keys(Access::Read, &compare.key, &compare.range_end)?;
         }

@@ -5,7 +5,9 @@
 //! permission that lies between the end and the start. The result thus depends on the shape of the tree, a red-black
 //! tree (Cormen et al., Introduction to Algorithms, chapter 13). It is rebuilt here for each of these rare requests.
 
-use super::coverage::{Bound, Span};
+use proto::authpb::Permission;
+
+use super::coverage::{Access, Bound, Span};
 
 type Tree = Option<Box<Node>>;
 
@@ -16,15 +18,39 @@ struct Node {
     children: [Tree; 2],
 }
 
-/// Whether etcd permits the range from `key` back to `range_end`. `spans` are the user's permissions in stored order.
-pub(super) fn is_permitted(spans: impl Iterator<Item = Span>, key: &[u8], range_end: &[u8]) -> bool {
+/// The trees of one user. Each is built at most once, because a txn can have thousands of ranges.
+#[derive(Default)]
+pub(super) struct Trees {
+    read: Option<Tree>,
+    write: Option<Tree>,
+}
+
+impl Trees {
+    /// Whether etcd permits the range from `key` back to `range_end`. `permissions` are the user's, in stored order.
+    pub(super) fn permit<'a>(
+        &mut self,
+        permissions: impl Iterator<Item = &'a Permission>,
+        access: Access,
+        key: &[u8],
+        range_end: &[u8],
+    ) -> bool {
+        let tree = match access {
+            Access::Read => &mut self.read,
+            Access::Write => &mut self.write,
+        };
+        let spans = permissions.filter_map(|permission| Span::of(permission, access));
+        finds(tree.get_or_insert_with(|| build(spans)), key, range_end)
+    }
+}
+
+fn build(spans: impl Iterator<Item = Span>) -> Tree {
     let mut tree = None;
     for span in spans {
         let mut root = insert(tree, span);
         root.is_red = false;
         tree = Some(root);
     }
-    finds(&tree, key, range_end)
+    tree
 }
 
 fn finds(tree: &Tree, key: &[u8], range_end: &[u8]) -> bool {

@@ -10,9 +10,9 @@ use proto::authpb::{Role, User};
 use twox_hash::XxHash3_64;
 
 use super::caller::{Caller, ROOT};
-use super::coverage::{self, Access, Coverage, OPEN_END, Span};
+use super::coverage::{self, Access, Coverage, OPEN_END};
 use super::edit::Edit;
-use super::reversed;
+use super::reversed::Trees;
 use crate::ordered::Ordered;
 
 /// The longest name of a user or role. Names are keys in an image. etcd exits when it applies a longer one.
@@ -135,7 +135,7 @@ impl Auth {
     }
 
     /// Whether the roles of a user grant this access to a key or range, which is as on the wire.
-    pub(super) fn grants(&self, user: &User, access: Access, key: &[u8], range_end: &[u8]) -> bool {
+    pub(super) fn grants(&self, user: &User, trees: &mut Trees, access: Access, key: &[u8], range_end: &[u8]) -> bool {
         if has_role(user, ROOT) {
             return true;
         }
@@ -151,7 +151,7 @@ impl Auth {
             return true;
         }
         let permissions = roles.flat_map(|indexed| &indexed.role.key_permission);
-        reversed::is_permitted(permissions.filter_map(|permission| Span::of(permission, access)), key, range_end)
+        trees.permit(permissions, access, key, range_end)
     }
 
     /// Whether authentication is enabled; `None` if it never was.

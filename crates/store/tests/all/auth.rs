@@ -177,3 +177,17 @@ fn a_name_that_is_not_utf_8_stops_the_member_only_if_the_caller_may_add_it() {
     assert_eq!(add_as(ann).unwrap(), Err(PermissionDenied));
     assert!(add_as(Caller::root()).is_err());
 }
+
+#[test]
+fn every_key_of_every_lease_in_a_txn_is_checked() {
+    let (mut store, ann) = protected(vec![permit("one", Write, "b", "e"), permit("two", Write, "f", "h")]);
+    let put = |lease| pb::RequestOp { request: leased("b", lease).put.map(pb::request_op::Request::RequestPut) };
+    apply_all(&mut store, vec![grant(1, 60), as_root(leased("bb", 1))]);
+    let cases = [("b c d", true), ("b c g", true), ("a b c", false), ("b e g", false), ("b c e", false), ("e", false)];
+    for (lease, (keys, is_permitted)) in (2..).zip(cases) {
+        apply(&mut store, grant(lease, 60)).unwrap();
+        apply_all(&mut store, keys.split(' ').map(|key| as_root(leased(key, lease))).collect());
+        let txn = pb::TxnRequest { success: vec![put(1)], failure: vec![put(1), put(lease)], ..Default::default() };
+        assert_eq!(store.view().may(&ann, Operation::Txn(&txn)).is_ok(), is_permitted, "{keys}");
+    }
+}
