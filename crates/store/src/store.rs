@@ -86,7 +86,7 @@ impl<D: Disk> Store<D> {
                 || self.state.leases.get(id).is_none_or(|lease| lease.key_count() <= CHEAP_LEASE_KEYS)
         };
         crate::command::are_cheap(entries, |key, lease| is_blind_write(key) && is_quickly_checked(lease))
-            && !self.writer.wants_rotation()
+            && !self.writer.wants_rotation(&self.state)
             && !self
                 .writer
                 .exceeds_staging_limit(entries.iter().map(|entry| entry.data.len() as u64 + CHEAP_FRAME_BYTES).sum())

@@ -24,7 +24,7 @@ mod state;
 pub use caller::{Caller, ROOT};
 pub use change::AuthChange;
 pub use decide::Operation;
-pub use state::{Auth, BYTES_MAX, NAME_BYTES_MAX};
+pub use state::{Auth, BYTES_MAX, NAME_BYTES_MAX, PROPOSED_BYTES_MAX};
 
 pub(crate) use caller::CallerRef;
 pub(crate) use decide::may;

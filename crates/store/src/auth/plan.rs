@@ -239,3 +239,14 @@ fn next_revision(auth: &Auth, mut edits: Vec<Edit>) -> Planned {
     edits.push(Edit::Status { enabled: auth.enabled(), revision: auth.revision().saturating_add(1) });
     Planned { edits, ..Planned::default() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_than_a_checkpoint_can_hold_is_refused() {
+        let user = User { password: vec![0; BYTES_MAX].into(), ..User::default() };
+        assert_eq!(put_user(&Auth::default(), None, user).err(), Some(Refusal::RequestTooLarge));
+    }
+}

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use proto::authpb::{Role, User};
+use proto::etcdserverpb::InternalRaftRequest;
 use twox_hash::XxHash3_64;
 
 use super::caller::{Caller, ROOT};
@@ -18,8 +19,14 @@ use crate::ordered::Ordered;
 /// The longest name of a user or role. Names are keys in an image. etcd exits when it applies a longer one.
 pub const NAME_BYTES_MAX: usize = bolt::KEY_BYTES_MAX;
 
-/// The limit on the encoded size of all users and roles. Every checkpoint contains them.
-pub const BYTES_MAX: usize = 32 << 20;
+/// A member proposes nothing that takes the encoded users and roles beyond this size. Every checkpoint contains them.
+pub const PROPOSED_BYTES_MAX: usize = 32 << 20;
+
+/// The size of users and roles that the revision log can store. A checkpoint must fit in one frame.
+pub const BYTES_MAX: usize = 128 << 20;
+
+/// The length of a bcrypt hash in base64.
+const HASH_BYTES: usize = 80;
 
 /// The auth revision of a new cluster.
 const FIRST_REVISION: u64 = 1;
@@ -120,6 +127,16 @@ impl Auth {
     /// The caller of the member's own proposals: [`Caller::root`].
     pub fn root(&self) -> Caller {
         Caller::root()
+    }
+
+    /// Whether a request stays within [`PROPOSED_BYTES_MAX`]. Removals and ordinary new passwords always do.
+    pub fn has_space_for(&self, request: &InternalRaftRequest) -> bool {
+        let grows = request.auth_user_add.is_some()
+            || request.auth_role_add.is_some()
+            || request.auth_user_grant_role.is_some()
+            || request.auth_role_grant_permission.is_some()
+            || request.auth_user_change_password.as_ref().is_some_and(|new| new.hashed_password.len() > HASH_BYTES);
+        !grows || self.size_bytes() + request.encoded_len() <= PROPOSED_BYTES_MAX
     }
 
     /// The states after `earlier`, from this one backwards. They reveal a permission that was revoked and granted again

@@ -209,14 +209,14 @@ impl<D: Disk> Writer<D> {
         Ok(())
     }
 
-    /// Whether the next batch begins another segment.
-    pub(crate) fn wants_rotation(&self) -> bool {
-        self.segment.len() >= self.layout.segment_bytes
+    /// Whether the next batch begins another segment. The users and roles in its checkpoint must not fill a segment.
+    pub(crate) fn wants_rotation(&self, state: &State) -> bool {
+        self.segment.len() >= self.layout.segment_bytes.max(2 * state.auth.size_bytes() as u64)
     }
 
     /// Seals the active segment if it is long enough.
     pub(crate) fn rotate(&mut self, state: &State) -> Result<(), Fault> {
-        if !self.wants_rotation() {
+        if !self.wants_rotation(state) {
             return Ok(());
         }
         self.sync()?;

@@ -6,7 +6,7 @@ use prost::Message;
 use proto::authpb::permission::Type::{Read, Readwrite, Write};
 use proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
 use store::Refusal::*;
-use store::auth::{AuthChange, BYTES_MAX, Caller, NAME_BYTES_MAX, Operation};
+use store::auth::{AuthChange, Caller, NAME_BYTES_MAX, Operation, PROPOSED_BYTES_MAX};
 use store::{LoginReply, Reply, Store};
 
 fn leased(key: &str, lease: i64) -> Request {
@@ -155,10 +155,9 @@ fn replies_are_encoded_as_responses() {
 }
 
 #[test]
-fn names_and_the_total_size_are_limited() {
+fn names_are_limited() {
     let (mut store, _) = protected(vec![add_user(&"n".repeat(NAME_BYTES_MAX))]);
     assert_eq!(apply(&mut store, add_user(&"n".repeat(NAME_BYTES_MAX + 1))), Err(RequestTooLarge));
-    assert_eq!(apply(&mut store, permit("one", Read, &"k".repeat(BYTES_MAX), "")), Err(RequestTooLarge));
     store::snapshot::check(&image_of(&store.view())[..], &[]).unwrap();
 }
 
@@ -190,4 +189,17 @@ fn every_key_of_every_lease_in_a_txn_is_checked() {
         let txn = pb::TxnRequest { success: vec![put(1)], failure: vec![put(1), put(lease)], ..Default::default() };
         assert_eq!(store.view().may(&ann, Operation::Txn(&txn)).is_ok(), is_permitted, "{keys}");
     }
+}
+
+#[test]
+fn an_entry_from_etcd_is_applied_beyond_the_size_that_a_member_proposes() {
+    let (mut store, _) = protected(Vec::new());
+    let large = permit("one", Read, &"k".repeat(PROPOSED_BYTES_MAX), "l");
+    assert!(store.view().auth().has_space_for(&add_user("bob")));
+    assert!(!store.view().auth().has_space_for(&large));
+    apply(&mut store, large).unwrap();
+    let requests = [add_user("bob"), delete_role("one"), change_password("ann", "YQ==")];
+    assert_eq!(requests.map(|request| store.view().auth().has_space_for(&request)), [false, true, true]);
+    apply(&mut store, as_root(put("k", "v"))).unwrap();
+    assert!(store.view().size_bytes() < 2 * PROPOSED_BYTES_MAX as u64, "a put writes no checkpoint");
 }
