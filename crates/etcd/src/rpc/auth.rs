@@ -109,6 +109,9 @@ async fn submit(permit: Permit<'_>, command: InternalRaftRequest) -> Result<Byte
             format!("etcdserver: member {id:x} runs a version of Quorate without authentication; upgrade it first");
         return Err(Status::new(Code::FailedPrecondition, text));
     }
+    if !permit.handle().with_auth(|auth| auth.has_space_for(&command)) {
+        return Err(refused(Refusal::RequestTooLarge));
+    }
     propose(permit.handle(), permit.caller(), command).await
 }
 
