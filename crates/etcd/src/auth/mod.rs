@@ -17,6 +17,7 @@ mod simple;
 mod tokens;
 
 pub use error::Error;
+pub(crate) use password_hash::PASSWORD_BYTES_MAX;
 pub use passwords::Passwords;
 pub use settings::{BCRYPT_COST_DEFAULT, BCRYPT_COSTS, Settings, TOKEN_TTL_DEFAULT, TokenKind};
 pub use tokens::Tokens;

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use super::BCRYPT_COSTS;
 
 /// bcrypt ignores the rest of a longer password.
-pub(super) const PASSWORD_BYTES_MAX: usize = 72;
+pub(crate) const PASSWORD_BYTES_MAX: usize = 72;
 const SALT_LETTERS: usize = 22;
 const DIGEST_LETTERS: usize = 31;
 /// The format omits the last byte of bcrypt's output.

@@ -4,6 +4,7 @@
 
 use super::answer::{encoded, propose_reply, status_of, wire_header};
 use super::gate::Permit;
+use crate::auth::PASSWORD_BYTES_MAX;
 use crate::grpc::Status;
 use crate::handle::{Error, Handle};
 use crate::logging::throttle::Throttle;
@@ -14,7 +15,7 @@ use proto::etcdserverpb::{
 use std::net::IpAddr;
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use store::auth::{Auth, Caller};
+use store::auth::{Auth, Caller, NAME_BYTES_MAX};
 use store::{Refusal, Reply};
 
 /// A login fails if the user's password changes during this many attempts.
@@ -25,11 +26,19 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 static WARNINGS: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(WARNING_INTERVAL)));
 
 pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateRequest) -> Result<Bytes, Status> {
+    let request = shortened(request);
     let response = log_in(permit.handle(), permit.address(), &request).await;
     if let Err(error @ Error::Refused(Refusal::AuthFailed | Refusal::NoPasswordUser)) = &response {
         log_failure(&permit, &request.name, error);
     }
     Ok(encoded(&response.map_err(|error| status_of(&error))?))
+}
+
+/// A request with the same result that holds little memory. Any client can make thousands of logins wait.
+fn shortened(AuthenticateRequest { name, password }: AuthenticateRequest) -> AuthenticateRequest {
+    // No user has a longer name, or an empty one. The name is copied to free its spare capacity.
+    let name = if name.len() <= NAME_BYTES_MAX { name.as_str() } else { "" };
+    AuthenticateRequest { name: name.to_owned(), password: password.chars().take(PASSWORD_BYTES_MAX).collect() }
 }
 
 async fn log_in(
@@ -80,4 +89,16 @@ fn log_failure(permit: &Permit<'_>, name: &str, error: &Error) {
     let user = permit.handle().with_auth(|auth| auth.user(name).map(|_| name));
     let remote = permit.address().map(|address| address.to_string());
     tracing::warn!(user, remote, %error, "suppressed-lines" = suppressed, "invalid authentication was requested");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_waiting_login_keeps_only_what_decides_it() {
+        let request = |name, password| AuthenticateRequest { name: "n".repeat(name), password: "p".repeat(password) };
+        assert_eq!(shortened(request(NAME_BYTES_MAX, 72)), request(NAME_BYTES_MAX, 72));
+        assert_eq!(shortened(request(NAME_BYTES_MAX + 1, 1 << 20)), request(0, 72));
+    }
 }

@@ -102,6 +102,8 @@ impl Router {
                 self.admission.check(metadata, path == path::STATUS)?;
                 match credentials(metadata, &self.client) {
                     Credentials::None => start(self.gate(metadata), message),
+                    // A login has no caller, and must not keep its message while it waits.
+                    _ if path == path::AUTHENTICATE => start(self.gate(metadata), message),
                     _ => Box::pin(self.with_retries(start, metadata, message)),
                 }
             }
