@@ -56,7 +56,7 @@ pub(crate) fn plan(auth: &Auth, request: &Request, index: Index) -> Outcome {
         Request::UserList => read(AuthBody::Names(auth.users().map(|user| text(&user.name)).collect())),
         Request::RoleList => read(AuthBody::Names(auth.roles().map(|role| text(&role.name)).collect())),
         Request::RoleGet(request) => read(AuthBody::Permissions(listed_permissions(role(auth, &request.role)?))),
-        Request::Malformed => Err(Refusal::InvalidAuthMgmt),
+        Request::Malformed | Request::Unsupported(_) => Err(Refusal::InvalidAuthMgmt),
     }
 }
 
@@ -238,4 +238,15 @@ fn check_size<M: Message>(auth: &Auth, old: Option<&M>, new: &M) -> Result<(), R
 fn next_revision(auth: &Auth, mut edits: Vec<Edit>) -> Planned {
     edits.push(Edit::Status { enabled: auth.enabled(), revision: auth.revision().saturating_add(1) });
     Planned { edits, ..Planned::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_than_a_checkpoint_can_hold_is_refused() {
+        let user = User { password: vec![0; BYTES_MAX].into(), ..User::default() };
+        assert_eq!(put_user(&Auth::default(), None, user).err(), Some(Refusal::RequestTooLarge));
+    }
 }

@@ -7,19 +7,26 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use proto::authpb::{Role, User};
+use proto::etcdserverpb::InternalRaftRequest;
 use twox_hash::XxHash3_64;
 
 use super::caller::{Caller, ROOT};
-use super::coverage::{self, Access, Coverage, OPEN_END, Span};
+use super::coverage::{self, Access, Coverage, OPEN_END};
 use super::edit::Edit;
-use super::reversed;
+use super::reversed::Trees;
 use crate::ordered::Ordered;
 
 /// The longest name of a user or role. Names are keys in an image. etcd exits when it applies a longer one.
 pub const NAME_BYTES_MAX: usize = bolt::KEY_BYTES_MAX;
 
-/// The limit on the encoded size of all users and roles. Every checkpoint contains them.
-pub const BYTES_MAX: usize = 32 << 20;
+/// A member proposes nothing that takes the encoded users and roles beyond this size. Every checkpoint contains them.
+pub const PROPOSED_BYTES_MAX: usize = 32 << 20;
+
+/// The size of users and roles that the revision log can store. A checkpoint must fit in one frame.
+pub const BYTES_MAX: usize = 128 << 20;
+
+/// The length of a bcrypt hash in base64.
+const HASH_BYTES: usize = 80;
 
 /// The auth revision of a new cluster.
 const FIRST_REVISION: u64 = 1;
@@ -122,6 +129,16 @@ impl Auth {
         Caller::root()
     }
 
+    /// Whether a request stays within [`PROPOSED_BYTES_MAX`]. Removals and ordinary new passwords always do.
+    pub fn has_space_for(&self, request: &InternalRaftRequest) -> bool {
+        let grows = request.auth_user_add.is_some()
+            || request.auth_role_add.is_some()
+            || request.auth_user_grant_role.is_some()
+            || request.auth_role_grant_permission.is_some()
+            || request.auth_user_change_password.as_ref().is_some_and(|new| new.hashed_password.len() > HASH_BYTES);
+        !grows || self.size_bytes() + request.encoded_len() <= PROPOSED_BYTES_MAX
+    }
+
     /// The states after `earlier`, from this one backwards. They reveal a permission that was revoked and granted again
     /// in between. They go back at most 64 changes, and not beyond a snapshot.
     pub fn since(&self, earlier: &Auth) -> impl Iterator<Item = &Auth> {
@@ -135,7 +152,7 @@ impl Auth {
     }
 
     /// Whether the roles of a user grant this access to a key or range, which is as on the wire.
-    pub(super) fn grants(&self, user: &User, access: Access, key: &[u8], range_end: &[u8]) -> bool {
+    pub(super) fn grants(&self, user: &User, trees: &mut Trees, access: Access, key: &[u8], range_end: &[u8]) -> bool {
         if has_role(user, ROOT) {
             return true;
         }
@@ -151,7 +168,7 @@ impl Auth {
             return true;
         }
         let permissions = roles.flat_map(|indexed| &indexed.role.key_permission);
-        reversed::is_permitted(permissions.filter_map(|permission| Span::of(permission, access)), key, range_end)
+        trees.permit(permissions, access, key, range_end)
     }
 
     /// Whether authentication is enabled; `None` if it never was.
