@@ -144,13 +144,16 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
             Err(reason) => reasons.push(format!("{url}: {reason}")),
         }
     }
-    // A lagging peer may not know yet that this member was added, so one matching list is enough.
+    // A lagging peer may not know that this member has run, so every list is checked for that.
+    let check_lost = |plan: &Plan| {
+        let mut peers = remotes.iter().filter(|(_, remote)| remote.id == plan.identity.cluster_id);
+        peers.try_for_each(|(url, remote)| refuse_lost(config, plan.identity, remote, url))
+    };
+    // It may also lack this member, or list the one that it replaces at the same URLs. One usable list is enough.
     let plans = remotes.iter().map(|(_, remote)| join_plan(config, &cluster, remote));
-    if let Some(plan) = plans.min_by_key(Result::is_err).transpose()? {
-        // A lagging peer may not know that this member has run either, so every list is checked for that.
-        for (url, remote) in remotes.iter().filter(|(_, remote)| remote.id == plan.identity.cluster_id) {
-            refuse_lost(config, plan.identity, remote, url)?;
-        }
+    let best = plans.min_by_key(|plan| (plan.is_err(), plan.as_ref().is_ok_and(|plan| check_lost(plan).is_err())));
+    if let Some(plan) = best.transpose()? {
+        check_lost(&plan)?;
         return Ok(plan);
     }
     Err(format!(

@@ -65,3 +65,22 @@ async fn a_peer_with_an_outdated_member_list_does_not_prevent_joining() {
     member.start();
     harness::until("it joins", async || member.output().contains(r#""local-member-id":"3""#).then_some(())).await;
 }
+
+#[tokio::test]
+async fn a_peer_that_still_lists_the_replaced_member_does_not_prevent_joining() {
+    let _guard = harness::shared_lock().await;
+    let mut cluster = Cluster::plan("replaced-in-list", 3, &["--initial-cluster-state", "existing"]);
+    let entry = |at: usize, fields: &str| format!(r#"{{{fields},"peerURLs":["{}"]}}"#, cluster.members[at].peer_url());
+    let others = [entry(0, r#""id":1"#), entry(1, r#""id":2"#)].join(",");
+    let replaced = entry(2, &format!(r#""id":3,"name":"m3","clientURLs":["{}"]"#, cluster.members[2].client_url()));
+    // Only the second peer has applied the replacement.
+    let mut mocks = tokio::task::JoinSet::new();
+    for (peer, third) in cluster.members.iter().zip([replaced, entry(2, r#""id":4"#)]) {
+        let listener = TcpListener::bind(("127.0.0.1", peer.peer_port)).await.expect("the reserved port is free");
+        mocks.spawn(serve_members(listener, format!("[{others},{third}]")));
+    }
+
+    let member = &mut cluster.members[2];
+    member.start();
+    harness::until("it joins", async || member.output().contains(r#""local-member-id":"4""#).then_some(())).await;
+}
