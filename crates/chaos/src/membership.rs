@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause after a failed request for the member list.
+/// Pause after a failed request.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A plan is abandoned after this. The round then reports the unfinished change.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(180);
@@ -111,7 +111,7 @@ impl Operator {
     pub async fn remove(&self, node: usize) {
         while let (_, Some(member)) = self.list(node).await {
             // Here and below, the next member list shows whether the request succeeded.
-            let _ = self.client.member_remove(member.id).await;
+            pause_if_failed(self.client.member_remove(member.id).await).await;
         }
     }
 
@@ -123,7 +123,7 @@ impl Operator {
             if member.is_some() {
                 return initial_cluster(&listed, self.members);
             }
-            let _ = self.client.member_add_as_learner(vec![url.clone()]).await;
+            pause_if_failed(self.client.member_add_as_learner(vec![url.clone()]).await).await;
         }
     }
 
@@ -132,7 +132,7 @@ impl Operator {
         while let (_, Some(member)) = self.list(node).await
             && member.is_learner
         {
-            let _ = self.client.member_promote(member.id).await;
+            pause_if_failed(self.client.member_promote(member.id).await).await;
         }
     }
 
@@ -142,7 +142,7 @@ impl Operator {
         let [one, other] = PEER_PORTS.map(|port| peer_url(node, self.members, port));
         let new = vec![if old.peer_urls.contains(&one) { other } else { one }];
         loop {
-            let _ = self.client.member_update(old.id, new.clone()).await;
+            pause_if_failed(self.client.member_update(old.id, new.clone()).await).await;
             if self.list(node).await.1.is_none_or(|member| member.peer_urls == new) {
                 return;
             }
@@ -158,6 +158,13 @@ impl Operator {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+    }
+}
+
+/// Keeps a refused request from being repeated in a busy loop.
+async fn pause_if_failed<T>(result: client::Result<T>) {
+    if result.is_err() {
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
