@@ -86,6 +86,8 @@ fn without_json_errors(mut value: Value) -> Value {
 
 async fn expect_recorded_responses(program: PathBuf) {
     let member = Member::start_as(program, &[]).await;
+    // Until then, the status has no storage version.
+    member.wait_for_cluster_version().await;
     let status = http::post(&member, "/v3/maintenance/status", "{}").await.json();
     let id = status["header"]["member_id"].as_str().expect("the member has an id").to_owned();
     let mut transcript = String::new();

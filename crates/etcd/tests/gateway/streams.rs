@@ -1,7 +1,7 @@
 //! Streaming responses: one line of JSON for each message.
 
 use crate::harness::{self, TIMEOUT};
-use crate::http::{duplex, post, stream};
+use crate::http::{ask, duplex, post, request, stream};
 use crate::member::Member;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -121,6 +121,31 @@ async fn a_disconnect_removes_the_waiter_from_a_lock() {
         () = harness::until("it waits", async || (count().await == "2").then_some(())) => {}
     }
     harness::until("its key is gone", async || (count().await == "1").then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_deadline_removes_the_waiter_from_a_lock() {
+    for program in programs() {
+        let is_ours = program == harness::our_program();
+        let member = Member::start_as(program, &[]).await;
+        for lease in ["26", "27"] {
+            post(&member, "/v3/lease/grant", &json!({ "TTL": 600, "ID": lease }).to_string()).await;
+        }
+        assert_eq!(post(&member, "/v3/lock/lock", r#"{"name":"bA==","lease":"26"}"#).await.status, 200);
+        let mut lock = request("POST", "/v3/lock/lock", r#"{"name":"bA==","lease":"27"}"#);
+        // The deadline must pass during the wait. etcd has other errors while it writes the key.
+        lock.headers_mut().insert("grpc-timeout", "4S".parse().expect("a value"));
+        let answer = ask(&member, lock).await;
+        let says = |message: &str| answer.json() == json!({ "code": 4, "message": message });
+        // etcd's gateway and its gRPC server have the same deadline. Either may report it first.
+        let is_reset = !is_ours && says("stream terminated by RST_STREAM with error code: CANCEL");
+        assert!(answer.status == 504 && (says("context deadline exceeded") || is_reset), "{answer:?}");
+        harness::until("its key was written and deleted", async || {
+            let keys = post(&member, "/v3/kv/range", r#"{"key":"bA==","range_end":"bQ=="}"#).await.json();
+            (keys["count"] == "1" && keys["header"]["revision"] == "4").then_some(())
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
