@@ -70,6 +70,7 @@ def wait_until(condition, what, timeout=REQUEST_TIMEOUT):
     """Polls `condition` until it returns a true value, and returns that value."""
     deadline = time.monotonic() + timeout
     while not (found := condition()):
-        assert time.monotonic() < deadline, f"{what}: timed out after {timeout} s"
+        if time.monotonic() >= deadline:
+            raise TimeoutError(f"{what}: timed out after {timeout} s")
         time.sleep(0.02)
     return found

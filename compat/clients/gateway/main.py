@@ -57,11 +57,11 @@ def main():
         thread.start()
         thread.join(PART_TIMEOUT)
         if thread.is_alive():
-            timed_out += 1
-            errors.append(f"timed out after {PART_TIMEOUT} s")
+            errors.append(TimeoutError(f"timed out after {PART_TIMEOUT} s"))
         if errors:
             failed += 1
-            print(f"FAILED {name}: {errors[0]}", flush=True)
+            timed_out += isinstance(errors[0], TimeoutError)
+            print(f"FAILED {name}: {type(errors[0]).__name__}: {errors[0]}", flush=True)
         else:
             print(f"ok {name} ({(time.monotonic() - started) * 1000:.0f} ms)", flush=True)
     if failed > 0:
@@ -76,7 +76,7 @@ def attempt(part, fixture, errors):
         part(fixture)
     except Exception as error:
         traceback.print_exc()
-        errors.append(f"{type(error).__name__}: {error}")
+        errors.append(error)
 
 
 code = main()

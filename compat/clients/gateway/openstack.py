@@ -175,9 +175,9 @@ def leases(fixture):
     assert_equal(lease.ttl(), -1, "the time left of a revoked lease")
 
     started = time.monotonic()
-    c.put("lease/brief", "1", lease=c.lease(ttl=2))
+    c.put("lease/brief", "1", lease=c.lease(ttl=3))
     wait_until(lambda: not c.get("lease/brief"), "the lease expiry")
-    assert time.monotonic() - started >= 2, "a lease does not expire early"
+    assert time.monotonic() - started >= 3, "a lease does not expire early"
 
 
 def locks(fixture):

@@ -108,7 +108,7 @@ def leader(fixture):
     assert_equal(one.delete_leader(cluster.leader), True, "the leader's resignation")
     assert_equal(other.watch(version, 20), True, "a wait that the resignation ends")
     assert_equal(bool(other.attempt_to_acquire_leader()), True, "the next leader")
-    cluster = wait_for(one, lambda c: c.leader, "the next leader")
+    cluster = wait_for(one, lambda c: c.leader and c.leader.version != version, "the next leader")
     assert_equal(cluster.leader.name, "other", "the next leader")
     assert_equal(bool(one.delete_leader(cluster.leader)), False, "the resignation of another node")
 

@@ -3,6 +3,7 @@
 import os
 import signal
 import socket
+from pathlib import Path
 
 from etcd3gw import exceptions
 from fixture import assert_equal, wait_until
@@ -43,11 +44,17 @@ def renew(one, cluster, position):
 
     def renewed():
         try:
-            return one.update_leader(cluster, position)
+            # Patroni ignores a failed write of the position, and repeats it in its next cycle.
+            return one.update_leader(cluster, position) and one._last_status.get("optime") == position
         except DCSError:
             return False  # No member has answered in time.
 
     wait_until(renewed, "a renewal by another member", 20)
+
+
+def is_stopped(pid):
+    """Whether SIGSTOP has taken effect. Until then, the member may still respond."""
+    return "State:\tT" in Path(f"/proc/{pid}/status").read_text()
 
 
 def silent_member(fixture):
@@ -58,11 +65,20 @@ def silent_member(fixture):
     index = fixture.endpoints.index(one._client._base_uri)
     os.kill(fixture.pids[index], signal.SIGSTOP)
     try:
+        wait_until(lambda: is_stopped(fixture.pids[index]), "the pause of the member")
         renew(one, cluster, 2000)
         assert one._client._base_uri != fixture.endpoints[index], "another member answers"
         wait_for(one, lambda c: c.status.last_lsn == 2000, "the position, by a new watch")
     finally:
         os.kill(fixture.pids[index], signal.SIGCONT)
+
+    def has_caught_up():
+        try:
+            return fixture.client(index).get("silence") == []
+        except exceptions.Etcd3Exception:
+            return False  # A former leader fails the reads that it accepts before it steps down.
+
+    wait_until(has_caught_up, "a linearizable read from the resumed member", 20)
 
 
 def leader_dies(fixture):

@@ -147,10 +147,10 @@ func losses(ctx context.Context, f *fixture) {
 	second := (first + 2) % len(f.endpoints)
 	alone := f.dial(f.endpoints[last])
 	defer alone.Close()
+	_, err := alone.Get(ctx, "loss/number") // then this member has the last number, and the watches get no event
+	check(err)
 	leaderWatch := watch(clientv3.WithRequireLeader(ctx), alone, "loss/number")
 	plainWatch := watch(ctx, alone, "loss/number")
-	_, err := alone.Get(ctx, "loss/number") // then this member has the last number
-	check(err)
 	kill(f.pids[second])
 	response := next(ctx, leaderWatch)
 	refused(response.Err(), rpctypes.ErrNoLeader)

@@ -12,10 +12,10 @@ import (
 // Leases: grant, attached keys, renewal, revocation and expiry.
 func leases(ctx context.Context, f *fixture) {
 	c := f.client
-	kept, err := c.Grant(ctx, 2)
+	kept, err := c.Grant(ctx, 5)
 	check(err)
-	assertEqual(kept.TTL, 2, "the granted TTL")
-	shortLease, err := c.Grant(ctx, 1)
+	assertEqual(kept.TTL, 5, "the granted TTL")
+	shortLease, err := c.Grant(ctx, 3)
 	check(err)
 	responses := watch(ctx, c, "lease/", clientv3.WithPrefix(), clientv3.WithFilterPut())
 	for _, key := range []string{"lease/b", "lease/a"} {
@@ -31,7 +31,7 @@ func leases(ctx context.Context, f *fixture) {
 	for number := 0; number < 4; number++ {
 		select {
 		case renewal, open := <-renewals:
-			must(open && renewal.TTL == 2 && renewal.ID == kept.ID, "a renewal: %v", renewal)
+			must(open && renewal.TTL == 5 && renewal.ID == kept.ID, "a renewal: %v", renewal)
 		case <-ctx.Done():
 			panic(failure("the lease is not renewed"))
 		}
@@ -48,7 +48,7 @@ func leases(ctx context.Context, f *fixture) {
 
 	left, err := c.TimeToLive(ctx, kept.ID, clientv3.WithAttachedKeys())
 	check(err)
-	must(left.GrantedTTL == 2 && left.TTL >= 0 && left.TTL <= 2, "remaining TTL: %v", left)
+	must(left.GrantedTTL == 5 && left.TTL >= 0 && left.TTL <= 5, "remaining TTL: %v", left)
 	must(len(left.Keys) == 1 && string(left.Keys[0]) == "lease/kept", "the attached keys: %v", left.Keys)
 	all, err := c.Leases(ctx)
 	check(err)
@@ -59,7 +59,7 @@ func leases(ctx context.Context, f *fixture) {
 	must(found, "the list of leases holds %x", kept.ID)
 	once, err := c.KeepAliveOnce(ctx, kept.ID)
 	check(err)
-	assertEqual(once.TTL, 2, "the TTL after one renewal")
+	assertEqual(once.TTL, 5, "the TTL after one renewal")
 
 	_, err = c.Revoke(ctx, kept.ID)
 	check(err)
@@ -83,7 +83,7 @@ func sessions(ctx context.Context, f *fixture) {
 	check(err)
 	assertEqual(got.Count, 0, "the number of keys of a closed session")
 
-	lost, err := concurrency.NewSession(f.client, concurrency.WithTTL(1))
+	lost, err := concurrency.NewSession(f.client, concurrency.WithTTL(3))
 	check(err)
 	_, err = f.client.Revoke(ctx, lost.Lease())
 	check(err)

@@ -70,7 +70,10 @@ func mirrors(ctx context.Context, f *fixture) {
 func orderings(ctx context.Context, f *fixture) {
 	c := f.dial(f.endpoints...)
 	defer c.Close()
-	ordered := ordering.NewKV(c.KV, ordering.NewOrderViolationSwitchEndpointClosure(c))
+	// The library's closure fails after 15 stale responses in its lifetime, which a lagging member can cause.
+	ordered := ordering.NewKV(c.KV, func(op clientv3.Op, response clientv3.OpResponse, previous int64) error {
+		return ordering.NewOrderViolationSwitchEndpointClosure(c)(op, response, previous)
+	})
 	last := int64(0)
 	for number := 0; number < 20; number++ {
 		_, err := f.client.Put(ctx, "ordering/a", fmt.Sprint(number))

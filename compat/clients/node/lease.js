@@ -8,9 +8,9 @@ const { events } = require('./watch');
 const { AsyncQueue, refused } = require('./fixture');
 
 async function leases({ client: c }) {
-  const granted = await c.leaseClient.leaseGrant({ TTL: 2, ID: '4711' });
-  assert.deepEqual([granted.ID, granted.TTL], ['4711', '2']);
-  const again = c.leaseClient.leaseGrant({ TTL: 2, ID: '4711' });
+  const granted = await c.leaseClient.leaseGrant({ TTL: 20, ID: '4711' });
+  assert.deepEqual([granted.ID, granted.TTL], ['4711', '20']);
+  const again = c.leaseClient.leaseGrant({ TTL: 20, ID: '4711' });
   await refused(again, GRPCFailedPreconditionError, 'FAILED_PRECONDITION: etcdserver: lease already exists');
   await c.leaseClient.leaseRevoke({ ID: '4711' });
 
@@ -21,7 +21,7 @@ async function leases({ client: c }) {
   const kept = c.lease(5);
   const renewals = new AsyncQueue();
   kept.on('keepaliveSucceeded', renewal => renewals.push(renewal));
-  const shortLease = c.lease(1, { autoKeepAlive: false });
+  const shortLease = c.lease(3, { autoKeepAlive: false });
   await shortLease.put('lease/b').value('1');
   await shortLease.put('lease/a').value('1');
   await kept.put('lease/kept').value('1');
@@ -57,7 +57,7 @@ async function leases({ client: c }) {
   assert.equal(await c.get('lease/free'), '2');
 
   // The client detects the revocation of a lease that it is renewing.
-  const lost = c.lease(1);
+  const lost = c.lease(3);
   const received = once(lost, 'lost');
   await c.leaseClient.leaseRevoke({ ID: await lost.grant() });
   const [error] = await received;

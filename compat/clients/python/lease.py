@@ -17,7 +17,7 @@ async def leases(fixture):
         raise AssertionError("one lease is granted twice")
     except aetcd.DuplicateLeaseError:
         pass
-    short_lease = await c.lease(1)
+    short_lease = await c.lease(3)
     gone = await c.watch_prefix(b"lease/", kind=aetcd.EventKind.DELETE)
     seen = aiter(gone)
     for key, lease in [(b"lease/b", short_lease), (b"lease/a", short_lease), (b"lease/kept", kept)]:

@@ -26,7 +26,7 @@ final class Leases {
         KV c = fixture.client.getKVClient();
         Lease leases = fixture.client.getLeaseClient();
         long kept = Fixture.of(leases.grant(5)).getID();
-        long shortLease = Fixture.of(leases.grant(1)).getID();
+        long shortLease = Fixture.of(leases.grant(3)).getID();
         try (WatchQueue gone = new WatchQueue(fixture.client.getWatchClient(), "lease/", WatchOption.builder().isPrefix(true).withNoPut(true))) {
             put(c, "lease/b", shortLease);
             put(c, "lease/a", shortLease);

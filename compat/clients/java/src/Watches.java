@@ -56,6 +56,8 @@ final class Watches {
             PutResponse put = Fixture.of(c.put(Fixture.bytes("history/a"), Fixture.bytes(value)));
             first = first == 0 ? put.getHeader().getRevision() : first;
         }
+        // A lagging member would send these puts to the idle watch.
+        fixture.settle();
         WatchOption.Builder past = WatchOption.builder().withRevision(first + 1).withPrevKV(true);
         try (WatchQueue seen = new WatchQueue(fixture.client.getWatchClient(), "history/a", past);
             WatchQueue progress = new WatchQueue(fixture.client.getWatchClient(), "history/", prefix().withProgressNotify(true))) {

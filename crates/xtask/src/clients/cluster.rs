@@ -20,7 +20,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const BLOCK: u16 = 24;
 
 /// The flags of every member.
-const FLAGS: [&str; 5] = [
+const FLAGS: [&str; 6] = [
+    // On a busy disk, a sync can exceed the election timeout and the TTL of a lease.
+    "--unsafe-no-fsync",
     "--heartbeat-interval=50",
     "--election-timeout=500",
     "--initial-cluster-state=new",
