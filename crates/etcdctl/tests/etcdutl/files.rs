@@ -28,6 +28,8 @@ pub static FILES: LazyLock<Files> = LazyLock::new(|| {
     let files = Files { directory };
     let [client, peer] = free_ports();
     let member = Member::single((client, peer));
+    // etcd sets this in the background, which must not change the database while it is copied.
+    member.wait_for_page("/version", r#""storage":"3.7.0""#);
     let ctl = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let done = run(&real("etcdctl"), &member.endpoint, &words, "");

@@ -202,7 +202,7 @@ fn defragmentation() {
         assert_eq!(ours.0, "Finished defragmenting etcd member[MEMBER] \n", "{line}");
     }
     // Nothing listens at the advertised client URLs.
-    let [ours, theirs] = of("defrag --cluster --command-timeout 1s", "");
+    let [ours, theirs] = of("defrag --cluster --command-timeout 4s", "");
     assert_eq!(ours, theirs);
     assert_eq!(ours.2, Some(1));
     let [ours, theirs] = of("defrag --command-timeout 5s", &format!(",{closed}"));

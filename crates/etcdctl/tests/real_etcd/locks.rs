@@ -110,15 +110,16 @@ fn locks_expire_when_the_member_is_down() {
     assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: session expired"));
 
     let (member, first) = start("lock s --ttl 60");
+    let mut leader = Running::start(&ours(), &member.endpoint, "elect e one");
+    leader.line();
     let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 6");
-    until_keys(&member.endpoint, "s/", 2);
+    // Its key exists before it has the response to that write. Its watch starts afterwards.
+    member.wait_for_page("/metrics", "\netcd_debugging_mvcc_watcher_total 1\n");
     drop(member);
     let outcome = second.end();
     assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: mutex: session is expired"));
 
-    // After a signal, the attempt to release the lock times out.
-    let (member, mut leader) = start("elect e one");
-    drop(member);
+    // After a signal, the attempt to release the lock times out. Both have had seconds to notice the closed connection.
     leader.interrupt();
     for outcome in [first.stop(), leader.end()] {
         assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: context deadline exceeded"));

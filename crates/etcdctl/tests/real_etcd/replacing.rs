@@ -347,6 +347,7 @@ fn a_mistake_that_is_repeated_removes_nothing() {
     let outcome = second.end();
     assert_eq!((steps(&outcome).last(), outcome.exit), (Some(&"is replaced by"), Some(0)), "{outcome:?}");
 
+    cluster.assert_members(&["m1", "m2-2", "m3"]);
     let repeated = cluster.run(&format!("{mistaken} --timeout 10s"));
     assert_eq!(cluster.members(), ["m1", "m2-2", "m3"], "{repeated:?}");
     assert!(repeated.exit == Some(128) && repeated.stderr.contains("belongs to another member"), "{repeated:?}");

@@ -41,6 +41,8 @@ fn names(directory: &Path) -> Vec<String> {
 #[test]
 fn the_same_file_as_etcdctl() {
     let member = member();
+    // The reported version is the storage version, which etcd sets in the background.
+    member.wait_for_page("/version", r#""storage":"3.7.0""#);
     let directory = tempfile::tempdir().expect("a directory");
     let [ours_at, theirs_at] = ["ours", "theirs"].map(|name| directory.path().join(name).join("snapshot.db"));
     for (binary, file) in [(ours(), &ours_at), (real("etcdctl"), &theirs_at)] {

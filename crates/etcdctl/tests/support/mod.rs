@@ -52,7 +52,10 @@ pub fn poll<T: std::fmt::Debug>(mut attempt: impl FnMut() -> T, accept: impl Fn(
         if accept(&result) {
             return result;
         }
-        assert!(Instant::now() < deadline, "timed out; last result: {result:?}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out after {EXIT_TIMEOUT:?} waiting for another result than {result:?}"
+        );
         std::thread::sleep(POLL_INTERVAL);
     }
 }
@@ -165,14 +168,19 @@ impl Member {
     }
 
     fn is_healthy(&self) -> bool {
-        let Ok(mut stream) = TcpStream::connect(&self.endpoint) else {
-            return false;
-        };
-        let timeout = Some(Duration::from_secs(2));
-        stream.set_read_timeout(timeout).expect("timeouts work");
-        let sent = stream.write_all(b"GET /health HTTP/1.0\r\n\r\n");
-        let mut response = String::new();
-        sent.is_ok() && stream.read_to_string(&mut response).is_ok() && response.contains("\"health\":\"true\"")
+        self.page("/health").is_some_and(|page| page.contains("\"health\":\"true\""))
+    }
+
+    /// Waits until the HTTP page at `path` contains this text.
+    pub fn wait_for_page(&self, path: &str, text: &str) {
+        poll(|| self.page(path), |page| page.as_ref().is_some_and(|page| page.contains(text)));
+    }
+
+    fn page(&self, path: &str) -> Option<String> {
+        let mut stream = TcpStream::connect(&self.endpoint).ok()?;
+        stream.set_read_timeout(Some(Duration::from_secs(2))).expect("timeouts work");
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
+        std::io::read_to_string(stream).ok()
     }
 }
 
