@@ -91,8 +91,8 @@ async fn remaining_ttl(client: &Client, id: i64) -> i64 {
 async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
     let others = cluster.others(leader);
     let client = cluster.client_of(&others);
-    grant_with_key(&client, 1).await;
     let granted = Instant::now();
+    grant_with_key(&client, 1).await;
     grant_with_key(&client, 2).await;
     harness::until("two thirds of the TTL have passed", async || (remaining_ttl(&client, 1).await <= 4).then_some(()))
         .await;
@@ -109,10 +109,7 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
         "the lease expired early, after {lifetime:?}"
     );
     // Without the checkpoint, it would last 8 + 12 seconds.
-    assert!(
-        lifetime < Duration::from_secs(TTL + 5),
-        "the checkpoint was not used: the lease expired after {lifetime:?}"
-    );
+    harness::assert_in_time("the expiry at the checkpointed TTL", lifetime, Duration::from_secs(TTL + 5));
     assert!(exists(&client, 2).await, "the renewed lease still exists");
     harness::disappears(&client, &key(2)).await;
     let lifetime = asked.elapsed();
@@ -134,8 +131,8 @@ async fn the_remaining_ttl_survives_a_leader_change() {
 
     // Checkpoints are in the store, so they also survive a restart of all members.
     let client = cluster.client();
-    grant_with_key(&client, 3).await;
     let granted = Instant::now();
+    grant_with_key(&client, 3).await;
     harness::until("two thirds of the TTL have passed", async || (remaining_ttl(&client, 3).await <= 4).then_some(()))
         .await;
     cluster.kill_all();
@@ -147,10 +144,7 @@ async fn the_remaining_ttl_survives_a_leader_change() {
         lifetime >= Duration::from_secs(TTL) - Duration::from_millis(50),
         "the lease expired early, after {lifetime:?}"
     );
-    assert!(
-        lifetime < Duration::from_secs(TTL + 6),
-        "the checkpoint was not used: the lease expired after {lifetime:?}"
-    );
+    harness::assert_in_time("the expiry at the checkpointed TTL", lifetime, Duration::from_secs(TTL + 6));
 }
 
 /// etcd 3.5.1 honours Quorate's checkpoints, and all members stay consistent.
@@ -159,16 +153,6 @@ async fn with_real_etcd() {
     let real = harness::real_program();
     let mut cluster = plan("checkpoints-mixed", vec![real.clone(), real, this_program()]);
     cluster.start_all();
-    cluster.leader().await;
-    let ours = cluster.id(2).await;
-    harness::until("ours leads", async || {
-        let leader = cluster.leader().await;
-        if leader == 2 {
-            return Some(());
-        }
-        let _ = cluster.members[leader].client().move_leader(ours).await;
-        None
-    })
-    .await;
+    cluster.make_leader(2).await;
     outlive_the_leader(cluster, 2).await;
 }

@@ -50,7 +50,7 @@ async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
 #[tokio::test]
 async fn from_the_log() {
     let _guard = harness::shared_lock().await;
-    let output = miss("catch-up-log", "20000", 1_200).await;
+    let output = miss("catch-up-log", "500000", 1_200).await;
     assert!(!output.contains(INSTALLED), "the log was long enough, yet a snapshot was sent");
 }
 

@@ -49,7 +49,7 @@ async fn linearizable_in_time(member: &Member) {
     }
     let took = asked.elapsed();
     println!("a linearizable read on a full disk took {took:?}");
-    assert!(took <= Duration::from_secs(3), "it took {took:?}");
+    harness::assert_in_time("a linearizable read", took, Duration::from_secs(3));
 }
 
 /// Writes are refused promptly, with the reason and a code that makes clients try another member.
@@ -78,7 +78,8 @@ async fn expect_writes_refused(member: &Member) {
     }
     // Each refusal is delayed by a second, to throttle retries.
     let took = asked.elapsed();
-    assert!(took >= Duration::from_secs(5) && took <= Duration::from_secs(9), "five refusals took {took:?}");
+    assert!(took >= Duration::from_secs(5), "five refusals took {took:?}");
+    harness::assert_in_time("five refusals", took, Duration::from_secs(9));
 }
 
 async fn page(member: &Member, path: &str) -> (u16, String) {
@@ -207,11 +208,7 @@ async fn a_member_killed_on_a_full_disk_loses_nothing() {
 async fn one_full_disk_of_three_does_not_block_the_cluster() {
     let _guard = harness::shared_lock().await;
     let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
-    if cluster.leader().await == 0 {
-        let other = cluster.id(1).await;
-        cluster.members[0].client().move_leader(other).await.expect("leadership moves");
-        cluster.leader().await;
-    }
+    cluster.make_leader(1).await;
     let load = Load::start(&cluster, "load", 4, &[1, 2]);
     load.wait_for_writes(50).await;
     disk.fill();

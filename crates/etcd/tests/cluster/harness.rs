@@ -65,6 +65,12 @@ pub async fn within<T>(what: &str, timeout: Duration, poll: &mut impl AsyncFnMut
     }
 }
 
+/// Asserts an upper bound on a duration. A busy machine can exceed any bound, so the failure is reported as a timeout.
+#[track_caller]
+pub fn assert_in_time(what: &str, took: Duration, bound: Duration) {
+    assert!(took <= bound, "timed out after {bound:?} waiting for {what}, which took {took:?}");
+}
+
 /// Reads a range and watches it until it has `count` keys. Returns them in key order.
 pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) -> Vec<KeyValue> {
     let range = RangeRequest { key: key.to_owned().into(), range_end: range_end.clone(), ..RangeRequest::default() };
@@ -121,6 +127,15 @@ pub fn new_directory(title: &str) -> PathBuf {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{title}-{}-{number}", std::process::id()));
     std::fs::create_dir_all(&path).expect("the target directory can be written");
     path
+}
+
+/// The write end of a pipe without a reader.
+pub fn closed_pipe() -> std::io::PipeWriter {
+    let (reader, mut writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    // A child that another thread is starting has a copy of the reader until `exec`.
+    while std::io::Write::write_all(&mut writer, b"-").is_ok() {}
+    writer
 }
 
 /// The program under test.
@@ -271,6 +286,15 @@ impl Member {
         rustix::process::kill_process(pid, signal).expect("a child can be signalled");
     }
 
+    /// Sends SIGSTOP and waits until it has taken effect. Until then, the member may still respond.
+    pub fn pause(&self) {
+        use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
+        self.signal(Signal::STOP);
+        let pid = Pid::from_child(self.child.as_ref().expect("the process is running"));
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options)).expect("a child can be waited for");
+    }
+
     /// Waits for the process to exit.
     pub async fn ended(&mut self) -> ExitStatus {
         let child = self.child.take().expect("the process is running");
@@ -291,9 +315,9 @@ impl Member {
         Client::new(config).expect("the endpoint is well-formed")
     }
 
-    /// Its status, if it responds within a second.
+    /// Its status, if it responds within five seconds.
     pub async fn status(&self) -> Option<StatusResponse> {
-        let client = self.client().with_timeout(Some(Duration::from_secs(1)));
+        let client = self.client().with_timeout(Some(Duration::from_secs(5)));
         client.status().await.ok()
     }
 }
@@ -383,6 +407,26 @@ impl Cluster {
             leader
         })
         .await
+    }
+
+    /// Transfers leadership to this member. Raft abandons a transfer after one election timeout, so it is repeated.
+    pub async fn make_leader(&self, number: usize) {
+        let id = self.id(number).await;
+        until("leadership has moved", async || {
+            let leader = self.leader().await;
+            // After an abandoned transfer, etcd waits until the deadline of the call.
+            let client = self.members[leader].client().with_timeout(Some(Duration::from_secs(4)));
+            if leader != number
+                && let Err(error) = client.move_leader(id).await
+            {
+                let is_interrupted = matches!(error, client::Error::Deadline { .. })
+                    || error.says("etcdserver: not leader")
+                    || error.says("etcdserver: request timed out, leader transfer took too long");
+                assert!(is_interrupted, "leadership moves: {error:?}");
+            }
+            (leader == number).then_some(())
+        })
+        .await;
     }
 
     /// The id of a running member.

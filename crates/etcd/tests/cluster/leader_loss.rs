@@ -46,7 +46,7 @@ async fn a_new_leader_within_two_election_timeouts() {
     cluster.wait_until_consistent().await;
     let bound = 2 * ELECTION + ROUND_TRIPS + POLL;
     took.sort_unstable();
-    assert!(took[KILLS / 2] <= bound, "the bound is {bound:?}, elections took {took:?}");
+    harness::assert_in_time("the median election", took[KILLS / 2], bound);
     // Two candidates in the same tick split the vote. That is rare, and may cost one more election.
-    assert!(took[KILLS - 1] <= 2 * bound, "the bound is twice {bound:?}, elections took {took:?}");
+    harness::assert_in_time("the slowest election", took[KILLS - 1], 2 * bound);
 }

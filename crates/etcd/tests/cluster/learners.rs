@@ -132,12 +132,7 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
         let programs = vec![harness::our_program(), harness::real_program(), harness::our_program()];
         let mut cluster = without_last("promoted", programs).await;
         add_last(&mut cluster, 1).await;
-        let now = cluster.leader().await;
-        if now != leader {
-            let id = cluster.id(leader).await;
-            cluster.members[now].client().move_leader(id).await.expect("leadership moves");
-        }
-        assert_eq!(cluster.leader().await, leader);
+        cluster.make_leader(leader).await;
 
         let (voter, learner) = (cluster.id(0).await.to_string(), cluster.id(2).await);
         let not_found = "membership: ID not found\n".to_owned();

@@ -35,11 +35,12 @@ async fn expires_everywhere_and_is_renewed_through_a_follower() {
     let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
     let leader = cluster.leader().await;
     let [one, other] = cluster.others(leader)[..] else { panic!("three members") };
+    let asked = Instant::now();
     for (number, client) in clients.iter().enumerate() {
-        grant(client, 100 + number as i64, 2).await;
+        grant(client, 100 + number as i64, 5).await;
         put(client, &format!("ends/{number}"), 100 + number as i64).await;
     }
-    grant(&clients[one], 7, 2).await;
+    grant(&clients[one], 7, 5).await;
     put(&clients[other], "kept/a", 7).await;
     put(&clients[leader], "kept/b", 7).await;
 
@@ -47,24 +48,23 @@ async fn expires_everywhere_and_is_renewed_through_a_follower() {
     let kept = clients[other].clone();
     let renewer = tokio::spawn(async move {
         let mut keep_alive = kept.lease_keep_alive(7);
-        while granted.elapsed() < Duration::from_secs(5) {
+        while granted.elapsed() < Duration::from_secs(8) {
             let renewed = tokio::time::timeout(TIMEOUT, keep_alive.next()).await.expect("in time");
             let renewed = renewed.expect("the renewal succeeds").expect("it exists");
-            assert_eq!((renewed.id, renewed.ttl), (7, 2));
+            assert_eq!((renewed.id, renewed.ttl), (7, 5));
         }
     });
     for client in &clients {
         harness::keys_below(client, "ends/", 0).await;
     }
-    let took = granted.elapsed();
-    assert!(took >= Duration::from_millis(1500), "a lease of 2 s expired after {took:?}");
-    assert!(took <= Duration::from_secs(5), "a lease of 2 s expired after {took:?}");
+    assert!(asked.elapsed() >= Duration::from_millis(4_500), "a lease of 5 s expired after {:?}", asked.elapsed());
+    harness::assert_in_time("the expiry", granted.elapsed(), Duration::from_secs(8));
     renewer.await.expect("all renewals succeed");
     for (number, client) in clients.iter().enumerate() {
         assert_eq!(count_local(client, "kept/").await, 2, "through member {number}");
         let request = LeaseTimeToLiveRequest { id: 7, keys: true };
         let left = client.lease_time_to_live(request).await.expect("the remaining TTL");
-        assert!((0..=2).contains(&left.ttl) && left.granted_ttl == 2, "{left:?}");
+        assert!((0..=5).contains(&left.ttl) && left.granted_ttl == 5, "{left:?}");
         assert_eq!(left.keys, ["kept/a", "kept/b"]);
         assert_eq!(client.lease_list().await.expect("a list").leases.len(), 1);
     }
@@ -98,14 +98,16 @@ async fn outlives_its_leader() {
     cluster.members[leader].kill();
     let renewed = client.lease_keep_alive_once(5).await.expect("the next leader renews it");
     assert_eq!(renewed.ttl, 3);
+    // The first renewal included an election. The TTL is measured from before a second one.
     let kept = Instant::now();
+    client.lease_keep_alive_once(5).await.expect("a renewal");
     harness::keys_below(&client, "leased/", 0).await;
     assert!(
         kept.elapsed() >= Duration::from_millis(2_500),
         "a lease of 3 s expired {:?} after it was renewed",
         kept.elapsed()
     );
-    assert!(granted.elapsed() < Duration::from_secs(12), "the lease expired after {:?}", granted.elapsed());
+    harness::assert_in_time("the expiry", granted.elapsed(), Duration::from_secs(12));
     // The old leader applies the expiry after its restart.
     cluster.members[leader].start();
     cluster.leader().await;
@@ -139,7 +141,7 @@ async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
         })
         .collect();
     kept.lease_keep_alive_once(9).await.expect("renewed through a follower");
-    cluster.members[leader].signal(Signal::STOP);
+    cluster.members[leader].pause();
     let since = Instant::now();
     let mut keep_alive = kept.lease_keep_alive(9);
     while since.elapsed() < Duration::from_secs(5) {

@@ -60,7 +60,7 @@ impl Load {
         let wanted = self.count() + more;
         let mut counts = self.count.subscribe();
         let reached = tokio::time::timeout(TIMEOUT, counts.wait_for(|count| *count >= wanted)).await;
-        assert!(reached.is_ok(), "fewer than {more} writes were acknowledged within {TIMEOUT:?}");
+        assert!(reached.is_ok(), "timed out after {TIMEOUT:?} waiting for {more} acknowledged writes");
     }
 
     /// A copy of the writes acknowledged so far.

@@ -14,6 +14,9 @@ use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
+/// The deadline of a waiter that times out. Its key must be written before, or later revisions differ.
+const DEADLINE: Duration = Duration::from_secs(3);
+
 /// One member and the transcript of its responses.
 struct Side {
     client: Client,
@@ -244,7 +247,7 @@ async fn locks(member: &Member) -> Vec<String> {
     let after = side.revision().await;
     side.note("cancelled", format!("{} revision more", after - before));
     let mut late = tonic::Request::new(lock("a", 0x7000));
-    late.set_timeout(Duration::from_millis(300));
+    late.set_timeout(DEADLINE);
     let answer: Result<LockResponse, _> = raw::request(&side.channel, path::LOCK, late).await;
     // Client and server have the same deadline; either may report it first.
     side.note("too late", format!("refused: {}", answer.is_err()));
@@ -359,10 +362,12 @@ async fn elections(member: &Member) -> Vec<String> {
     // Cancelled while waiting.
     let waiting: Waiting<CampaignResponse> = side.begin(path::ELECTION_CAMPAIGN, campaign("e", 0x5000, "five"));
     side.appears("e/5000").await;
+    // etcd leaves the key if the call is cancelled before its write has returned.
+    side.revision().await;
     waiting.abort();
     side.disappears("e/5000").await;
     let mut late = tonic::Request::new(campaign("e", 0x5000, "late"));
-    late.set_timeout(Duration::from_millis(300));
+    late.set_timeout(DEADLINE);
     let answer: Result<CampaignResponse, _> = raw::request(&side.channel, path::ELECTION_CAMPAIGN, late).await;
     // Client and server have the same deadline; either may report it first.
     side.note("too late", format!("refused: {}", answer.is_err()));

@@ -68,11 +68,11 @@ async fn lose_the_majority(title: &str, leads: bool) {
     for (what, (answer, took)) in [("write", write), ("linearizable read", read)] {
         let status = answer.expect_err(what);
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: request timed out"), "{what}");
-        assert!(took <= REQUEST_TIMEOUT + SLACK, "the {what} took {took:?}");
+        harness::assert_in_time(&format!("the {what}"), took, REQUEST_TIMEOUT + SLACK);
     }
     let (answer, took) = stale;
     assert_eq!(answer.expect("a serializable read needs no quorum").kvs[0].value, "value");
-    assert!(took < Duration::from_secs(1), "a serializable read took {took:?}");
+    harness::assert_in_time("a serializable read", took, Duration::from_secs(1));
     let status = cluster.members[survivor].status().await.expect("a status needs no quorum");
     assert_eq!((status.leader, status.errors), (0, vec!["etcdserver: no leader".to_owned()]));
 

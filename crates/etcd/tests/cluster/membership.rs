@@ -71,6 +71,8 @@ async fn join(cluster: &mut Cluster, number: usize) -> u64 {
         }
     })
     .await;
+    // The member refuses requests until it has applied its promotion.
+    cluster.wait_for_membership().await;
     id
 }
 

@@ -147,11 +147,7 @@ async fn three(title: &str, ours: usize) {
     let mut watchers = Watchers::of(&clients);
     let mut lease = 100;
     for leader in 0..3 {
-        let now = cluster.leader().await;
-        if now != leader {
-            clients[now].move_leader(cluster.id(leader).await).await.expect("leadership moves");
-        }
-        assert_eq!(cluster.leader().await, leader);
+        cluster.make_leader(leader).await;
         let mut checked = Vec::new();
         for (number, client) in clients.iter().enumerate() {
             lease += 1;
@@ -226,11 +222,7 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     for member in cluster.others(to) {
         cluster.members[member].start();
     }
-    let now = cluster.leader().await;
-    if now != from {
-        cluster.members[now].client().move_leader(cluster.id(from).await).await.expect("leadership moves");
-    }
-    assert_eq!(cluster.leader().await, from);
+    cluster.make_leader(from).await;
     cluster.members[to].start();
     cluster.leader().await;
     cluster.wait_until_consistent().await;
@@ -271,11 +263,7 @@ async fn downgrade(title: &str, real: PathBuf) {
     let programs = vec![harness::our_program(), real.clone(), real];
     let mut cluster = Cluster::plan_of(title, programs, &[]);
     cluster.start_all();
-    let now = cluster.leader().await;
-    if now != 0 {
-        cluster.members[now].client().move_leader(cluster.id(0).await).await.expect("leadership moves");
-    }
-    assert_eq!(cluster.leader().await, 0);
+    cluster.make_leader(0).await;
     // The cluster version is that of the oldest member.
     let real = cluster.members[1].status().await.expect("a status").version;
     let mut numbers = real.split('.').map(|number| number.parse::<u32>().expect("a number"));

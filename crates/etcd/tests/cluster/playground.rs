@@ -349,8 +349,7 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
 #[test]
 fn help_exits_quietly_on_a_closed_pipe() {
     for arguments in [&["--help"][..], &["--version"], &["playground", "--help"]] {
-        let (reader, writer) = std::io::pipe().expect("a pipe");
-        drop(reader);
+        let writer = harness::closed_pipe();
         let mut command = Command::new(harness::our_program());
         let Output { status, stderr, .. } = command.args(arguments).stdout(writer).output().expect("the process exits");
         let stderr = String::from_utf8_lossy(&stderr);

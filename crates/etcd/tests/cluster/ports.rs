@@ -1,6 +1,7 @@
 //! Ports for the processes of tests.
 
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// A block of ports, reserved until dropped, also against other processes that use this type. The ports are below the
@@ -22,7 +23,7 @@ impl Ports {
             let block = (std::process::id() as u16).wrapping_mul(37).wrapping_add(turn) % blocks;
             let first = 12_000 + block * BLOCK;
             let Ok(reserved) = TcpListener::bind(("127.0.0.1", first)) else { continue };
-            if (first + 1..first + BLOCK).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
+            if (first + 1..first + BLOCK).all(is_free) {
                 return Ports { _reserved: reserved, first };
             }
         }
@@ -34,4 +35,11 @@ impl Ports {
         assert!(number + 1 < BLOCK, "a block has no port {number}");
         self.first + 1 + number
     }
+}
+
+fn is_free(port: u16) -> bool {
+    let Ok(probe) = TcpListener::bind(("127.0.0.1", port)) else { return false };
+    // A child that another thread is starting has a copy of the socket until `exec`. Closing would leave it listening.
+    let _ = TcpStream::from(OwnedFd::from(probe)).shutdown(Shutdown::Both);
+    true
 }

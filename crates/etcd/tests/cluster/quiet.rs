@@ -8,6 +8,9 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
+/// Keeps a busy machine from causing warnings about slow requests.
+const NOT_SLOW: [&str; 2] = ["--warning-apply-duration=1m", "--warning-unary-request-duration=1m"];
+
 fn records(output: &str) -> Vec<Value> {
     output.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("no record: {line}"))).collect()
 }
@@ -23,7 +26,7 @@ fn warnings(output: &str) -> Vec<Value> {
 async fn a_normal_start_or_restart_logs_no_warnings() {
     let _guard = harness::shared_lock().await;
     for round in 0..3 {
-        let mut cluster = Cluster::plan("quiet", 3, &[]);
+        let mut cluster = Cluster::plan("quiet", 3, &NOT_SLOW);
         for number in 0..3 {
             cluster.members[number].start();
             if round > 0 {
@@ -62,7 +65,7 @@ async fn dial(member: &Member, path: &str, headers: &str) -> String {
 #[tokio::test]
 async fn a_refused_peer_is_logged_once_with_the_reason() {
     let _guard = harness::shared_lock().await;
-    let cluster = Cluster::start("quiet-refusals", 1, &[]).await;
+    let cluster = Cluster::start("quiet-refusals", 1, &NOT_SLOW).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let (ours, theirs) = (format!("{:x}", header.cluster_id), format!("{:x}", header.cluster_id ^ 1));
@@ -97,7 +100,7 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
 #[tokio::test]
 async fn messages_for_another_member_are_logged_once_with_the_reason() {
     let _guard = harness::shared_lock().await;
-    let cluster = Cluster::start("quiet-messages", 1, &[]).await;
+    let cluster = Cluster::start("quiet-messages", 1, &NOT_SLOW).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let to = header.member_id ^ 1;

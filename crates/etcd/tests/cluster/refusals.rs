@@ -408,6 +408,8 @@ async fn a_member_that_lost_its_data_rejoins_after_remove_and_add() {
     let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
     cluster.client().put(put).await.expect("a put");
     let lost = cluster.id(2).await;
+    // The others must know that the member has run.
+    cluster.wait_for_membership().await;
     cluster.members[2].kill();
     std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
     cluster.members[2].flags(&["--initial-cluster-state", "existing"]);
@@ -444,7 +446,5 @@ async fn a_failed_write_to_stdout_is_reported() {
     let full = std::fs::File::options().write(true).open("/dev/full").expect("it exists");
     let stderr = "etcd: the output could not be written: No space left on device (os error 28)\n".to_owned();
     assert_eq!(version(full.into()).await, (Some(1), stderr));
-    let (reader, unread) = std::io::pipe().expect("a pipe");
-    drop(reader);
-    assert_eq!(version(unread.into()).await, (Some(128 + 13), String::new()));
+    assert_eq!(version(harness::closed_pipe().into()).await, (Some(128 + 13), String::new()));
 }

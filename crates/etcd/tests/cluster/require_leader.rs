@@ -63,7 +63,7 @@ async fn calls_that_require_a_leader_fail_immediately_without_one() {
         let status = status.unwrap_or_else(|| panic!("call {number} was answered"));
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"), "call {number}");
     }
-    assert!(begun.elapsed() < Duration::from_secs(3), "refused after {:?}", begun.elapsed());
+    harness::assert_in_time("the refusals", begun.elapsed(), Duration::from_secs(3));
 
     // Other clients still get serializable reads, and keep their streams.
     let found: RangeResponse = raw::unary(&channel, path::RANGE, get()).await.expect("it may be stale");

@@ -15,7 +15,7 @@ async fn clients_skip_a_paused_member() {
     let cluster = Cluster::start("stopped", 3, &[]).await;
     let leader = cluster.leader().await;
     let [stopped, other] = cluster.others(leader)[..] else { panic!("two followers") };
-    cluster.members[stopped].signal(Signal::STOP);
+    cluster.members[stopped].pause();
     // With one or both other members, and at different positions in the list.
     for which in [vec![stopped, other], vec![other, stopped], vec![stopped, leader, other]] {
         let endpoints = which.iter().map(|&number| format!("127.0.0.1:{}", cluster.members[number].client_port));

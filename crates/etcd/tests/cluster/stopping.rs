@@ -28,7 +28,7 @@ async fn a_leader_transfers_leadership_on_shutdown() {
         .await;
         let took = asked.elapsed();
         // No election timeout was needed.
-        assert!(took < ELECTION, "another member leads only after {took:?}");
+        harness::assert_in_time("another leader", took, ELECTION);
         let status = cluster.members[leader].ended().await;
         assert_eq!(status.signal(), Some(15), "{status}");
         cluster.members[leader].start();

@@ -46,7 +46,7 @@ async fn lose(title: &str, count: u16) -> (Cluster, [usize; 2], Waiting) {
     let follower = cluster.others(leader)[0];
     let channel = raw::channel(&cluster.members[follower]);
     assert_eq!(outcome(put(&channel)).await.0, Code::Ok, "all members are up");
-    cluster.members[leader].signal(Signal::STOP);
+    cluster.members[leader].pause();
     let waiting = put(&channel);
     (cluster, [leader, follower], waiting)
 }
@@ -93,7 +93,7 @@ async fn a_transfer_to_a_paused_member_times_out() {
     let leader = cluster.leader().await;
     let target = cluster.others(leader)[0];
     let target_id = cluster.id(target).await;
-    cluster.members[target].signal(Signal::STOP);
+    cluster.members[target].pause();
     let channel = raw::channel(&cluster.members[leader]);
     let moved = raw::unary::<_, MoveLeaderResponse>(&channel, path::MOVE_LEADER, MoveLeaderRequest { target_id }).await;
     let status = moved.expect_err("the transfer fails");

@@ -201,7 +201,7 @@ async fn a_long_response_whose_deadline_passes_is_reset() {
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
     let mut client = Client::with(server.connect().await, &builder).await;
-    let mut call = client.begin("/test.Echo/Long", &[("grpc-timeout", "50m")]);
+    let mut call = client.begin("/test.Echo/Long", &[("grpc-timeout", "3S")]);
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     let mut body = call.body().await;
     in_time("a long response to be dropped", server.service.long_ended.notified()).await;

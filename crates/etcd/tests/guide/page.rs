@@ -134,8 +134,9 @@ impl Running {
         let mut output = String::new();
         while !output.lines().next_back().is_some_and(|line| line.contains(fragment)) {
             let line = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await;
-            let line =
-                line.unwrap_or_else(|_| panic!("no {fragment:?} in time: {output}")).expect("a pipe can be read");
+            let line = line
+                .unwrap_or_else(|_| panic!("timed out after {TIMEOUT:?} waiting for {fragment:?}: {output}"))
+                .expect("a pipe can be read");
             output += &line.unwrap_or_else(|| panic!("the commands exited without printing {fragment:?}: {output}"));
             output.push('\n');
         }

@@ -24,6 +24,8 @@ async fn lost_data() {
     let mut cluster = Cluster::start("guide-lost", 3, &[]).await;
     let page = Page::read(&cluster);
     put(&cluster.client(), "before").await;
+    // The others must know that the member has run.
+    cluster.wait_for_membership().await;
     cluster.members[2].kill();
     std::fs::remove_dir_all(&cluster.members[2].data).expect("the data is lost");
     std::fs::create_dir(&cluster.members[2].data).expect("there is another disk");
@@ -72,8 +74,9 @@ async fn removed_by_mistake() {
     harness::until("it votes", async || page.try_run(&promote.replace("ID", id)).await.ok()).await;
     page.run_at(&mut cluster.members[2], delete).await;
     assert_eq!(std::fs::read_dir(&cluster.members[2].data).expect("its data").count(), 1);
-    assert!(has(&cluster.members[2].client(), "before").await);
+    // The member refuses reads until it has applied its promotion.
     cluster.wait_until_consistent().await;
+    assert!(has(&cluster.members[2].client(), "before").await);
 }
 
 #[tokio::test]
@@ -84,10 +87,7 @@ async fn a_full_disk() {
     let data = cluster.members[2].data.display().to_string();
     disk.attach_to(&mut cluster.members[2]);
     cluster.start_all();
-    if cluster.leader().await == 2 {
-        let other = cluster.id(0).await;
-        cluster.members[2].client().move_leader(other).await.expect("leadership moves");
-    }
+    cluster.make_leader(0).await;
     let page = Page::read(&cluster);
     disk.fill();
     let client = cluster.client_of(&[0, 1]);

@@ -25,7 +25,7 @@ fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
             std::thread::sleep(Duration::from_micros(200));
             continue;
         };
-        member.signal(Signal::STOP);
+        member.pause();
         let copy = into.join(path.file_name().expect("a file"));
         // If the file still exists, it is unchanged: the member renames it before writing to it.
         let is_whole = std::fs::copy(&path, &copy).is_ok() && path.exists();
@@ -45,10 +45,7 @@ async fn with_an_uninstalled_leader_snapshot() {
         member.flags(&["--snapshot-count", if number == away { "1000000" } else { "100" }]);
     }
     cluster.start_all();
-    if cluster.leader().await == away {
-        let other = cluster.id(0).await;
-        cluster.members[away].client().move_leader(other).await.expect("leadership moves");
-    }
+    cluster.make_leader(0).await;
     let load = Load::start(&cluster, "load", 8, &cluster.others(away));
     let old = cluster.directory.join("old.db");
     let database = cluster.members[away].data.join("member/snap/db");

@@ -111,12 +111,17 @@ fn differences(page: &Page, observed: &Observed) -> Option<String> {
 #[tokio::test]
 async fn etcds_families_exist_or_are_listed_as_absent() {
     let cluster = busy().await;
-    // Every member has been probed by the others once they are connected.
-    let page = harness::until("all members were probed", async || {
-        let page = pages(&cluster).await;
-        page.0.contains_key("etcd_network_peer_round_trip_time_seconds").then_some(page)
-    })
-    .await;
+    let mut page = Page::default();
+    // Some families appear with their first value, such as after a probe or at the end of a snapshot transfer.
+    for family in observed().filter(|family| family.status != "absent") {
+        let exists = async || {
+            if !page.0.contains_key(family.name) {
+                page = pages(&cluster).await;
+            }
+            page.0.contains_key(family.name).then_some(())
+        };
+        harness::until(&format!("{} exists", family.name), exists).await;
+    }
     let wrong: BTreeMap<&str, String> =
         observed().filter_map(|observed| Some((observed.name, differences(&page, &observed)?))).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");

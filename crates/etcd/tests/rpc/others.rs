@@ -23,6 +23,7 @@ fn grpc_status(code: &str, message: &str) -> (String, String) {
 async fn leases_are_granted_renewed_and_revoked() {
     let member = Member::start().await;
     let mut client = member.client().await;
+    let asked = std::time::Instant::now();
     let granted: LeaseGrantResponse = call(&mut client, path::LEASE_GRANT, LeaseGrantRequest { ttl: 60, id: 0 }).await;
     assert!(granted.id > 0);
     assert_eq!(granted.ttl, 60);
@@ -37,7 +38,7 @@ async fn leases_are_granted_renewed_and_revoked() {
     let request = LeaseTimeToLiveRequest { id: granted.id, keys: true };
     let left: LeaseTimeToLiveResponse = call(&mut client, path::LEASE_TIME_TO_LIVE, request).await;
     assert_eq!((left.granted_ttl, &left.keys[..]), (60, &[Bytes::from("k")][..]));
-    assert!((58..=60).contains(&left.ttl));
+    assert!((58 - asked.elapsed().as_secs() as i64..=60).contains(&left.ttl));
     let request = LeaseTimeToLiveRequest { id: 12345, keys: false };
     let left: LeaseTimeToLiveResponse = call(&mut client, path::LEASE_TIME_TO_LIVE, request).await;
     assert_eq!((left.id, left.ttl, left.granted_ttl), (12345, -1, 0));

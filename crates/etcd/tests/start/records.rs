@@ -53,7 +53,11 @@ async fn the_log_is_appended_to_all_outputs() {
     cluster.members[0].ended().await;
     let [one, two] = files.map(|file| std::fs::read_to_string(file).expect("it was written"));
     assert_eq!(one, format!("from before\n{two}"));
-    assert_eq!(two, cluster.members[0].output());
+    // Records of different threads may reach standard error and the files in a different order.
+    let output = cluster.members[0].output();
+    let mut lines = [&two, &output].map(|text| text.lines().collect::<Vec<_>>());
+    lines.iter_mut().for_each(|lines| lines.sort_unstable());
+    assert_eq!(lines[0], lines[1]);
     assert!(two.contains("closed etcd server"), "{two}");
 
     let mut refused = Cluster::plan("log-nowhere", 1, &["--log-outputs=/dev/null/a.log"]);

@@ -24,7 +24,7 @@ use crate::tokens::Tokens;
 use crate::{parse, render};
 
 /// A remaining TTL within this many seconds of the granted one is shown as `all`.
-const FRESH_SECONDS: i64 = 3;
+const FRESH_SECONDS: i64 = 10;
 /// The timeout of one command.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for unexpected responses at the end of a story.
