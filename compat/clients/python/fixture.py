@@ -9,7 +9,8 @@ from aetcd import rpc
 # Reconnect quickly and detect an unresponsive member.
 OPTIONS = {
     "grpc.initial_reconnect_backoff_ms": 100,
-    "grpc.min_reconnect_backoff_ms": 100,
+    # Despite its name, this is the timeout of a connection attempt.
+    "grpc.min_reconnect_backoff_ms": 10_000,
     "grpc.max_reconnect_backoff_ms": 500,
     "grpc.keepalive_time_ms": 2000,
     "grpc.keepalive_timeout_ms": 2000,
