@@ -14,7 +14,7 @@ use proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimReq
 use proto::v3lockpb::{LockRequest, UnlockRequest};
 
 use crate::fixture::*;
-use crate::model::{Need, Span};
+use crate::model::{Need, OLD_REVISION, Span};
 use crate::requests::*;
 
 /// Keys and ranges at, inside and just outside the bounds of the permissions.
@@ -159,7 +159,9 @@ fn txns() -> Vec<Case> {
     let then = |request| TxnRequest { success: branch([request]), ..Default::default() };
     let otherwise = |request| TxnRequest { failure: branch([request]), ..Default::default() };
     let nested = Request::RequestTxn;
-    let mut cases = vec![Case::new(Call::new(path::TXN, TxnRequest::default()), [Need::NoStaleToken])];
+    // Only etcd refuses a stale token for a txn without keys.
+    let empty = Case::new(Call::new(path::TXN, TxnRequest::default()), [Need::NoInvalidToken]);
+    let mut cases = vec![empty.or_error(OLD_REVISION.1)];
     let mut add = |txn: TxnRequest, needs: &[Need]| cases.push(Case::new(Call::new(path::TXN, txn), needs));
 
     let operations = spans()

@@ -12,8 +12,9 @@ use proto::methods::{METHODS, path};
 
 use crate::grammar::{Grammar, ROLES, Step, USERS};
 use crate::harness;
+use crate::model::{NOT_ADMIN, OLD_REVISION};
 use crate::requests::*;
-use crate::server::{Credential, Server, send};
+use crate::server::{Credential, Outcome, Server, send};
 
 /// Even seeds use simple tokens, and odd seeds JWT.
 const SEEDS: Range<u64> = 0..2;
@@ -132,6 +133,9 @@ impl Pair {
         let (etcd, ours) = tokio::join!(to(0), to(1));
         let [expected, found] = [&etcd, &ours].map(|outcome| outcome.clone().map(|body| describe(call.path, body)));
         self.history.push(format!("{caller:?}: {call}\n  {expected:?}"));
+        if is_known_difference(call, &etcd, &ours) {
+            return None;
+        }
         assert_eq!(expected, found, "etcd (left) and Quorate differ: {}", self.context());
         let responses = [etcd.ok()?, ours.ok()?];
         self.succeeded.insert(call.path);
@@ -144,8 +148,25 @@ impl Pair {
     }
 }
 
-fn decode<R: Message + Default>(response: Bytes) -> R {
-    R::decode(response).expect("a valid response")
+/// COMPAT.md lists these. Neither changes the state.
+fn is_known_difference(call: &Call, etcd: &Outcome, ours: &Outcome) -> bool {
+    match (call.path, etcd, ours) {
+        (path::TXN, Err((_, etcd)), Ok(_)) => etcd == OLD_REVISION.1 && has_no_key(&decode(call.request.clone())),
+        // etcd hashes the password before it checks the caller.
+        (path::USER_ADD | path::USER_CHANGE_PASSWORD, Err((_, etcd)), Err((code, ours))) => {
+            etcd == "bcrypt: password length exceeds 72 bytes" && NOT_ADMIN.contains(&(*code, ours))
+        }
+        _ => false,
+    }
+}
+
+fn has_no_key(txn: &TxnRequest) -> bool {
+    let is_empty = |operation: &RequestOp| matches!(&operation.request, Some(request_op::Request::RequestTxn(nested)) if has_no_key(nested));
+    txn.compare.is_empty() && txn.success.iter().chain(&txn.failure).all(is_empty)
+}
+
+fn decode<R: Message + Default>(message: Bytes) -> R {
+    R::decode(message).expect("a valid message")
 }
 
 /// Describes a response without ids, terms, tokens, remaining times and unspecified orders.

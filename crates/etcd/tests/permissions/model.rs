@@ -69,8 +69,6 @@ pub struct Identity {
 pub enum Need {
     /// A valid token, or none.
     NoInvalidToken,
-    /// A token of the current auth revision, or none.
-    NoStaleToken,
     Login,
     Admin,
     Keys(Type, Span),
@@ -85,8 +83,12 @@ pub type Refusal = (Code, &'static str);
 const INVALID_TOKEN: Refusal = (Code::Unauthenticated, "etcdserver: invalid auth token");
 const USER_EMPTY: Refusal = (Code::InvalidArgument, "etcdserver: user name is empty");
 const USER_NOT_FOUND: Refusal = (Code::FailedPrecondition, "etcdserver: user name not found");
-const OLD_REVISION: Refusal = (Code::InvalidArgument, "etcdserver: revision of auth store is old");
+pub const OLD_REVISION: Refusal = (Code::InvalidArgument, "etcdserver: revision of auth store is old");
 const DENIED: Refusal = (Code::PermissionDenied, "etcdserver: permission denied");
+
+/// The ways in which [`Need::Admin`] is refused.
+#[cfg(feature = "real-etcd")]
+pub const NOT_ADMIN: [Refusal; 4] = [INVALID_TOKEN, USER_EMPTY, USER_NOT_FOUND, DENIED];
 
 impl Identity {
     /// The first unmet need determines the refusal.
@@ -97,8 +99,8 @@ impl Identity {
     fn meets(&self, need: &Need) -> Result<(), Refusal> {
         match (need, self.token) {
             (_, Token::Expired | Token::Forged | Token::Unsigned | Token::Malformed) => Err(INVALID_TOKEN),
-            (Need::Keys(..) | Need::NoStaleToken, Token::Stale) => Err(OLD_REVISION),
-            (Need::NoInvalidToken | Need::NoStaleToken, _) => Ok(()),
+            (Need::Keys(..), Token::Stale) => Err(OLD_REVISION),
+            (Need::NoInvalidToken, _) => Ok(()),
             (_, Token::Missing) => Err(USER_EMPTY),
             (Need::Login, _) => Ok(()),
             _ if self.has_role("root") => Ok(()),
