@@ -1,4 +1,4 @@
-//! Extracts the commands from docs/operating.md and runs them against a cluster.
+//! Extracts the commands from a page in docs/ and runs them against a cluster.
 
 use crate::harness::{Cluster, Member, TIMEOUT};
 use rustix::process::Signal;
@@ -7,7 +7,7 @@ use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating.md");
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
 /// A metrics port in the cluster's reserved block, above the client and peer ports of all members.
 pub fn metrics_port(member: &Member) -> u16 {
@@ -27,7 +27,12 @@ pub struct Page {
 }
 
 impl Page {
+    /// Reads operating.md.
     pub fn read(cluster: &Cluster) -> Page {
+        Page::named("operating.md", cluster)
+    }
+
+    pub fn named(file: &str, cluster: &Cluster) -> Page {
         let programs = cluster.directory.join("bin");
         std::fs::create_dir_all(&programs).expect("a directory for programs");
         for name in ["etcdctl", "etcdutl"] {
@@ -35,7 +40,7 @@ impl Page {
             std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_etcd"), programs.join(name)).expect("a link");
         }
         Page {
-            text: std::fs::read_to_string(Path::new(PAGE)).expect("the page"),
+            text: std::fs::read_to_string(Path::new(DOCS).join(file)).expect("the page"),
             ports: cluster.members.iter().map(ports).collect(),
             directory: cluster.directory.clone(),
         }
@@ -48,7 +53,13 @@ impl Page {
 
     /// The blocks of shell commands in a section.
     pub fn commands(&self, title: &str) -> Vec<String> {
-        let blocks = self.section(title).split("```sh\n").skip(1);
+        self.blocks(title, "sh")
+    }
+
+    /// The code blocks of a section that have this language.
+    pub fn blocks(&self, title: &str, language: &str) -> Vec<String> {
+        let fence = format!("```{language}\n");
+        let blocks = self.section(title).split(&fence).skip(1);
         blocks.map(|block| block.split("```").next().unwrap_or_default().to_owned()).collect()
     }
 
