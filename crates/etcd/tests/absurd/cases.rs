@@ -225,6 +225,7 @@ pub fn valid_message(message: &str) -> Vec<u8> {
         "WatchCreateRequest" => WatchCreateRequest { key: "k".into(), ..Default::default() }.encode_to_vec(),
         "WatchRequest" => wire::bytes(1, &valid_message(".etcdserverpb.WatchCreateRequest")),
         "AlarmRequest" => AlarmRequest::default().encode_to_vec(),
+        "AuthUserAddRequest" | "AuthRoleAddRequest" => wire::bytes(1, b"name"),
         _ => Vec::new(),
     }
 }

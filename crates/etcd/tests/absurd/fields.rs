@@ -1,7 +1,7 @@
 //! Sends each case to a running member. The status must have etcd's code and message, as recorded in `refusals.txt`,
 //! and a refused request must change nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::bystander::Bystander;
 use crate::cases::{Case, Form, cases, valid_message};
 use crate::client::{Client, Reader, frame};
 use crate::harness::{self, TIMEOUT};
-use crate::member::{IGNORED_PREFIX, TestServer, ask, call, disarm, revoke, state};
+use crate::member::{IGNORED_PREFIX, TestServer, ask, call, delete_users_and_roles, disarm, revoke, state};
 use crate::refusals;
 use crate::schema::{Method, Schema};
 use crate::wire;
@@ -100,7 +100,6 @@ async fn watch(client: &mut Client, path: &str, message: &[u8]) -> Outcome {
 
 /// The result of one case.
 struct Answer {
-    method: String,
     form: Form,
     outcome: Outcome,
     /// The expected status if the case is undecodable.
@@ -127,6 +126,7 @@ async fn attack(
                 "Election/Resign" => revoke(&mut client).await,
                 "Alarm" if outcome.0 == "0" => disarm(&mut client).await,
                 "LeaseGrant" if outcome.0 == "0" => revoke(&mut client).await,
+                "UserAdd" | "RoleAdd" if outcome.0 == "0" => delete_users_and_roles(&mut client).await,
                 _ => {}
             }
             let after = state(&mut client, whole).await;
@@ -135,7 +135,7 @@ async fn attack(
             }
             before = after;
             let unreadable = unreadable(method.is_streaming);
-            let answer = Answer { method: method.name.clone(), form: case.form, outcome, unreadable };
+            let answer = Answer { form: case.form, outcome, unreadable };
             answers.insert(case.title, answer);
         }
     }
@@ -153,11 +153,6 @@ async fn release_locks(client: &mut Client) {
     revoke(client).await;
 }
 
-/// Unimplemented methods return the same error for any request.
-fn is_served(outcome: &Outcome) -> bool {
-    !(outcome.0 == "12" && outcome.1.ends_with("is not implemented yet"))
-}
-
 #[tokio::test]
 async fn every_field_with_every_absurd_value() {
     let server = TestServer::start("absurd-fields", harness::our_program()).await;
@@ -165,28 +160,17 @@ async fn every_field_with_every_absurd_value() {
     let (answers, mut wrong) = attack(&server, |_, _| true).await;
     bystander.end().await;
     assert!(answers.len() > 4000, "{} cases", answers.len());
-    let mut absent = BTreeSet::new();
-    for (title, Answer { method, form, outcome, unreadable }) in &answers {
+    for (title, Answer { form, outcome, unreadable }) in &answers {
         if !CODES.contains(&outcome.0.as_str()) {
             wrong.push(format!("{title}: {outcome:?}"));
         }
-        let first = &answers[&format!("{method} as it should be")].outcome;
-        if !is_served(first) {
-            absent.insert(method);
-            if outcome != first {
-                wrong.push(format!("{title}: {outcome:?}, and there is no such method yet"));
-            }
-        } else if *form == Form::Malformed && outcome != unreadable {
+        if *form == Form::Malformed && outcome != unreadable {
             wrong.push(format!("{title} is malformed: {outcome:?}"));
         }
     }
-    assert_eq!(
-        absent.iter().filter(|name| name.contains("Auth") || name.contains("User") || name.contains("Role")).count(),
-        15
-    );
     let refused = |(_, answer): &(&String, &Answer)| {
         let (code, text) = &answer.outcome;
-        answer.form == Form::WellFormed && is_served(&answer.outcome) && (code != "0" || !text.is_empty())
+        answer.form == Form::WellFormed && (code != "0" || !text.is_empty())
     };
     let outcome =
         answers.iter().filter(refused).map(|(title, answer)| (title.clone(), answer.outcome.clone())).collect();
@@ -201,9 +185,7 @@ async fn etcd_refuses_the_same_cases_with_the_same_messages() {
     let wanted = |method: &Method, case: &Case| {
         let absent = ["RangeStream", "Defragment", "Snapshot", "Downgrade", "MoveLeader", "Election/Observe"];
         let served = !absent.contains(&method.name.as_str());
-        let off = ["/etcdserverpb.Auth/Authenticate", "/etcdserverpb.Auth/AuthStatus"];
-        let other = ["Auth", "grpc."].iter().any(|service| method.path.contains(service));
-        let other = other && !off.contains(&method.path.as_str());
+        let other = method.path.contains("grpc.");
         let reads = !method.path.contains("Cluster") || method.name == "MemberList";
         served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
     };
@@ -212,7 +194,7 @@ async fn etcd_refuses_the_same_cases_with_the_same_messages() {
     let (answers, mut wrong) = attack(&server, wanted).await;
     assert!(answers.len() > 1000, "{} cases", answers.len());
     let expected = refusals::read();
-    for (title, Answer { form, outcome, unreadable, .. }) in &answers {
+    for (title, Answer { form, outcome, unreadable }) in &answers {
         let ok = ("0".to_owned(), String::new());
         let expected = if *form == Form::Malformed { unreadable } else { expected.get(title).unwrap_or(&ok) };
         if outcome != expected {

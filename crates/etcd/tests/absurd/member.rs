@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::{
-    AlarmRequest, AlarmResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseLeasesRequest, LeaseLeasesResponse,
-    LeaseRevokeRequest, MemberListRequest, MemberListResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+    AlarmRequest, AlarmResponse, AuthRoleDeleteRequest, AuthRoleListRequest, AuthRoleListResponse,
+    AuthUserDeleteRequest, AuthUserListRequest, AuthUserListResponse, LeaseGrantRequest, LeaseGrantResponse,
+    LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, MemberListRequest, MemberListResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse,
 };
 use proto::methods::path;
 use tokio::net::TcpStream;
@@ -47,7 +49,7 @@ impl TestServer {
 
     /// Like [`start`], with additional flags.
     pub async fn start_with(title: &str, program: PathBuf, flags: &[&str]) -> TestServer {
-        let mut cluster = Cluster::plan_of(title, vec![program], &[&QUICK, flags].concat());
+        let mut cluster = Cluster::plan_of(title, vec![program], &[&QUICK[..], &["--bcrypt-cost=4"], flags].concat());
         cluster.start_all();
         cluster.leader().await;
         let server = TestServer { port: cluster.members[0].client_port, _cluster: cluster };
@@ -109,6 +111,18 @@ pub async fn revoke(client: &mut Client) {
         // It may have expired meanwhile.
         let _gone =
             ask(client, path::LEASE_REVOKE, &[], frame(&LeaseRevokeRequest { id: lease.id }.encode_to_vec())).await;
+    }
+}
+
+/// Deletes all users and roles, so that no case depends on an earlier one.
+pub async fn delete_users_and_roles(client: &mut Client) {
+    let users: AuthUserListResponse = call(client, path::USER_LIST, AuthUserListRequest {}).await;
+    for name in users.users {
+        call::<()>(client, path::USER_DELETE, AuthUserDeleteRequest { name }).await;
+    }
+    let roles: AuthRoleListResponse = call(client, path::ROLE_LIST, AuthRoleListRequest {}).await;
+    for role in roles.roles {
+        call::<()>(client, path::ROLE_DELETE, AuthRoleDeleteRequest { role }).await;
     }
 }
 

@@ -1,5 +1,5 @@
-//! etcd members append Auth entries to the log even without users: reads, and changes that every member refuses. A
-//! Quorate member applies them and keeps running, as leader or follower.
+//! Members append Auth entries to the log even without users: reads, and changes that every member refuses. Quorate and
+//! etcd 3.5 apply each other's entries, as leader or follower.
 
 use crate::harness::{self, Cluster};
 use crate::raw;
@@ -54,7 +54,7 @@ async fn ask_all(channel: &Channel) {
 async fn auth_entries_that_change_no_users_crash_no_member() {
     let _guard = harness::shared_lock().await;
     let (ours, real) = (harness::our_program(), harness::real_program());
-    let mut cluster = Cluster::plan_of("auth-entries", vec![ours, real.clone(), real], &[]);
+    let mut cluster = Cluster::plan_of("auth-entries", vec![ours, real.clone(), real], &["--bcrypt-cost=4"]);
     cluster.start_all();
     for leader in [1, 0] {
         let now = cluster.leader().await;
@@ -63,7 +63,9 @@ async fn auth_entries_that_change_no_users_crash_no_member() {
             cluster.members[now].client().move_leader(to).await.expect("leadership moves");
         }
         assert_eq!(cluster.leader().await, leader);
-        ask_all(&raw::channel(&cluster.members[2])).await;
+        for through in [0, 2] {
+            ask_all(&raw::channel(&cluster.members[through])).await;
+        }
         cluster.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");
         cluster.wait_until_consistent().await;
         // A restart replays the entries from the log.

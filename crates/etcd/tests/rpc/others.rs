@@ -3,11 +3,10 @@
 use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::{
-    AlarmRequest, AlarmResponse, AuthUserAddRequest, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
-    LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    MemberListRequest, MemberListResponse, MoveLeaderRequest, MoveLeaderResponse, PutRequest, PutResponse,
-    StatusRequest, StatusResponse,
+    AlarmRequest, AlarmResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse, LeaseGrantRequest,
+    LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
+    LeaseRevokeRequest, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MemberListRequest,
+    MemberListResponse, MoveLeaderRequest, MoveLeaderResponse, PutRequest, PutResponse, StatusRequest, StatusResponse,
 };
 use proto::health::{HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse};
 use proto::methods::path;
@@ -137,8 +136,6 @@ async fn health_checks_and_unknown_methods() {
     let first: Option<HealthCheckResponse> = Reader::new(watching.body().await).next().await;
     assert_eq!(first.unwrap().status, 3);
 
-    let missing = refused(&mut client, path::USER_ADD, AuthUserAddRequest::default()).await;
-    assert_eq!(missing, grpc_status("12", "etcdserver: UserAdd is not implemented yet"));
     let missing = refused(&mut client, "/etcdserverpb.KV/Guess", StatusRequest {}).await;
     assert_eq!(missing, grpc_status("12", "unknown method Guess for service etcdserverpb.KV"));
     let garbled = client.call(path::PUT, &[], frame(b"\x0a\x05x")).await.grpc();
