@@ -5,7 +5,9 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+pub(crate) mod access;
 pub mod ask;
+pub mod auth;
 pub mod boot;
 pub mod clock;
 pub mod cluster;
