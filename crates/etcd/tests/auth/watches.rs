@@ -93,7 +93,6 @@ async fn enabling_authentication_cancels_anonymous_watches() {
     let mut stream = watch(&fixture.cluster.client(), "alice/key").await;
     fixture.set_up().await;
     fixture.log_in(0, "alice").await.put("alice/key").await.expect("a put");
-    let reason = cancellation(&fixture, &mut stream).await;
-    assert_eq!(reason, "rpc error: code = InvalidArgument desc = etcdserver: user name is empty");
+    assert_eq!(cancellation(&fixture, &mut stream).await, DENIED);
     fixture.finish().await;
 }

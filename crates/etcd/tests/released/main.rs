@@ -3,16 +3,20 @@
 //! `61a0fde-three-members.tar.gz` was written by commit 61a0fde (data format 1). It has a cluster of three: two members
 //! were stopped and the third was killed. The expected values were recorded then. The test drives the members and
 //! delivers their messages itself, because their peer ports may be in use.
+//!
+//! `users-and-roles.tar.gz` was written by the first build with authentication (data format 1). Its single member added,
+//! changed and deleted users and roles. It was restarted, granted a role, wrote a key, and was killed.
 
 use disk::OsDisk;
 use member::boot::{self, Opened, Start};
 use member::core::{Applied, Apply, Input, Outputs};
 use member::log::Identity;
 use prost::Message;
-use proto::etcdserverpb::{RangeRequest, RangeResponse};
+use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use store::{Header, View};
+use store::auth::{Caller, Operation};
+use store::{Header, Refusal, View};
 
 const REVISION: i64 = 184;
 const COMPACTED: i64 = 124;
@@ -28,7 +32,7 @@ struct Unpacked(PathBuf);
 impl Unpacked {
     fn new(name: &str) -> Unpacked {
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name);
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("released-{}", std::process::id()));
+        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("released-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("the target directory can be written");
         let unpacked = Unpacked(directory);
         let tar = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&unpacked.0).status();
@@ -146,5 +150,33 @@ fn data_written_by_61a0fde_opens_without_loss() {
         assert_eq!(member.core.status().leader, leader, "they are a cluster again");
         expect_all(&member.store.view());
         assert_eq!(member.store.view().link(), members[0].store.view().link());
+    }
+}
+
+#[test]
+fn data_with_users_and_roles_opens_without_loss() {
+    let unpacked = Unpacked::new("users-and-roles.tar.gz");
+    let mut members = [unpacked.open("m1")];
+    settle(&mut members);
+    members[0].core.step(Input::Campaign);
+    settle(&mut members);
+    let view = members[0].store.view();
+    assert_eq!((view.revision(), view.hash_kv(3).expect("every row can be read").hash), (3, 3_917_464_706));
+
+    let auth = view.auth();
+    assert_eq!((auth.is_enabled(), auth.revision()), (true, 17));
+    assert_eq!(auth.users().map(|user| user.name.clone()).collect::<Vec<_>>(), ["alice", "root", "service"]);
+    assert_eq!(auth.roles().map(|role| role.name.clone()).collect::<Vec<_>>(), ["app", "root"]);
+    let user = |name: &str| auth.user(name).expect("the user exists");
+    let hash = String::from_utf8_lossy(&user("alice").password);
+    assert!(bcrypt::verify("alice-password", &hash).expect("a bcrypt hash"));
+    assert!(user("service").options.is_some_and(|options| options.no_password));
+    for name in ["alice", "service"] {
+        assert_eq!(user(name).roles, ["app"]);
+        let caller = Caller { user: name.to_owned(), revision: auth.revision() };
+        let put = |key: &'static str| PutRequest { key: key.into(), ..PutRequest::default() };
+        assert_eq!(view.may(&caller, Operation::Put(&put("app/new"))), Ok(()));
+        assert_eq!(view.may(&caller, Operation::Read { key: b"shared", range_end: b"" }), Ok(()));
+        assert_eq!(view.may(&caller, Operation::Put(&put("shared"))), Err(Refusal::PermissionDenied));
     }
 }
