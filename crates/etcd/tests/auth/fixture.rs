@@ -110,11 +110,10 @@ impl Fixture {
             let status: StatusResponse = root.call(path::STATUS, StatusRequest {}).await.expect("a status");
             let target_id = status.header?.member_id;
             for other in self.running().into_iter().filter(|_| status.leader != target_id) {
-                // Followers refuse the request.
-                let _ = self
-                    .with_token(other, root.token())
-                    .send::<()>(path::MOVE_LEADER, MoveLeaderRequest { target_id })
-                    .await;
+                // Followers refuse the request. etcd never responds if raft abandons the transfer.
+                let session = self.with_token(other, root.token());
+                let transfer = session.send::<()>(path::MOVE_LEADER, MoveLeaderRequest { target_id });
+                let _ = tokio::time::timeout(8 * harness::ELECTION, transfer).await;
             }
             (status.leader == target_id).then_some(())
         })
