@@ -185,14 +185,32 @@ async fn etcd_refuses_the_same_cases_with_the_same_messages() {
     let wanted = |method: &Method, case: &Case| {
         let absent = ["RangeStream", "Defragment", "Snapshot", "Downgrade", "MoveLeader", "Election/Observe"];
         let served = !absent.contains(&method.name.as_str());
-        let other = method.path.contains("grpc.");
+        let other = ["Auth", "grpc."].iter().any(|service| method.path.contains(service));
         let reads = !method.path.contains("Cluster") || method.name == "MemberList";
         served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
     };
+    assert!(compare_with("absurd-real", harness::real_program(), wanted).await > 1000);
+}
+
+/// etcd 3.5.1 validates neither permissions nor the length of passwords, so these cases go to 3.7.
+#[cfg(feature = "real-etcd")]
+#[tokio::test]
+async fn etcd_refuses_the_same_users_and_roles() {
+    let Some(real) = harness::newest_program() else { return };
+    let wanted = |method: &Method, case: &Case| {
+        // etcd exits when it stores such a name.
+        let is_fatal = case.title.ends_with("Add.name = long");
+        method.path.contains("Auth") && case.form == Form::WellFormed && !is_fatal
+    };
+    assert!(compare_with("absurd-real-auth", real, wanted).await > 150);
+}
+
+/// Compares the statuses of a real etcd with the recorded ones. Returns the number of cases.
+#[cfg(feature = "real-etcd")]
+async fn compare_with(title: &str, program: PathBuf, wanted: impl Fn(&Method, &Case) -> bool) -> usize {
     // Thousands of requests run sequentially, and none needs to be durable.
-    let server = TestServer::start_with("absurd-real", harness::real_program(), &["--unsafe-no-fsync"]).await;
+    let server = TestServer::start_with(title, program, &["--unsafe-no-fsync"]).await;
     let (answers, mut wrong) = attack(&server, wanted).await;
-    assert!(answers.len() > 1000, "{} cases", answers.len());
     let expected = refusals::read();
     for (title, Answer { form, outcome, unreadable }) in &answers {
         let ok = ("0".to_owned(), String::new());
@@ -202,6 +220,7 @@ async fn etcd_refuses_the_same_cases_with_the_same_messages() {
         }
     }
     assert!(wrong.is_empty(), "{} cases failed:\n{}", wrong.len(), wrong.join("\n"));
+    answers.len()
 }
 
 /// A txn with `depth` levels of nested txns.
