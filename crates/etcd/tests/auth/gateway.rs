@@ -1,8 +1,8 @@
 //! Logging in and managing users with JSON over HTTP.
 
 use crate::fixture::{Fixture, ours};
-use crate::http;
 use crate::secrets::{VALUE, key, password};
+use crate::{harness, http};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -17,6 +17,10 @@ async fn post(fixture: &Fixture, token: Option<&str>, path: &str, body: &Value) 
         return Err(format!("{status} {}", response["message"].as_str().expect("a message")));
     }
     response.as_object_mut().expect("an object").remove("header").expect("a header");
+    if path == "auth/user/list" && fixture.cluster.members[0].program != harness::our_program() {
+        // The order in etcd depends on which changes it has committed to its database.
+        response["users"].as_array_mut().expect("a list").sort_by_key(Value::to_string);
+    }
     Ok(response)
 }
 
@@ -74,6 +78,6 @@ async fn users_are_managed_with_json() {
 #[cfg(feature = "real-etcd")]
 #[tokio::test]
 async fn etcd_responds_the_same() {
-    let Some(real) = crate::harness::newest_program() else { return };
+    let Some(real) = harness::newest_program() else { return };
     manage_users("gateway-real", vec![real]).await;
 }

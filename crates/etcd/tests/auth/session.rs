@@ -64,11 +64,13 @@ pub struct Session {
     channel: Channel,
     token: Option<String>,
     audit: Rc<Audit>,
+    is_etcd: bool,
 }
 
 impl Session {
     pub fn new(member: &Member, token: Option<&str>, audit: Rc<Audit>) -> Session {
-        Session { channel: raw::channel(member), token: token.map(str::to_owned), audit }
+        let is_etcd = member.program != harness::our_program();
+        Session { channel: raw::channel(member), token: token.map(str::to_owned), audit, is_etcd }
     }
 
     pub fn token(&self) -> &str {
@@ -123,7 +125,7 @@ impl Session {
         Ok(response.token)
     }
 
-    /// The request is a log entry, so the member has applied all earlier entries when it responds.
+    /// The request is linearizable, so the member has applied all earlier entries when it responds.
     pub async fn auth_status(&self) -> AuthStatusResponse {
         self.call(path::AUTH_STATUS, AuthStatusRequest {}).await.expect("anyone may ask")
     }
@@ -204,7 +206,12 @@ impl Session {
     pub async fn state(&self) -> Result<Vec<String>, Refusal> {
         let status = self.auth_status().await;
         let mut lines = vec![format!("enabled {} at auth revision {}", status.enabled, status.auth_revision)];
-        for name in self.call::<AuthUserListResponse>(path::USER_LIST, AuthUserListRequest {}).await?.users {
+        let mut users = self.call::<AuthUserListResponse>(path::USER_LIST, AuthUserListRequest {}).await?.users;
+        if self.is_etcd {
+            // Its order depends on which changes it has committed to its database.
+            users.sort();
+        }
+        for name in users {
             let user: AuthUserGetResponse =
                 self.call(path::USER_GET, AuthUserGetRequest { name: name.clone() }).await?;
             lines.push(format!("user {name}: {:?}", user.roles));

@@ -10,11 +10,15 @@ use proto::methods::path;
 use tonic::Code;
 use tonic::transport::Channel;
 
-/// Returns the status code of a call. Panics on a timeout or an unexpected code.
-async fn code_of<M: Message + 'static>(channel: &Channel, path: &'static str, request: M) -> Code {
+/// Returns the status code of a call, which is repeated if it meets an election. Panics on an unexpected code.
+async fn code_of<M: Message + Clone + 'static>(channel: &Channel, path: &'static str, request: M) -> Code {
     // Every response begins with a header, as this one does.
-    let answer = raw::unary::<_, AuthEnableResponse>(channel, path, request).await;
-    let code = answer.map_or_else(|status| status.code(), |_| Code::Ok);
+    let attempt = async || match raw::unary::<_, AuthEnableResponse>(channel, path, request.clone()).await {
+        Ok(_) => Some(Code::Ok),
+        Err(status) if status.code() == Code::Unavailable || status.message() == "raft proposal dropped" => None,
+        Err(status) => Some(status.code()),
+    };
+    let code = harness::until(&format!("{path} is answered"), attempt).await;
     assert!(matches!(code, Code::Ok | Code::FailedPrecondition | Code::InvalidArgument), "{path}: {code:?}");
     code
 }
@@ -57,16 +61,12 @@ async fn auth_entries_that_change_no_users_crash_no_member() {
     let mut cluster = Cluster::plan_of("auth-entries", vec![ours, real.clone(), real], &["--bcrypt-cost=4"]);
     cluster.start_all();
     for leader in [1, 0] {
-        let now = cluster.leader().await;
-        if now != leader {
-            let to = cluster.id(leader).await;
-            cluster.members[now].client().move_leader(to).await.expect("leadership moves");
-        }
-        assert_eq!(cluster.leader().await, leader);
+        cluster.make_leader(leader).await;
         for through in [0, 2] {
             ask_all(&raw::channel(&cluster.members[through])).await;
         }
-        cluster.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");
+        let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+        assert_eq!(code_of(&raw::channel(&cluster.members[0]), path::PUT, put).await, Code::Ok);
         cluster.wait_until_consistent().await;
         // A restart replays the entries from the log.
         cluster.members[0].kill();

@@ -56,6 +56,8 @@ fn same(member: &Member, line: &str, variables: &[(&str, &str)]) -> Outcome {
 #[test]
 fn short_commands_for_each_identity() {
     let member = secured();
+    // `snapshot save` prints one more line once etcd has set this in the background.
+    member.wait_for_page("/version", r#""storage":"3.7.0""#);
     let directory = tempfile::tempdir().expect("a directory");
     let granted = as_root(&member, "lease grant 3600");
     let lease = granted.split(' ').nth(1).expect("an id");
