@@ -10,7 +10,7 @@ use proto::authpb::{Role, User};
 use proto::etcdserverpb::InternalRaftRequest;
 use twox_hash::XxHash3_64;
 
-use super::caller::{Caller, ROOT};
+use super::caller::ROOT;
 use super::coverage::{self, Access, Coverage, OPEN_END};
 use super::edit::Edit;
 use super::reversed::Trees;
@@ -122,11 +122,6 @@ impl Auth {
     /// All roles, sorted by name.
     pub fn roles(&self) -> impl Iterator<Item = &Role> {
         self.roles.iter().map(|(_, indexed)| &indexed.role)
-    }
-
-    /// The caller of the member's own proposals: [`Caller::root`].
-    pub fn root(&self) -> Caller {
-        Caller::root()
     }
 
     /// Whether a request stays within [`PROPOSED_BYTES_MAX`]. Removals and ordinary new passwords always do.
