@@ -212,19 +212,19 @@ async fn etcd_treats_malformed_frames_alike() {
 /// Every method treats a compressed request like an uncompressed one.
 #[tokio::test]
 async fn every_method_accepts_gzip() {
+    // Each form has its own server, because some requests succeed only once.
+    let reference = TestServer::start("absurd-uncompressed", harness::our_program()).await;
+    let mut plain_client = reference.client().await;
     let server = TestServer::start("absurd-gzip", harness::our_program()).await;
     let mut client = server.client().await;
     let methods = Schema::read().methods;
     assert!(methods.len() >= 25);
     for method in methods.iter().filter(|method| !method.is_streaming) {
         let plain = valid_message(&method.input);
-        let expected = ask(&mut client, &method.path, &[], frame(&plain)).await.grpc();
+        let expected = ask(&mut plain_client, &method.path, &[], frame(&plain)).await.grpc();
         let compressed = flagged(1, &gzip(&plain));
         let answer = ask(&mut client, &method.path, &[("grpc-encoding", "gzip")], compressed).await.grpc();
-        // A compaction cannot be done twice.
-        if method.name != "Compact" {
-            assert_eq!(answer, expected, "{}", method.name);
-        }
+        assert_eq!(answer, expected, "{}", method.name);
         assert!(!answer.1.contains("decompress") && !answer.1.contains("unmarshal"), "{}: {answer:?}", method.name);
     }
 }
