@@ -76,10 +76,11 @@ impl Cluster {
         let mut cluster = Self { members: Vec::new(), directory: directory.to_owned(), commands: Vec::new() };
         let security = if shape.is_secured { Some(Security::new(directory)?) } else { None };
         let tls = security.as_ref().map(Security::client).transpose()?;
-        let ports = free_ports(shape.members * 2)?;
-        let (clients, peers) = ports.split_at(shape.members);
+        let ports = free_ports(shape.members * 3)?;
+        let (clients, others) = ports.split_at(shape.members);
+        let (pages, peers) = others.split_at(shape.members);
         for (index, client) in clients.iter().enumerate() {
-            let arguments = arguments(index, *client, peers, directory, security.as_ref(), extra);
+            let arguments = arguments(index, *client, pages[index], peers, directory, security.as_ref(), extra);
             let log = directory.join(format!("m{index}.log"));
             let pid = Member::spawn(program, &arguments, &log)?;
             cluster.commands.push(format!("{} {}", program.display(), arguments.join(" ")));
@@ -217,6 +218,7 @@ fn free_ports(count: usize) -> Result<Vec<u16>> {
 fn arguments(
     index: usize,
     client: u16,
+    http: u16,
     peers: &[u16],
     directory: &Path,
     security: Option<&Security>,
@@ -231,6 +233,8 @@ fn arguments(
         ("--data-dir", directory.join(format!("m{index}.data")).display().to_string()),
         ("--listen-client-urls", url(client)),
         ("--advertise-client-urls", url(client)),
+        // etcd recommends a port of its own for HTTP. On a shared TLS port, it serves gRPC through a slower HTTP server.
+        ("--listen-client-http-urls", url(http)),
         ("--listen-peer-urls", url(peers[index])),
         ("--initial-advertise-peer-urls", url(peers[index])),
         ("--initial-cluster", initial_cluster.join(",")),
@@ -256,12 +260,13 @@ mod tests {
     #[test]
     fn the_initial_cluster_lists_all_members() {
         let extra = ["--log-level=warn".to_owned()];
-        let line = arguments(1, 10, &[21, 22], Path::new("d"), None, &extra).join(" ");
+        let line = arguments(1, 10, 11, &[21, 22], Path::new("d"), None, &extra).join(" ");
         assert_eq!(
             line,
             "--name m1 --data-dir d/m1.data --listen-client-urls http://127.0.0.1:10 --advertise-client-urls \
-             http://127.0.0.1:10 --listen-peer-urls http://127.0.0.1:22 --initial-advertise-peer-urls \
-             http://127.0.0.1:22 --initial-cluster m0=http://127.0.0.1:21,m1=http://127.0.0.1:22 \
+             http://127.0.0.1:10 --listen-client-http-urls http://127.0.0.1:11 \
+             --listen-peer-urls http://127.0.0.1:22 --initial-advertise-peer-urls http://127.0.0.1:22 \
+             --initial-cluster m0=http://127.0.0.1:21,m1=http://127.0.0.1:22 \
              --initial-cluster-token bench --initial-cluster-state new --log-level=warn"
         );
     }
@@ -270,8 +275,8 @@ mod tests {
     fn a_tls_member_has_https_urls_and_tls_flags() {
         let directory = tempfile::tempdir().unwrap();
         let security = Security::new(directory.path()).unwrap();
-        let [plain, secured] =
-            [None, Some(&security)].map(|security| arguments(0, 10, &[21], Path::new("d"), security, &[]).join(" "));
+        let [plain, secured] = [None, Some(&security)]
+            .map(|security| arguments(0, 10, 11, &[21], Path::new("d"), security, &[]).join(" "));
         assert_eq!(secured, format!("{} {}", plain.replace("http:", "https:"), security.flags().join(" ")));
     }
 
