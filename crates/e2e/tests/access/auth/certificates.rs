@@ -1,0 +1,91 @@
+//! With `--client-cert-auth`, the common name of a client's certificate is its user name.
+
+use super::fixture::{Fixture, ours};
+use testkit::TIMEOUT;
+use super::http;
+use super::session::{Refusal, put, range};
+use client::{Client, Config, Credentials, Tls};
+use proto::authpb::UserAddOptions;
+use proto::etcdserverpb::AuthUserAddRequest;
+use proto::methods::path;
+use tls::{Authority, ClientSettings, Socket};
+
+/// One member whose client port accepts both plain text and TLS.
+struct Secured {
+    fixture: Fixture,
+    authority: Authority,
+    url: String,
+}
+
+impl Secured {
+    async fn start(title: &str, flags: &[&str]) -> Secured {
+        let mut fixture = Fixture::plan(title, ours(1), flags);
+        let authority = Authority::new(&fixture.cluster.directory, "test authority").expect("an authority");
+        // No client may inherit the permissions of the member's own name.
+        let pair = authority.sign("root", &["127.0.0.1".to_owned()]).expect("a certificate");
+        let member = &mut fixture.cluster.members[0];
+        let url = format!("https://127.0.0.1:{}", member.client_port);
+        member.flags(&[
+            &format!("--listen-client-urls={},{url}", member.client_url()),
+            &format!("--cert-file={}", pair.certificate.display()),
+            &format!("--key-file={}", pair.key.display()),
+            &format!("--trusted-ca-file={}", authority.certificate().display()),
+        ]);
+        fixture.start_all().await;
+        fixture.set_up().await;
+        Secured { fixture, authority, url }
+    }
+
+    /// Writes and reads a key with a certificate for this common name. Both must have the same result.
+    async fn access(&self, common_name: &str, token: Option<&str>, name: &str) -> Result<(), Refusal> {
+        let pair = Some(self.authority.sign(common_name, &[]).expect("a certificate"));
+        let mut config = Config::to([&self.url]);
+        config.timeout = Some(TIMEOUT);
+        config.tls = Some(Tls { authorities: Some(self.authority.certificate()), pair, ..Tls::default() });
+        config.credentials = token.map(|token| Credentials::Token(token.into()));
+        let client = Client::new(config).expect("a client");
+        let written = client.put(put(name)).await.map(drop);
+        assert_eq!(client.range(range(name)).await.map(drop), written);
+        written.map_err(|error| Refusal::of(error.code().expect("a status"), &error.to_string()))
+    }
+}
+
+#[tokio::test]
+async fn the_common_name_is_the_user_unless_there_is_a_token() {
+    let secured = Secured::start("common-name", &["--client-cert-auth"]).await;
+    let root = secured.fixture.log_in(0, "root").await;
+    assert_eq!(secured.access("alice", None, "alice/key").await, Ok(()));
+    assert_eq!(secured.access("alice", None, "other/key").await, Err(Refusal::Denied));
+    assert_eq!(secured.access("alice", Some(root.token()), "other/key").await, Ok(()));
+    assert_eq!(secured.access("alice", Some("unknown.1"), "alice/key").await, Err(Refusal::InvalidToken));
+
+    assert_eq!(secured.access("service", None, "alice/key").await, Err(Refusal::Denied));
+    let options = Some(UserAddOptions { no_password: true });
+    root.change(path::USER_ADD, AuthUserAddRequest { name: "service".into(), options, ..Default::default() }).await;
+    root.grant_role("service", "alice").await;
+    assert_eq!(secured.access("service", None, "alice/key").await, Ok(()));
+    root.delete_user("service").await;
+    assert_eq!(secured.access("service", None, "alice/key").await, Err(Refusal::Denied));
+    secured.fixture.finish().await;
+}
+
+#[tokio::test]
+async fn the_common_name_is_ignored_without_client_cert_auth() {
+    let secured = Secured::start("no-common-name", &[]).await;
+    assert_eq!(secured.access("alice", None, "alice/key").await, Err(Refusal::NoUser));
+    secured.fixture.finish().await;
+}
+
+#[tokio::test]
+async fn the_gateway_refuses_a_common_name() {
+    let Secured { fixture, authority, .. } = Secured::start("gateway-common-name", &["--client-cert-auth"]).await;
+    let pair = Some(authority.sign("alice", &[]).expect("a certificate"));
+    let settings = ClientSettings { pair, ..ClientSettings::default() };
+    let client = tls::Client::new(settings).expect("the files can be read");
+    let socket = Socket::Tcp(http::connect(&fixture.cluster.members[0]).await);
+    let stream = client.connect(socket, "127.0.0.1", TIMEOUT).await.expect("a handshake");
+    let (status, text) = http::send(stream, "POST", "/v3/maintenance/status", None, "").await;
+    let expected = "CommonName of client sending a request against gateway will be ignored and not used as expected";
+    assert_eq!((status, text.trim_end()), (400, expected));
+    fixture.finish().await;
+}

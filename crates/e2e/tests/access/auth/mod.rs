@@ -1,0 +1,22 @@
+//! Users, roles and tokens in clusters of real processes.
+//!
+//! Every test uses marked passwords, keys and values, and ends with a search for them in all diagnostic output
+//! (`secrets`). Which request needs which permission is the subject of the test program `permissions`.
+
+mod fixture;
+mod http;
+mod secrets;
+mod session;
+
+mod backups;
+mod certificates;
+mod diagnostics;
+mod gateway;
+mod guide;
+#[cfg(feature = "real-etcd")]
+mod mixed;
+mod promotion;
+mod recovery;
+mod services;
+mod tokens;
+mod watches;

@@ -1,0 +1,4 @@
+//! Users, roles, tokens and permissions.
+
+mod auth;
+mod permissions;

@@ -1,0 +1,125 @@
+//! Runs the commands of docs/operating.md verbatim and checks the documented results.
+//!
+//! Addresses are the only thing that is changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
+//! and `/var/lib/etcd` its data directory.
+
+mod page;
+mod repairs;
+
+use client::Client;
+use testkit::{Cluster, Member};
+use page::Page;
+use proto::etcdserverpb::{MemberListRequest, PutRequest, RangeRequest};
+
+async fn put(client: &Client, key: &str) -> i64 {
+    let put = PutRequest { key: key.to_owned().into(), value: "v".into(), ..PutRequest::default() };
+    client.put(put).await.expect("a put").header.expect("a header").revision
+}
+
+async fn has(client: &Client, key: &str) -> bool {
+    let range = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
+    !client.range(range).await.expect("a range").kvs.is_empty()
+}
+
+fn set(member: &mut Member, flag: &str, value: &str) {
+    match member.arguments.iter().position(|argument| argument == flag) {
+        Some(at) => value.clone_into(&mut member.arguments[at + 1]),
+        None => member.flags(&[flag, value]),
+    }
+}
+
+/// Gives a member the settings that a command has printed as lines for /etc/etcd.env.
+fn configure(member: &mut Member, output: &str) {
+    let settings: Vec<(&str, &str)> =
+        output.lines().filter_map(|line| line.strip_prefix("ETCD_")?.split_once('=')).collect();
+    assert_eq!(settings.len(), 4, "{output}");
+    for (name, value) in settings {
+        set(member, &format!("--{}", name.to_lowercase().replace('_', "-")), value.trim_matches('"'));
+    }
+}
+
+#[tokio::test]
+async fn a_backup_is_restored_on_all_machines() {
+    let mut cluster = Cluster::start("guide-backup", 3, &[]).await;
+    let page = Page::read(&cluster);
+    let client = cluster.client();
+    put(&client, "before").await;
+    let [save, restore] = &page.commands("Back up and restore")[..] else { panic!("two blocks of commands") };
+    let output = page.run(save).await;
+    assert!(output.contains("Snapshot saved at backup.db"), "{output}");
+    let last = put(&client, "after").await;
+
+    cluster.kill_all();
+    for (number, member) in cluster.members.iter().enumerate() {
+        std::fs::remove_dir_all(&member.data).expect("the old data is removed");
+        let own = format!("10.0.0.{}", number + 1);
+        let restore = restore
+            .replace("--name m1", &format!("--name {}", member.name))
+            .replace("advertise-peer-urls http://10.0.0.1", &format!("advertise-peer-urls http://{own}"))
+            .replace("/var/lib/etcd", &member.data.display().to_string());
+        page.run(&restore).await;
+    }
+    cluster.start_all();
+    cluster.leader().await;
+    let client = cluster.client();
+    assert!(has(&client, "before").await && !has(&client, "after").await);
+    assert!(put(&client, "new").await > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
+    cluster.wait_until_consistent().await;
+}
+
+#[tokio::test]
+async fn a_lost_majority_is_replaced_by_the_newest_member() {
+    let mut cluster = Cluster::start("guide-majority", 3, &[]).await;
+    let page = Page::read(&cluster);
+    for number in 0..100 {
+        put(&cluster.client(), &format!("key/{number}")).await;
+    }
+    cluster.wait_until_consistent().await;
+    cluster.members[2].kill();
+    cluster.leader().await;
+    put(&cluster.client_of(&[0, 1]), "last").await;
+    cluster.kill_all();
+
+    let [find] = &page.inline("The majority is lost", "etcdutl")[..] else { panic!("one command of etcdutl") };
+    let dirs = [2, 0].map(|number: usize| cluster.members[number].data.display().to_string());
+    let output = page.run(&find.replace("DIR…", &dirs.join(" "))).await;
+    assert!(output.lines().any(|line| line.contains(&dirs[1]) && line.contains("true")), "{output}");
+
+    cluster.members[0].flags(&["--force-new-cluster"]);
+    cluster.members[0].start();
+    cluster.leader().await;
+    cluster.members[0].kill();
+    cluster.members[0].arguments.pop();
+    cluster.members[0].start();
+    cluster.leader().await;
+    assert!(has(&cluster.members[0].client(), "last").await);
+
+    // The others join with empty directories, as under "Add a member".
+    let [add] = &page.commands("Add a member")[..] else { panic!("one block of commands") };
+    std::fs::remove_dir_all(&cluster.members[1].data).expect("the old data is removed");
+    let output = page.run(&add.replace("m4", "m2").replace("10.0.0.4", "10.0.0.2")).await;
+    configure(&mut cluster.members[1], &output);
+    cluster.members[1].start();
+    let id = output.split_whitespace().nth(1).expect("the id of the new member").to_owned();
+    testkit::until("the new member votes", async || {
+        page.try_run(&format!("etcdctl --endpoints 10.0.0.1:2379 member promote {id}")).await.ok()
+    })
+    .await;
+    cluster.wait_until_consistent().await;
+    let members = cluster.members[1].client().member_list(MemberListRequest { linearizable: true }).await;
+    assert_eq!(members.expect("a list").members.len(), 2);
+}
+
+#[tokio::test]
+async fn a_store_over_its_quota_accepts_writes_again() {
+    let cluster = Cluster::start("guide-quota", 1, &["--quota-backend-bytes", "2000000"]).await;
+    let page = Page::read(&cluster);
+    let client = cluster.client();
+    let big =
+        |key: &'static str| PutRequest { key: key.into(), value: vec![7; 500_000].into(), ..PutRequest::default() };
+    while client.put(big("big")).await.is_ok() {}
+    let [compact] = &page.commands("Over the quota")[..] else { panic!("one block of commands") };
+    page.run("etcdctl --endpoints 10.0.0.1:2379 del big").await;
+    page.run(&compact.replace("etcdctl ", "etcdctl --endpoints 10.0.0.1:2379 ")).await;
+    testkit::until("writes are accepted again", async || client.put(big("after")).await.ok()).await;
+}

@@ -1,0 +1,165 @@
+//! A member is stopped or killed as etcd, and restarted as Quorate.
+
+use testkit::{Cluster, Member};
+use testkit::load::{Load, expect_all};
+use proto::etcdserverpb::{
+    CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest,
+};
+use rustix::process::Signal;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// Makes the member run Quorate from its next start on.
+fn become_ours(member: &mut Member) {
+    member.program = testkit::our_program();
+}
+
+fn logged_import(member: &Member) -> bool {
+    member.output().contains("took over the data of an etcd member")
+}
+
+#[tokio::test]
+async fn after_a_graceful_shutdown() {
+    let Some(real) = testkit::newest_program() else { return };
+    let mut cluster = Cluster::plan_of("import-stopped", vec![real.clone()], &[]);
+    cluster.start_all();
+    cluster.leader().await;
+    let client = cluster.members[0].client();
+    client.lease_grant(LeaseGrantRequest { id: 77, ttl: 600 }).await.expect("a lease");
+    for number in 0..50 {
+        let (key, value) = (format!("key{}", number % 20), format!("value{number}"));
+        let lease = if number % 20 == 3 { 77 } else { 0 };
+        let put = PutRequest { key: key.into(), value: value.into(), lease, ..PutRequest::default() };
+        client.put(put).await.expect("a put");
+    }
+    client.compact(CompactionRequest { revision: 20, physical: true }).await.expect("a compaction");
+    let (id, hash) = (cluster.id(0).await, client.hash_kv(0).await.expect("a hash"));
+    let list = async || {
+        let list = client.member_list(MemberListRequest::default()).await.expect("a list");
+        (list.members, list.header.expect("a header").cluster_id)
+    };
+    let members = list().await;
+
+    // The data of a running etcd is not imported.
+    let mut early = Member::new("early", testkit::our_program(), &cluster.directory, 1, 1);
+    // Use other ports, because a port conflict would be reported first.
+    let (client_port, peer_port) = (cluster.members[0].client_port, cluster.members[0].peer_port);
+    let elsewhere = |port: u16| (format!(":{port}"), format!(":{}", port + 4));
+    let moved = [elsewhere(client_port), elsewhere(peer_port)];
+    early.arguments = cluster.members[0].arguments.clone();
+    for argument in &mut early.arguments {
+        *argument = moved.iter().fold(argument.clone(), |text, (from, to)| text.replace(from, to));
+    }
+    early.start();
+    assert!(!early.ended().await.success());
+    assert!(early.output().contains("in use by a running etcd"), "{}", early.output());
+
+    cluster.members[0].signal(Signal::TERM);
+    cluster.members[0].ended().await;
+    for start in 0..2 {
+        become_ours(&mut cluster.members[0]);
+        cluster.start_all();
+        cluster.leader().await;
+        let now = client.hash_kv(0).await.expect("a hash");
+        let summary =
+            |answer: &proto::etcdserverpb::HashKvResponse| (answer.hash, answer.compact_revision, answer.hash_revision);
+        assert_eq!((cluster.id(0).await, summary(&now)), (id, summary(&hash)), "after start {start}");
+        assert_eq!(list().await, members);
+        let lease = client.lease_time_to_live(LeaseTimeToLiveRequest { id: 77, keys: true }).await.expect("a lease");
+        assert_eq!(lease.keys, ["key3"]);
+        cluster.members[0].signal(Signal::TERM);
+        cluster.members[0].ended().await;
+    }
+    assert!(logged_import(&cluster.members[0]));
+    assert!(cluster.members[0].data.join("member/before-import/snap/db").is_file());
+}
+
+async fn killed(title: &str, real: PathBuf) {
+    for round in 0..3 {
+        let mut cluster = Cluster::plan_of(&format!("{title}-{round}"), vec![real.clone()], &[]);
+        cluster.start_all();
+        cluster.leader().await;
+        let load = Load::start(&cluster, "load", 8, &[0]);
+        load.wait_for_writes(300 + 70 * round).await;
+        cluster.members[0].kill();
+        let acknowledged = load.stop().await;
+        become_ours(&mut cluster.members[0]);
+        cluster.start_all();
+        cluster.leader().await;
+        let client = cluster.members[0].client();
+        expect_all(&client, "load", &acknowledged).await;
+        // etcd 3.5 stores these outside its database.
+        let member = client.member_list(MemberListRequest::default()).await.expect("a list").members.remove(0);
+        assert_eq!((member.name, member.client_urls), ("m1".to_owned(), vec![cluster.members[0].client_url()]));
+        assert!(logged_import(&cluster.members[0]));
+    }
+}
+
+#[tokio::test]
+async fn killed_while_it_writes() {
+    let Some(real) = testkit::newest_program() else { return };
+    killed("import-killed", real).await;
+}
+
+#[tokio::test]
+async fn killed_as_etcd_3_5() {
+    killed("import-killed-3.5", testkit::etcd_3_5("etcd")).await;
+}
+
+/// With `--wal-dir`, etcd's log is read from that directory, and Quorate's is created there.
+#[tokio::test]
+async fn with_its_log_on_another_disk() {
+    let Some(real) = testkit::newest_program() else { return };
+    let mut cluster = Cluster::plan_of("import-wal-dir", vec![real], &[]);
+    let wal = cluster.directory.join("wal");
+    cluster.members[0].flags(&["--wal-dir", &wal.display().to_string()]);
+    cluster.start_all();
+    cluster.leader().await;
+    let load = Load::start(&cluster, "load", 8, &[0]);
+    load.wait_for_writes(300).await;
+    cluster.members[0].kill();
+    let acknowledged = load.stop().await;
+    // As if the flag had been added later, leaving a copy of the log in the data directory.
+    let old = cluster.members[0].data.join("member/wal");
+    let copied = Command::new("cp").arg("-a").arg(&wal).arg(&old).status();
+    assert!(copied.expect("cp starts").success());
+    for _ in 0..2 {
+        become_ours(&mut cluster.members[0]);
+        cluster.start_all();
+        cluster.leader().await;
+        expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
+        cluster.members[0].kill();
+    }
+    assert_eq!(cluster.members[0].output().matches("took over the data of an etcd member").count(), 1);
+    assert!(wal.join("log").is_dir());
+}
+
+#[tokio::test]
+async fn one_of_three_while_the_others_run() {
+    let Some(real) = testkit::newest_program() else { return };
+    let mut cluster = Cluster::plan_of("import-one-of-three", vec![real; 3], &["--snapshot-count", "200"]);
+    cluster.start_all();
+    let mut replaced = Vec::new();
+    // First a follower, then the leader.
+    for leads in [false, true] {
+        let leader = cluster.leader().await;
+        let number = if leads { leader } else { cluster.others(leader)[0] };
+        assert!(!replaced.contains(&number) || leads);
+        let load = Load::start(&cluster, &format!("leads-{leads}"), 4, &[0, 1, 2]);
+        load.wait_for_writes(500).await;
+        cluster.members[number].kill();
+        load.wait_for_writes(100).await;
+        become_ours(&mut cluster.members[number]);
+        // It catches up as a Quorate member.
+        cluster.members[number].start();
+        cluster.leader().await;
+        load.wait_for_writes(100).await;
+        let acknowledged = load.stop().await;
+        for member in &cluster.members {
+            expect_all(&member.client(), &format!("leads-{leads}"), &acknowledged).await;
+        }
+        cluster.wait_until_consistent().await;
+        assert!(logged_import(&cluster.members[number]));
+        replaced.push(number);
+    }
+}

@@ -1,0 +1,83 @@
+//! The checks that a member makes before it joins a cluster, tested against a mock member.
+
+use testkit::{Cluster};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+/// Answers every request with this list of members.
+async fn serve_members(listener: TcpListener, members: String) {
+    loop {
+        let Ok((mut stream, _)) = listener.accept().await else { return };
+        let length = members.len();
+        let head = format!(
+            "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-ID: c1\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
+        );
+        // The client may have closed the connection.
+        let _ = stream.read(&mut [0; 4096]).await;
+        let _ = stream.write_all(format!("{head}{members}").as_bytes()).await;
+    }
+}
+
+/// With a different limit, the member would refuse changes that the others apply, and compute different quorums.
+#[tokio::test]
+async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
+    let mut cluster = Cluster::plan("too-many-learners", 3, &["--initial-cluster-state", "existing"]);
+    let members: Vec<String> = (cluster.members.iter().enumerate())
+        .map(|(at, member)| {
+            format!(r#"{{"id":{},"peerURLs":["{}"],"isLearner":{}}}"#, at + 1, member.peer_url(), at > 0)
+        })
+        .collect();
+    let listener =
+        TcpListener::bind(("127.0.0.1", cluster.members[0].peer_port)).await.expect("the reserved port is free");
+    let mock = tokio::spawn(serve_members(listener, format!("[{}]", members.join(","))));
+
+    let member = &mut cluster.members[1];
+    member.start();
+    assert_eq!(member.ended().await.code(), Some(1));
+    let output = member.output();
+    let last = output.lines().next_back().expect("a reason");
+    for fragment in ["membership: too many learner members in cluster", "it has 2", "--max-learners is 1"] {
+        assert!(last.contains(fragment), "{fragment:?} is not in {last}");
+    }
+    assert!(!member.data.exists(), "something was written");
+    member.flags(&["--max-learners", "2"]);
+    member.start();
+    testkit::until("it joins", async || member.output().contains("starting an etcd server").then_some(())).await;
+    mock.abort();
+}
+
+#[tokio::test]
+async fn a_peer_with_an_outdated_member_list_does_not_prevent_joining() {
+    let mut cluster = Cluster::plan("outdated-list", 3, &["--initial-cluster-state", "existing"]);
+    let members: Vec<String> = (cluster.members.iter().enumerate())
+        .map(|(at, member)| format!(r#"{{"id":{},"peerURLs":["{}"]}}"#, at + 1, member.peer_url()))
+        .collect();
+    // Only the second peer has applied the addition of the third member.
+    let mut mocks = tokio::task::JoinSet::new();
+    for (peer, known) in cluster.members.iter().zip([2, 3]) {
+        let listener = TcpListener::bind(("127.0.0.1", peer.peer_port)).await.expect("the reserved port is free");
+        mocks.spawn(serve_members(listener, format!("[{}]", members[..known].join(","))));
+    }
+
+    let member = &mut cluster.members[2];
+    member.start();
+    testkit::until("it joins", async || member.output().contains(r#""local-member-id":"3""#).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_peer_that_still_lists_the_replaced_member_does_not_prevent_joining() {
+    let mut cluster = Cluster::plan("replaced-in-list", 3, &["--initial-cluster-state", "existing"]);
+    let entry = |at: usize, fields: &str| format!(r#"{{{fields},"peerURLs":["{}"]}}"#, cluster.members[at].peer_url());
+    let others = [entry(0, r#""id":1"#), entry(1, r#""id":2"#)].join(",");
+    let replaced = entry(2, &format!(r#""id":3,"name":"m3","clientURLs":["{}"]"#, cluster.members[2].client_url()));
+    // Only the second peer has applied the replacement.
+    let mut mocks = tokio::task::JoinSet::new();
+    for (peer, third) in cluster.members.iter().zip([replaced, entry(2, r#""id":4"#)]) {
+        let listener = TcpListener::bind(("127.0.0.1", peer.peer_port)).await.expect("the reserved port is free");
+        mocks.spawn(serve_members(listener, format!("[{others},{third}]")));
+    }
+
+    let member = &mut cluster.members[2];
+    member.start();
+    testkit::until("it joins", async || member.output().contains(r#""local-member-id":"4""#).then_some(())).await;
+}

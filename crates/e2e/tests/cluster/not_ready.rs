@@ -1,0 +1,28 @@
+//! A member of a cluster that has never had a majority does not serve yet. Connections wait until it does.
+
+use testkit::{Cluster, TIMEOUT};
+use testkit::grpc;
+use proto::etcdserverpb::{RangeRequest, RangeResponse};
+use proto::methods::path;
+use std::time::Duration;
+
+#[tokio::test]
+async fn calls_wait_for_the_first_quorum() {
+    let mut cluster = Cluster::plan("not-ready", 3, &[]);
+    cluster.members[0].start();
+    testkit::until("the member has bound its port", async || {
+        tokio::net::TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.ok()
+    })
+    .await;
+    let channel = grpc::channel(&cluster.members[0]);
+    let mut waiting = tokio::spawn(async move {
+        let get = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+        grpc::unary::<_, RangeResponse>(&channel, path::RANGE, get).await
+    });
+    let early = tokio::time::timeout(Duration::from_millis(500), &mut waiting).await;
+    assert!(early.is_err(), "answered without a cluster: {early:?}");
+
+    cluster.start_all();
+    let answer = tokio::time::timeout(TIMEOUT, waiting).await.expect("served in time").expect("no panic");
+    assert_eq!(answer.expect("the cluster has a quorum").count, 0);
+}

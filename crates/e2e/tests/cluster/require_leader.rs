@@ -1,0 +1,112 @@
+//! Calls and streams that require a leader (`hasleader`) are refused immediately if there is none.
+
+use testkit::{Cluster, TIMEOUT};
+use testkit::grpc;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::*;
+use proto::methods::path;
+use rustix::process::Signal;
+use std::time::{Duration, Instant};
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::metadata::MetadataValue;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status, Streaming};
+use tonic_prost::ProstCodec;
+
+fn get() -> RangeRequest {
+    RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() }
+}
+
+fn put(value: &'static str) -> PutRequest {
+    PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() }
+}
+
+fn watch() -> WatchCreateRequest {
+    WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() }
+}
+
+#[tokio::test]
+async fn calls_that_require_a_leader_fail_immediately_without_one() {
+    let mut cluster = Cluster::start("require-leader", 3, &[]).await;
+    let (client, channel) = (cluster.members[0].client(), grpc::channel(&cluster.members[0]));
+    client.put(put("before")).await.expect("a put");
+    let found: RangeResponse = grpc::requiring_leader(&channel, path::RANGE, get()).await.expect("there is a leader");
+    assert_eq!(found.count, 1);
+    let mut watched = client.watch_stream(watch()).await.expect("a stream");
+    let created = tokio::time::timeout(TIMEOUT, watched.next()).await.expect("in time");
+    assert!(created.expect("the stream is open").expect("the stream is open").created);
+
+    cluster.members[1].kill();
+    cluster.members[2].kill();
+    let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
+    testkit::until("the remaining member has no leader", gone).await;
+    let begun = Instant::now();
+    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) };
+    let refused: [Option<Status>; 5] = [
+        grpc::requiring_leader::<_, RangeResponse>(&channel, path::RANGE, get()).await.err(),
+        grpc::requiring_leader::<_, PutResponse>(&channel, path::PUT, put("lost")).await.err(),
+        grpc::requiring_leader::<_, LeaseLeasesResponse>(&channel, path::LEASE_LEASES, LeaseLeasesRequest {})
+            .await
+            .err(),
+        grpc::requiring_leader::<_, WatchResponse>(&channel, path::WATCH, create).await.err(),
+        grpc::requiring_leader::<_, LeaseKeepAliveResponse>(
+            &channel,
+            path::LEASE_KEEP_ALIVE,
+            LeaseKeepAliveRequest { id: 7 },
+        )
+        .await
+        .err(),
+    ];
+    for (number, status) in refused.into_iter().enumerate() {
+        let status = status.unwrap_or_else(|| panic!("call {number} was answered"));
+        assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"), "call {number}");
+    }
+    testkit::assert_in_time("the refusals", begun.elapsed(), Duration::from_secs(3));
+
+    // Other clients still get serializable reads, and keep their streams.
+    let found: RangeResponse = grpc::unary(&channel, path::RANGE, get()).await.expect("it may be stale");
+    assert_eq!(&found.kvs[0].value[..], b"before");
+    cluster.members[1].start();
+    cluster.leader().await;
+    client.put(put("after")).await.expect("a put");
+    let response = tokio::time::timeout(TIMEOUT, watched.next()).await.expect("in time");
+    let response = response.expect("the stream is open").expect("the stream is open");
+    assert_eq!(&response.events[0].kv.as_ref().expect("a key").value[..], b"after");
+}
+
+/// Opens a watch that requires a leader.
+async fn watch_requiring_leader(channel: &Channel) -> Streaming<WatchResponse> {
+    let mut create = Request::new(WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) });
+    create.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    let mut grpc = Grpc::new(channel.clone());
+    grpc.ready().await.expect("a connection");
+    let codec = ProstCodec::<WatchRequest, WatchResponse>::default();
+    let response = grpc.server_streaming(create, PathAndQuery::from_static(path::WATCH), codec).await;
+    response.expect("a stream").into_inner()
+}
+
+/// The Go client resumes a watch on another member after any error except "no leader".
+#[tokio::test]
+async fn shutdown_does_not_end_watches_with_no_leader() {
+    let mut cluster = Cluster::start("require-leader-stop", 3, &[]).await;
+    let leader = cluster.leader().await;
+    // A follower, and then the leader.
+    for chosen in [cluster.others(leader)[0], leader] {
+        let channel = grpc::channel(&cluster.members[chosen]);
+        let mut watches = Vec::new();
+        for _ in 0..20 {
+            let mut watching = watch_requiring_leader(&channel).await;
+            let created = tokio::time::timeout(TIMEOUT, watching.message()).await.expect("in time");
+            assert!(created.expect("the stream is open").expect("the stream is open").created);
+            watches.push(watching);
+        }
+        cluster.members[chosen].signal(Signal::TERM);
+        for mut watching in watches {
+            let ended = tokio::time::timeout(TIMEOUT, watching.message()).await.expect("in time");
+            let status = ended.expect_err("a watch ends with an error");
+            assert_ne!(status.message(), "etcdserver: no leader");
+        }
+        cluster.members[chosen].ended().await;
+    }
+}

@@ -1,0 +1,41 @@
+//! The kernel accepts connections for a paused process, which never responds. Clients with other endpoints skip it.
+
+use testkit::{Cluster, TIMEOUT};
+use client::{Client, Config};
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use rustix::process::Signal;
+use std::time::Duration;
+
+/// Longer than any test runs.
+const FOR_EVER: Duration = Duration::from_secs(100_000);
+
+#[tokio::test]
+async fn clients_skip_a_paused_member() {
+    let cluster = Cluster::start("stopped", 3, &[]).await;
+    let leader = cluster.leader().await;
+    let [stopped, other] = cluster.others(leader)[..] else { panic!("two followers") };
+    cluster.members[stopped].pause();
+    // With one or both other members, and at different positions in the list.
+    for which in [vec![stopped, other], vec![other, stopped], vec![stopped, leader, other]] {
+        let endpoints = which.iter().map(|&number| format!("127.0.0.1:{}", cluster.members[number].client_port));
+        let mut config = Config::to(endpoints);
+        config.connect_timeout = FOR_EVER;
+        let client = Client::new(config).expect("the endpoints are well-formed");
+        let asked = async {
+            let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+            let written = client.put(put).await?.header.expect("a header").revision;
+            client.range(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await?;
+            client.range_stream(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await?;
+            let create =
+                WatchCreateRequest { key: "k".into(), start_revision: written, ..WatchCreateRequest::default() };
+            let response = client.watch(create).next().await?.expect("the watch is open");
+            assert_eq!(response.events.len(), 1);
+            let lease = client.lease_grant(LeaseGrantRequest { ttl: 60, id: 0 }).await?.id;
+            client.lease_keep_alive(lease).next().await?.expect("the lease is there");
+            Ok::<_, client::Error>(())
+        };
+        let asked = tokio::time::timeout(TIMEOUT, asked).await;
+        asked.unwrap_or_else(|_| panic!("{which:?}: blocked by the member {stopped}")).expect("answers");
+    }
+    cluster.members[stopped].signal(Signal::CONT);
+}

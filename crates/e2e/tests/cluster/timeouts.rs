@@ -1,0 +1,115 @@
+//! Requests whose leader is lost, and the errors for a failed leader transfer and a stopped member.
+
+use testkit::{Cluster, ELECTION};
+use testkit::grpc;
+use proto::etcdserverpb::{
+    MoveLeaderRequest, MoveLeaderResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+};
+use proto::methods::path;
+use rustix::process::Signal;
+use std::os::unix::process::ExitStatusExt;
+use std::time::Instant;
+use tokio::task::JoinHandle;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+type Waiting = JoinHandle<Result<PutResponse, Status>>;
+
+/// Starts a put in the background.
+fn put(channel: &Channel) -> Waiting {
+    let channel = channel.clone();
+    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    tokio::spawn(async move { grpc::unary(&channel, path::PUT, put).await })
+}
+
+/// Waits until this member has a pending proposal.
+async fn is_pending(cluster: &Cluster, number: usize) {
+    let port = cluster.members[number].client_port;
+    testkit::until("a proposal is pending", async || {
+        let page = etcd::ask::get(&format!("127.0.0.1:{port}"), "/metrics", testkit::TIMEOUT).await.ok()?;
+        String::from_utf8_lossy(&page.body).contains("\netcd_server_proposals_pending 1\n").then_some(())
+    })
+    .await;
+}
+
+async fn outcome(waiting: Waiting) -> (Code, String) {
+    match waiting.await.expect("no panic") {
+        Ok(_) => (Code::Ok, String::new()),
+        Err(status) => (status.code(), status.message().to_owned()),
+    }
+}
+
+/// Pauses the leader and sends a put through a follower. Returns the cluster, both indexes and the pending put.
+async fn lose(title: &str, count: u16) -> (Cluster, [usize; 2], Waiting) {
+    let cluster = Cluster::start(title, count, &[]).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(leader)[0];
+    let channel = grpc::channel(&cluster.members[follower]);
+    assert_eq!(outcome(put(&channel)).await.0, Code::Ok, "all members are up");
+    cluster.members[leader].pause();
+    let waiting = put(&channel);
+    (cluster, [leader, follower], waiting)
+}
+
+/// The member that received the request proposes it again to the next leader.
+#[tokio::test]
+async fn a_proposal_lost_with_the_leader_is_applied_once() {
+    let (cluster, [leader, follower], waiting) = lose("timeout-leader", 3).await;
+    assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
+    // The old leader's copy has no effect when it resumes.
+    cluster.members[leader].signal(Signal::CONT);
+    assert_eq!(versions(&cluster, follower).await, 2, "two puts were sent");
+    assert_eq!(versions(&cluster, leader).await, 2);
+}
+
+/// A proposal is also applied once if the majority returns only after a while.
+#[tokio::test]
+async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
+    let (mut cluster, [leader, follower], waiting) = lose("timeout-links", 2).await;
+    let begun = Instant::now();
+    is_pending(&cluster, follower).await;
+    cluster.members[leader].kill();
+    testkit::until("three election timeouts have passed", async || (begun.elapsed() > 3 * ELECTION).then_some(()))
+        .await;
+    cluster.members[leader].start();
+    assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
+    assert_eq!(versions(&cluster, follower).await, 2, "two puts were sent");
+}
+
+/// The key's version, as read through this member.
+async fn versions(cluster: &Cluster, number: usize) -> i64 {
+    let channel = grpc::channel(&cluster.members[number]);
+    let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let read = grpc::unary::<_, RangeResponse>(&channel, path::RANGE, range).await.expect("the cluster serves");
+    read.kvs.first().map_or(0, |kv| kv.version)
+}
+
+#[tokio::test]
+async fn a_transfer_to_a_paused_member_times_out() {
+    let cluster = Cluster::start("timeout-transfer", 3, &[]).await;
+    let leader = cluster.leader().await;
+    let target = cluster.others(leader)[0];
+    let target_id = cluster.id(target).await;
+    cluster.members[target].pause();
+    let channel = grpc::channel(&cluster.members[leader]);
+    let moved = grpc::unary::<_, MoveLeaderResponse>(&channel, path::MOVE_LEADER, MoveLeaderRequest { target_id }).await;
+    let status = moved.expect_err("the transfer fails");
+    let message = "etcdserver: request timed out, leader transfer took too long";
+    assert_eq!((status.code(), status.message()), (Code::Unknown, message));
+    cluster.members[target].signal(Signal::CONT);
+}
+
+/// A request that is pending at shutdown gets an error. Its outcome is unknown.
+#[tokio::test]
+async fn pending_requests_fail_at_shutdown() {
+    let mut cluster = Cluster::start("timeout-stopped", 3, &[]).await;
+    cluster.members[1].kill();
+    cluster.members[2].kill();
+    let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
+    testkit::until("there is no leader", gone).await;
+    let waiting = put(&grpc::channel(&cluster.members[0]));
+    is_pending(&cluster, 0).await;
+    cluster.members[0].signal(Signal::TERM);
+    assert_eq!(outcome(waiting).await, (Code::Unavailable, "etcdserver: server stopped".to_owned()));
+    assert_eq!(cluster.members[0].ended().await.signal(), Some(15));
+}

@@ -1,0 +1,17 @@
+//! Large numbers of keys, watchers, leases, and clients that do not read. Real processes on loopback.
+//!
+//! The tests assert memory use and correctness, never duration. They can also measure any etcd at any scale;
+//! docs/performance.md has the figures and commands. With `QUORATE_SCALE_PROGRAM`, they run that program and only print
+//! its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS` and `_LEASES` set the counts.
+
+mod many;
+mod memory;
+mod slow;
+
+mod keys;
+mod leases;
+mod prefixes;
+mod pressure;
+mod unread;
+mod watchers;
+mod whole;

@@ -1,0 +1,43 @@
+//! Ten thousand clients that connect and never finish a handshake.
+
+use super::authority::{authority, flags, sign};
+use super::caller::{handshake, has, put, tcp};
+use testkit::http2::Client;
+use testkit::{Cluster};
+use tokio::io::AsyncWriteExt;
+
+const CROWD: usize = 10_000;
+/// The first bytes of a 512-byte ClientHello.
+const HELLO: [u8; 9] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc];
+
+#[tokio::test]
+async fn unfinished_handshakes_do_not_block_other_clients() {
+    let _guard = testkit::exclusive_lock().await;
+    let mut cluster = Cluster::plan("crowd", 1, &[]);
+    let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
+    let member = &mut cluster.members[0];
+    let port = member.client_port;
+    member.flags(&flags("", &pair).each_ref().map(String::as_str));
+    member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
+    cluster.start_all();
+    cluster.leader().await;
+
+    let mut before = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
+    let mut crowd = Vec::new();
+    for number in 0..CROWD {
+        let mut one = tcp(port).await;
+        // Every second client sends nothing.
+        if number % 2 == 0 {
+            one.write_all(&HELLO).await.expect("the write succeeds");
+        }
+        crowd.push(one);
+        if number % 1_000 == 0 {
+            put(&mut before, &number.to_string()).await;
+        }
+    }
+    let mut after = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
+    assert!(has(&mut after, "9000").await);
+    put(&mut before, "the end").await;
+    let output = cluster.members[0].output();
+    assert_eq!(output.matches("closing the oldest").count(), 1, "{output}");
+}

@@ -1,0 +1,51 @@
+//! Peer connections over TLS and unix sockets.
+
+use super::authority::{authority, flags, sign};
+use super::caller::{handshake, http1, tcp};
+use testkit::{Cluster, Member};
+use proto::etcdserverpb::PutRequest;
+
+/// Sets the peer URLs of all members.
+fn set_peer_urls(cluster: &mut Cluster, url: impl Fn(&Member) -> String) {
+    let urls: Vec<String> = cluster.members.iter().map(url).collect();
+    let pairs = cluster.members.iter().zip(&urls).map(|(member, url)| format!("{}={url}", member.name));
+    let pairs = pairs.collect::<Vec<_>>().join(",");
+    for (member, url) in cluster.members.iter_mut().zip(&urls) {
+        member.flags(&["--initial-cluster", &pairs, "--listen-peer-urls", url, "--initial-advertise-peer-urls", url]);
+    }
+}
+
+#[tokio::test]
+async fn three_members_form_a_cluster_over_tls() {
+    let mut cluster = Cluster::plan("secure-peers", 3, &[]);
+    let authority = authority(&cluster.directory);
+    let pair = sign(&authority, "member", &["localhost", "127.0.0.1"]);
+    let trusted = format!("--peer-trusted-ca-file={}", authority.certificate().display());
+    for member in &mut cluster.members {
+        member.flags(&flags("peer-", &pair).each_ref().map(String::as_str));
+        member.flags(&["--peer-client-cert-auth", &trusted]);
+    }
+    set_peer_urls(&mut cluster, |member| format!("https://127.0.0.1:{}", member.peer_port));
+    cluster.start_all();
+    cluster.leader().await;
+    let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+    cluster.client().put(put).await.expect("a majority has the write");
+    cluster.wait_until_consistent().await;
+    let port = cluster.members[0].peer_port;
+    let asked = handshake(tcp(port).await, &["h2", "http/1.1"], Some(&pair)).await.expect("a handshake");
+    assert!(http1(asked, "/version").await.contains("etcdcluster"));
+}
+
+#[tokio::test]
+async fn members_form_a_cluster_over_unix_sockets() {
+    for scheme in ["unix", "unixs"] {
+        let mut cluster = Cluster::plan("peer-sockets", 3, &["--peer-auto-tls"]);
+        let directory = cluster.directory.display().to_string();
+        set_peer_urls(&mut cluster, |member| format!("{scheme}://{directory}/{}.sock", member.name));
+        cluster.start_all();
+        cluster.leader().await;
+        let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+        cluster.client().put(put).await.expect("a majority has the write");
+        cluster.wait_until_consistent().await;
+    }
+}

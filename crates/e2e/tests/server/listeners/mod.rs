@@ -1,0 +1,14 @@
+//! Listeners: with and without TLS, on TCP ports and unix sockets, and several at once.
+//!
+//! The expected behaviour was observed with etcd 3.7.4.
+
+
+mod authority;
+mod caller;
+
+mod crowd;
+mod members;
+mod refused;
+mod rejected;
+mod shared;
+mod sockets;

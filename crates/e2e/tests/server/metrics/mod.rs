@@ -1,0 +1,9 @@
+//! Compares `/metrics` with the recorded output of etcd 3.7.4, using real processes on loopback.
+
+mod page;
+
+mod client_timeouts;
+mod counts;
+mod families;
+mod rules;
+mod streams;

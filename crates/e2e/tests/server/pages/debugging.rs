@@ -1,0 +1,129 @@
+//! The pages below `/debug/`, and the reporting of slow requests.
+
+use testkit::{Cluster, Member, until};
+use super::page::ask;
+use flate2::read::GzDecoder;
+use http::StatusCode;
+use proto::etcdserverpb::{PutRequest, RangeRequest};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use std::io::Read;
+
+#[tokio::test]
+async fn the_variables_are_those_of_this_process() {
+    let cluster = Cluster::start("debug-vars", 1, &["--discovery-password=secret"]).await;
+    let member = &cluster.members[0];
+    let id = format!("{:x}", cluster.id(0).await);
+    let page = ask(member.client_port, "GET", "/debug/vars").await;
+    assert_eq!((page.status, page.header("content-type")), (StatusCode::OK, "application/json; charset=utf-8"));
+    let vars: Value = serde_json::from_slice(&page.body).expect("JSON");
+    let names: Vec<&str> = vars.as_object().expect("an object").keys().map(String::as_str).collect();
+    assert_eq!(names, ["cmdline", "file_descriptor_limit", "memstats", "raft.status"]);
+    let arguments = vars["cmdline"].as_array().expect("a list");
+    assert!(
+        arguments.contains(&json!("--data-dir")) && arguments.contains(&json!("--discovery-password=<hidden>")),
+        "{arguments:?}"
+    );
+    assert!(vars["memstats"]["Alloc"].as_u64() > Some(1 << 20));
+    let raft = &vars["raft.status"];
+    assert_eq!((&raft["id"], &raft["lead"], &raft["raftState"]), (&json!(id), &json!(id), &json!("StateLeader")));
+    assert_eq!(raft["progress"][&id]["state"], "StateReplicate");
+    for port in [member.peer_port, member.client_port] {
+        let hidden = ask(port, "GET", "/debug/pprof/").await;
+        assert_eq!(hidden.status, StatusCode::NOT_FOUND, "profiling is off by default");
+    }
+}
+
+#[tokio::test]
+async fn a_profile_names_functions() {
+    let cluster = Cluster::start("debug-profile", 1, &["--enable-pprof"]).await;
+    let member = &cluster.members[0];
+    let port = member.client_port;
+    assert!(ask(port, "GET", "/debug/pprof/").await.text().contains("profile?seconds=30"));
+    assert!(ask(port, "GET", "/debug/pprof/cmdline").await.text().contains("\0--enable-pprof"));
+    let heap = ask(port, "GET", "/debug/pprof/heap").await;
+    assert_eq!((heap.status, heap.header("x-go-pprof")), (StatusCode::NOT_FOUND, "1"));
+    assert!(heap.text().contains("not written in Go"), "{}", heap.text());
+    assert_eq!(ask(port, "GET", "/debug/pprof/profile?seconds=301").await.status, StatusCode::BAD_REQUEST);
+
+    let client = member.client();
+    let load = async {
+        loop {
+            let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
+            client.range(range).await.expect("a range");
+        }
+    };
+    let profiles = async {
+        // The requests overlap, so one of them is refused.
+        tokio::join!(
+            ask(port, "GET", "/debug/pprof/profile?seconds=4"),
+            ask(port, "GET", "/debug/pprof/profile?seconds=4")
+        )
+    };
+    let (one, other) = tokio::select! {
+        () = load => unreachable!("the load never finishes"),
+        profiles = profiles => profiles,
+    };
+    let (taken, refused) = if one.status.is_success() { (one, other) } else { (other, one) };
+    assert_eq!(refused.status, StatusCode::INTERNAL_SERVER_ERROR);
+    assert_eq!(refused.text(), "Could not enable CPU profiling: cpu profiling already in use\n");
+    let mut profile = Vec::new();
+    GzDecoder::new(taken.body.as_slice()).read_to_end(&mut profile).expect("it is compressed");
+    let profile = String::from_utf8_lossy(&profile);
+    assert!(profile.contains("nanoseconds") && profile.contains("etcd::"), "{} bytes", profile.len());
+    // Afterwards another profile can be taken.
+    assert!(ask(port, "GET", "/debug/pprof/profile?seconds=1").await.status.is_success());
+}
+
+/// The log records with this message.
+fn records(member: &Member, message: &str) -> Vec<Value> {
+    let records = member.output();
+    let records = records.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    records.filter(|record| record["msg"] == message).collect()
+}
+
+#[tokio::test]
+async fn slow_requests_are_logged_without_values() {
+    let flags = ["--warning-unary-request-duration=1ns", "--warning-apply-duration=1ns"];
+    let cluster = Cluster::start("slow-requests", 1, &flags).await;
+    let member = &cluster.members[0];
+    let client = member.client();
+    let put = PutRequest { key: "name".into(), value: "secret".into(), ..PutRequest::default() };
+    client.put(put).await.expect("a put");
+    client.range(RangeRequest { key: "name".into(), ..RangeRequest::default() }).await.expect("a range");
+    let stats = until("the put is logged", async || {
+        records(member, "request stats").into_iter().find(|record| record["response type"] == "/etcdserverpb.KV/Put")
+    })
+    .await;
+    assert_eq!(stats["level"], "warn");
+    assert_eq!((&stats["request count"], &stats["response count"]), (&json!(1), &json!(0)));
+    assert_eq!(stats["request content"], "key:\"name\" value_size:6");
+    assert!(stats["remote"].as_str().is_some_and(|remote| remote.starts_with("127.0.0.1:")), "{stats}");
+    for field in ["start time", "time spent", "request size", "response size"] {
+        assert!(!stats[field].is_null(), "{field}: {stats}");
+    }
+    let applied = until("the range is logged", async || {
+        let mut logged = records(member, "apply request took too long").into_iter();
+        logged.find(|record| record["prefix"] == "read-only range ")
+    })
+    .await;
+    assert_eq!(applied["expected-duration"], "1ns");
+    assert_eq!(applied["request"], "key:\"name\"");
+    assert!(applied["response"].as_str().is_some_and(|text| text.starts_with("range_response_count:1 size:")));
+
+    // These pages exist only at log level debug.
+    let requests = async || ask(member.client_port, "GET", "/debug/requests").await;
+    assert_eq!(requests().await.status, StatusCode::NOT_FOUND);
+    member.signal(Signal::USR1);
+    let page =
+        until("the page is there", async || Some(requests().await).filter(|page| page.status.is_success())).await;
+    let page = page.text();
+    assert!(page.contains("/etcdserverpb.KV/Put:\n") && page.contains("request: key:\"name\" value_size:6"), "{page}");
+    let events = ask(member.client_port, "GET", "/debug/events").await.text();
+    assert!(events.contains("request stats"), "{events}");
+    member.signal(Signal::USR2);
+    until("the page is gone", async || (requests().await.status == StatusCode::NOT_FOUND).then_some(())).await;
+    for output in [page, events, member.output()] {
+        assert!(!output.contains("secret"), "{output}");
+    }
+}

@@ -1,0 +1,13 @@
+//! Tests the gRPC services of a real member over loopback.
+
+mod member;
+
+mod admission;
+mod cors;
+mod headers;
+mod kv;
+mod others;
+mod range_stream;
+mod reflection;
+mod waiters;
+mod watch;

@@ -1,0 +1,11 @@
+//! Startup and shutdown as operators and tools see them: manifests, log records and exit statuses.
+//!
+//! The expected behaviour was observed with etcd 3.7.4.
+
+
+mod files;
+mod logs;
+mod manifests;
+mod records;
+mod signals;
+mod sockets;

@@ -1,0 +1,78 @@
+//! After shutdown, a member terminates by the signal that it received. systemd would treat a non-zero exit code as a
+//! failure.
+
+use testkit::{Cluster, Member};
+use rustix::process::{Pid, Signal, kill_process};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+
+#[tokio::test]
+async fn a_member_terminates_by_the_signal_that_stopped_it() {
+    let mut cluster = Cluster::start("dies-of-signal", 1, &[]).await;
+    for signal in [Signal::TERM, Signal::INT] {
+        cluster.members[0].signal(signal);
+        let status = cluster.members[0].ended().await;
+        assert_eq!(status.signal(), Some(signal.as_raw()), "{status}");
+        let output = cluster.members[0].output();
+        assert!(output.lines().last().is_some_and(|line| line.contains("closed etcd server")), "{output}");
+        cluster.members[0].start();
+        cluster.leader().await;
+    }
+}
+
+/// A signal's bit in the masks of `/proc/PID/status`.
+fn bit(signal: Signal) -> u64 {
+    1 << (signal.as_raw() - 1)
+}
+
+#[tokio::test]
+async fn a_signal_during_recovery_terminates_immediately() {
+    let mut cluster = Cluster::start("reads-its-data", 1, &[]).await;
+    cluster.members[0].signal(Signal::TERM);
+    cluster.members[0].ended().await;
+    // Opening this segment blocks forever, because the FIFO has no writer.
+    let endless = cluster.members[0].data.join("member/log/00000000000000ff.wal");
+    let made = std::process::Command::new("mkfifo").arg(endless).status().expect("mkfifo, of coreutils, starts");
+    assert!(made.success());
+    for signal in [Signal::TERM, Signal::INT] {
+        cluster.members[0].start();
+        testkit::until("it listens for signals", async || {
+            let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.members[0].pid())).ok()?;
+            let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
+            let caught = u64::from_str_radix(caught.trim(), 16).ok()?;
+            [Signal::TERM, Signal::INT].iter().all(|signal| caught & bit(*signal) != 0).then_some(())
+        })
+        .await;
+        cluster.members[0].signal(signal);
+        assert_eq!(cluster.members[0].ended().await.signal(), Some(signal.as_raw()));
+    }
+}
+
+/// Makes `member` process 1 of a namespace, as in a container.
+fn contain(member: &mut Member) {
+    let mut arguments = vec!["--pid", "--fork", "--kill-child"];
+    if !rustix::process::geteuid().is_root() {
+        arguments.push("--map-root-user");
+    }
+    let mut arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
+    arguments.push(member.program.display().to_string());
+    arguments.append(&mut member.arguments);
+    member.arguments = arguments;
+    member.program = PathBuf::from("unshare");
+}
+
+#[tokio::test]
+async fn pid_1_of_a_container_exits_with_0() {
+    let mut cluster = Cluster::plan("process-1", 1, &[]);
+    contain(&mut cluster.members[0]);
+    cluster.start_all();
+    cluster.leader().await;
+    // `unshare` exits with the status of its child.
+    let unshare = cluster.members[0].pid();
+    let children =
+        std::fs::read_to_string(format!("/proc/{unshare}/task/{unshare}/children")).expect("the process is running");
+    let first = children.trim().parse().ok().and_then(Pid::from_raw).expect("it has one child");
+    kill_process(first, Signal::TERM).expect("the process can be signalled");
+    let status = cluster.members[0].ended().await;
+    assert_eq!(status.code(), Some(0), "{status}: {}", cluster.members[0].output());
+}

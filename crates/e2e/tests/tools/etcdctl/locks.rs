@@ -1,0 +1,127 @@
+//! Locks and elections.
+
+use crate::support::{Member, Running, free_ports, ours, real, run, until_keys};
+use super::twins::Twins;
+
+/// Replaces server-assigned lease ids with `LEASE`.
+fn without_leases(text: &str) -> String {
+    let is_hex = |character: char| character.is_ascii_hexdigit();
+    let line = |line: &str| match line.split_once('/') {
+        Some((name, rest)) if rest.starts_with(is_hex) => {
+            format!("{name}/LEASE{}", rest.trim_start_matches(is_hex))
+        }
+        _ => line.to_owned(),
+    };
+    text.lines().map(|text| line(text) + "\n").collect()
+}
+
+#[test]
+fn locks_around_programs() {
+    let twins = Twins::new();
+    let same = |arguments: &[&str]| {
+        let (ours, theirs) = twins.both(arguments, "");
+        let [ours, theirs] = [ours, theirs].map(|outcome| outcome.map(|text| without_leases(&text)));
+        assert_eq!(ours.text(), theirs.text(), "{arguments:?}");
+        assert_eq!(ours, theirs, "{arguments:?}");
+        ours
+    };
+    let shown = same(&["lock", "a", "--", "sh", "-c", "echo $ETCD_LOCK_KEY $ETCD_LOCK_REV"]);
+    assert_eq!(shown.text(), "a/LEASE 2\n");
+    // No key remains.
+    assert_eq!(same(&["get", "", "--prefix"]).text(), "");
+    assert_eq!(same(&["lock", "a", "--", "sh", "-c", "exit 7"]).exit, Some(7));
+    same(&["lock", "a", "true"]);
+    same(&["lock", "a", "--ttl", "-5", "true"]);
+    for program in ["no-such-program", "/no/such/program", "/etc"] {
+        same(&["lock", "a", "--", program]);
+    }
+    for signal in ["KILL", "TERM", "35"] {
+        same(&["lock", "a", "--", "sh", "-c", &format!("kill -{signal} $$")]);
+    }
+    same(&["lock", "a", "--", "sh", "-c", "cat; echo done"]);
+    // A signal to the lock holder does not affect the program, and the lock is released.
+    same(&["lock", "a", "--", "sh", "-c", "kill -TERM $PPID; echo done"]);
+    assert_eq!(same(&["get", "", "--prefix"]).text(), "");
+    for line in ["lock", "elect", "elect a", "elect a b c", "elect -l a b"] {
+        twins.same(line);
+    }
+}
+
+#[test]
+fn locks_and_elections_until_interrupted() {
+    let twins = Twins::new();
+    let sides = [(ours(), &twins.for_ours), (real("etcdctl"), &twins.for_real)];
+    let [ours, theirs] = sides.map(|(binary, member)| {
+        let start = |line: &str| Running::start(&binary, &member.endpoint, line);
+        let keys = |prefix: &str, count: usize| until_keys(&member.endpoint, prefix, count);
+        let only = |prefix: &str| keys(prefix, 1).pop_first().expect("one key");
+        let revoke = |key: &str| {
+            let lease = key.rsplit('/').next().expect("a lease");
+            assert_eq!(run(&binary, &member.endpoint, &["lease", "revoke", lease], "").exit, Some(0));
+        };
+        let mut outcomes = Vec::new();
+        let mut holder = start("lock s");
+        holder.line();
+        let cancelled = start("lock s");
+        keys("s/", 2);
+        outcomes.push(cancelled.stop());
+        keys("s/", 1);
+        let mut next = start("lock s --ttl 6");
+        keys("s/", 2);
+        outcomes.push(holder.stop());
+        next.line();
+        revoke(&only("s/"));
+        outcomes.push(next.end());
+
+        let mut observer = start("elect -l e");
+        let mut leader = start("elect e one");
+        for line in [leader.line(), observer.line()] {
+            assert!(line.starts_with("e/"), "{line}");
+        }
+        assert_eq!([leader.line(), observer.line()], ["one", "one"]);
+        let key = &only("e/");
+        let mut second = start("elect e two");
+        keys("e/", 2);
+        assert_eq!(run(&binary, &member.endpoint, &["put", key, "again"], "").exit, Some(0));
+        assert_eq!([observer.line(), observer.line()], [key, "again"]);
+        outcomes.push(leader.stop());
+        assert_eq!([second.line(), second.line()], [&only("e/"), "two"]);
+        assert_eq!([observer.line(), observer.line()], [&only("e/"), "two"]);
+        outcomes.push(second.stop());
+        outcomes.push(observer.stop());
+        outcomes.into_iter().map(|outcome| outcome.map(|text| without_leases(&text))).collect::<Vec<_>>()
+    });
+    assert_eq!(ours, theirs);
+}
+
+/// A lock is not held longer than its lease, even if the cluster is down.
+#[test]
+fn locks_expire_when_the_member_is_down() {
+    let start = |line: &str| {
+        let [client, peer] = free_ports();
+        let member = Member::single((client, peer));
+        let mut running = Running::start(&ours(), &member.endpoint, line);
+        running.line();
+        (member, running)
+    };
+    let (member, holder) = start("lock s --ttl 6");
+    drop(member);
+    let outcome = holder.end();
+    assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: session expired"));
+
+    let (member, first) = start("lock s --ttl 60");
+    let mut leader = Running::start(&ours(), &member.endpoint, "elect e one");
+    leader.line();
+    let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 6");
+    // Its key exists before it has the response to that write. Its watch starts afterwards.
+    member.wait_for_page("/metrics", "\netcd_debugging_mvcc_watcher_total 1\n");
+    drop(member);
+    let outcome = second.end();
+    assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: mutex: session is expired"));
+
+    // After a signal, the attempt to release the lock times out. Both have had seconds to notice the closed connection.
+    leader.interrupt();
+    for outcome in [first.stop(), leader.end()] {
+        assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: context deadline exceeded"));
+    }
+}

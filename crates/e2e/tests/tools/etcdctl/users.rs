@@ -1,0 +1,100 @@
+//! `user` and `role`: arguments, prompts and output formats.
+
+use super::twins::Twins;
+
+#[test]
+fn every_verb_in_every_format() {
+    let twins = Twins::new();
+    for format in ["simple --hex", "json", "fields", "protobuf", "table"] {
+        for line in [
+            "role list",
+            "user add <é>:secret",
+            "role add r",
+            "role grant-permission r read a",
+            "role grant-permission r ReadWrite b --prefix",
+            "user grant-role <é> r",
+            "user passwd <é> --interactive=false",
+            "user get <é>",
+            "user get <é> --detail",
+            "user list",
+            "role get r",
+            "role list",
+            "role revoke-permission r a",
+            "user revoke-role <é> r",
+            "role delete r",
+            "user delete <é>",
+        ] {
+            twins.same(&format!("{line} -w {format}"));
+        }
+    }
+}
+
+#[test]
+fn ranges_of_permissions() {
+    let twins = Twins::new();
+    twins.same("role add r");
+    // A leading space makes the key empty.
+    let valid = ["a", "b d", "c d ignored", "e --prefix", "f --from-key", " --prefix", " --from-key", " z"];
+    let invalid = ["b a", "a b --prefix", "a b --from-key", "a --prefix --from-key", " b --prefix --from-key"];
+    for range in valid.iter().chain(&invalid) {
+        twins.same(&format!("role grant-permission r write {range}"));
+    }
+    assert!(twins.same("role get r").text().contains("\t[e, f) (prefix e)\n"));
+    for range in valid.iter().chain(&invalid) {
+        twins.same(&format!("role revoke-permission r {range}"));
+    }
+    assert_eq!(twins.same("role get r").text(), "Role r\nKV Read:\nKV Write:\n");
+}
+
+#[test]
+fn invalid_arguments_and_unknown_names() {
+    let twins = Twins::new();
+    for (group, verbs) in [
+        ("auth", "enable disable"),
+        ("user", "add delete get list passwd grant-role revoke-role"),
+        ("role", "add delete get list grant-permission revoke-permission"),
+    ] {
+        for verb in verbs.split(' ') {
+            twins.same(&format!("{group} {verb} --help"));
+            twins.same(&format!("{group} {verb}"));
+            twins.same(&format!("{group} {verb} a b c"));
+        }
+    }
+    for line in ["user add :x", "user add  --no-password", "role add ", "user get a", "user grant-role a b"] {
+        assert_ne!(twins.same(line).exit, Some(0), "{line}");
+    }
+    assert_eq!(twins.same(&format!("user add a:{}", "x".repeat(73))).exit, Some(1));
+}
+
+#[test]
+fn sources_of_passwords() {
+    let twins = Twins::new();
+    let exit = |line: &str, input| {
+        let words: Vec<&str> = line.split(' ').chain(["--dial-timeout=60s", "--command-timeout=60s"]).collect();
+        twins.same_with(&words, input).exit
+    };
+    for input in ["", "\n", "one\n", "one\ntwo\n"] {
+        assert_eq!(exit("user add root", input), Some(128));
+    }
+    for (line, input) in [
+        ("user add root", "two words\r\ntwo words"),
+        ("user add a --interactive=false", "  first second\n"),
+        ("user add b:c:d", ""),
+        ("user add e:f --new-user-password g", ""),
+        ("user add h:i --no-password --new-user-password j", ""),
+        ("auth enable", ""),
+        ("user get root --detail --user root", "two words\n"),
+        ("user get a --user a:first", ""),
+        ("user get b --user b:c:d", ""),
+        ("user get e:f --user e:f --password g", ""),
+        ("user passwd a --user root", "new\nnew\ntwo words\n"),
+        ("user passwd b --user root --interactive=false", "newer\ntwo words\n"),
+        ("user get a --user a:new", ""),
+        ("user get b --user b:newer", ""),
+    ] {
+        assert_eq!(exit(line, input), Some(0), "{line}");
+    }
+    for flags in ["--user h:i --password j", "--user a", "--user a:", "--user :new", "--password new"] {
+        assert_ne!(exit(&format!("user get a {flags}"), ""), Some(0), "{flags}");
+    }
+}

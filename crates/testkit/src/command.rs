@@ -1,0 +1,71 @@
+//! Runs programs to completion.
+
+use crate::process::Process;
+use crate::wait::TIMEOUT;
+use std::ffi::OsStr;
+use std::io::{PipeWriter, Read, Write};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc::{self, Receiver};
+
+/// A command that inherits none of the variables that configure etcd and its tools.
+pub fn new(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os() {
+        if ["ETCD_", "ETCDCTL_", "ETCDUTL_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
+/// Runs a command with this input until it exits. Panics after [`TIMEOUT`].
+#[track_caller]
+pub fn run(command: &mut Command, input: &[u8]) -> Output {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = Process::spawn(command).expect("the program starts");
+    let (mut stdin, input) = (process.child.stdin.take().expect("a pipe"), input.to_owned());
+    // The write fails if the command exits without reading its input.
+    std::thread::spawn(move || stdin.write_all(&input));
+    let pipes = [read_all(process.child.stdout.take()), read_all(process.child.stderr.take())];
+    let Some(status) = process.wait() else { panic!("{command:?} has not exited after {TIMEOUT:?}") };
+    let [stdout, stderr] =
+        pipes.map(|pipe| pipe.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{command:?} keeps its output open")));
+    Output { status, stdout, stderr }
+}
+
+/// Like [`run`], for a command that must succeed. Returns its stdout.
+#[track_caller]
+pub fn succeed(command: &mut Command, input: &[u8]) -> String {
+    let Output { status, stdout, stderr } = run(command, input);
+    let stdout = String::from_utf8_lossy(&stdout).into_owned();
+    assert!(status.success(), "{command:?} exited with {status}\n{stdout}{}", String::from_utf8_lossy(&stderr));
+    stdout
+}
+
+/// Copies a directory with `cp -a`.
+#[track_caller]
+pub fn copy(from: &Path, to: &Path) {
+    succeed(Command::new("cp").arg("-a").arg(from).arg(to), b"");
+}
+
+/// Reads a pipe to its end on a thread.
+pub fn read_all(pipe: Option<impl Read + Send + 'static>) -> Receiver<Vec<u8>> {
+    let mut pipe = pipe.expect("a pipe");
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || {
+        let mut bytes = Vec::new();
+        pipe.read_to_end(&mut bytes).expect("a pipe can be read");
+        sender.send(bytes)
+    });
+    receiver
+}
+
+/// The write end of a pipe without a reader.
+pub fn closed_pipe() -> PipeWriter {
+    let (reader, mut writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    // A child that another thread is starting has a copy of the reader until `exec`.
+    while writer.write_all(b"-").is_ok() {}
+    writer
+}

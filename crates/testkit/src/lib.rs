@@ -1,0 +1,32 @@
+//! What tests and test tools share: one launcher for Quorate and etcd, ports, certificates, clients and waiting.
+//!
+//! Functions for tests panic on failure. Those that `bench`, `chaos` and `compat` use return errors. No shipped program
+//! depends on this crate.
+
+pub mod certificates;
+mod cluster;
+pub mod command;
+pub mod grpc;
+pub mod http1;
+pub mod http2;
+pub mod http2_frames;
+mod keys;
+pub mod load;
+pub mod manual;
+mod member;
+mod paths;
+mod ports;
+mod process;
+mod programs;
+pub mod small_disk;
+pub mod tier;
+mod wait;
+
+pub use cluster::{Cluster, ELECTION, ELECTIONS, STABLE, STABLE_ELECTION};
+pub use keys::{appears, disappears, keys, keys_below};
+pub use member::Member;
+pub use paths::{Scratch, new_directory, project_root};
+pub use ports::Ports;
+pub use process::Process;
+pub use programs::{etcd_3_5, etcd_3_7, our_program, ours};
+pub use wait::{POLL, TIMEOUT, assert_in_time, in_time, poll, until, within};

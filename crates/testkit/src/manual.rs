@@ -1,0 +1,159 @@
+//! Extracts the commands from a page in docs/ and runs them against a cluster.
+
+use crate::cluster::Cluster;
+use crate::member::Member;
+use crate::paths::project_root;
+use crate::programs::ours;
+use crate::wait::TIMEOUT;
+use rustix::process::Signal;
+use std::path::PathBuf;
+use std::process::Stdio;
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
+
+/// A metrics port in the cluster's reserved block, above the client and peer ports of all members.
+pub fn metrics_port(member: &Member) -> u16 {
+    member.client_port + 10
+}
+
+fn ports(member: &Member) -> [u16; 3] {
+    [member.client_port, member.peer_port, metrics_port(member)]
+}
+
+/// A page whose addresses 10.0.0.N stand for the members of a cluster.
+pub struct Page {
+    text: String,
+    /// The client, peer and metrics ports of each member.
+    ports: Vec<[u16; 3]>,
+    /// The working directory of commands. Its `bin` has the programs.
+    directory: PathBuf,
+}
+
+impl Page {
+    /// Reads operating.md.
+    pub fn read(cluster: &Cluster) -> Page {
+        Page::named("operating.md", cluster)
+    }
+
+    /// Reads this file in docs/.
+    pub fn named(file: &str, cluster: &Cluster) -> Page {
+        let programs = cluster.directory.join("bin");
+        std::fs::create_dir_all(&programs).expect("a directory for programs");
+        for name in ["etcdctl", "etcdutl"] {
+            std::os::unix::fs::symlink(ours(name), programs.join(name)).expect("a link");
+        }
+        Page {
+            text: std::fs::read_to_string(project_root().join("docs").join(file)).expect("the page"),
+            ports: cluster.members.iter().map(ports).collect(),
+            directory: cluster.directory.clone(),
+        }
+    }
+
+    fn section(&self, title: &str) -> &str {
+        let (_, rest) = self.text.split_once(&format!("\n### {title}\n")).expect("the section is there");
+        rest.split("\n### ").next().and_then(|part| part.split("\n## ").next()).expect("it has a beginning")
+    }
+
+    /// The blocks of shell commands in a section.
+    pub fn commands(&self, title: &str) -> Vec<String> {
+        self.blocks(title, "sh")
+    }
+
+    /// The code blocks of a section that have this language.
+    pub fn blocks(&self, title: &str, language: &str) -> Vec<String> {
+        let fence = format!("```{language}\n");
+        let blocks = self.section(title).split(&fence).skip(1);
+        blocks.map(|block| block.split("```").next().unwrap_or_default().to_owned()).collect()
+    }
+
+    /// The inline commands of a section that begin with this program.
+    pub fn inline(&self, title: &str, program: &str) -> Vec<String> {
+        let pieces = self.section(title).split('`').skip(1).step_by(2);
+        pieces.filter(|piece| piece.starts_with(program)).map(str::to_owned).collect()
+    }
+
+    /// Runs commands in a shell that stops at the first failure. Returns their output.
+    pub async fn run(&self, commands: &str) -> String {
+        self.try_run(commands).await.unwrap_or_else(|output| panic!("{commands}\n{output}"))
+    }
+
+    /// Runs commands on the machine of a member, where `systemctl` stops and starts it.
+    pub async fn run_at(&self, member: &mut Member, commands: &str) {
+        for command in commands.lines().map(str::trim).filter(|command| !command.is_empty()) {
+            let Some(action) = command.strip_prefix("systemctl ") else {
+                self.run(&command.replace("/var/lib/etcd", &member.data.display().to_string())).await;
+                continue;
+            };
+            assert!(["stop etcd", "start etcd", "restart etcd"].contains(&action), "{command}");
+            if action != "start etcd" && member.is_running() {
+                // A removed member may already be exiting.
+                member.signal(Signal::TERM);
+                member.ended().await;
+            }
+            if action != "stop etcd" {
+                member.start();
+            }
+        }
+    }
+
+    /// Like `run`, for commands that may fail.
+    pub async fn try_run(&self, commands: &str) -> Result<String, String> {
+        self.try_run_in(&[], commands).await
+    }
+
+    /// Like `try_run`, with `entry` as the command prefix of the shell.
+    pub async fn try_run_in(&self, entry: &[String], commands: &str) -> Result<String, String> {
+        let mut shell = self.shell(entry, commands);
+        let ended =
+            tokio::time::timeout(TIMEOUT, shell.output()).await.expect("the commands finish in time").expect("a shell");
+        let output = [&ended.stdout[..], &ended.stderr[..]].map(|output| String::from_utf8_lossy(output).into_owned());
+        if ended.status.success() { Ok(output.concat()) } else { Err(output.concat()) }
+    }
+
+    /// Starts commands in the background.
+    pub fn begin(&self, commands: &str) -> Running {
+        let mut process = self.shell(&[], commands).stdout(Stdio::piped()).spawn().expect("a shell");
+        let lines = BufReader::new(process.stdout.take().expect("it is a pipe")).lines();
+        Running { _process: process, lines }
+    }
+
+    fn shell(&self, entry: &[String], commands: &str) -> Command {
+        let mut commands = commands.to_owned();
+        for (number, ports) in (1..).zip(&self.ports) {
+            for (port, own) in (2379..).zip(ports) {
+                commands = commands.replace(&format!("10.0.0.{number}:{port}"), &format!("127.0.0.1:{own}"));
+            }
+        }
+        let path = format!("{}:/usr/bin:/bin", self.directory.join("bin").display());
+        let mut arguments = entry.iter().map(String::as_str).chain(["bash", "-e", "-o", "pipefail", "-c", &commands]);
+        let mut shell = Command::new(arguments.next().expect("there is a program"));
+        shell.args(arguments).current_dir(&self.directory).kill_on_drop(true);
+        shell.env_clear().env("PATH", path).env("ETCDCTL_ENDPOINTS", format!("127.0.0.1:{}", self.ports[0][0]));
+        if commands.contains("--endpoints") {
+            shell.env_remove("ETCDCTL_ENDPOINTS");
+        }
+        shell
+    }
+}
+
+/// Commands that are running.
+pub struct Running {
+    _process: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Running {
+    /// Returns all lines up to the first one that contains `fragment`.
+    pub async fn until(&mut self, fragment: &str) -> String {
+        let mut output = String::new();
+        while !output.lines().next_back().is_some_and(|line| line.contains(fragment)) {
+            let line = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await;
+            let line = line
+                .unwrap_or_else(|_| panic!("timed out after {TIMEOUT:?} waiting for {fragment:?}: {output}"))
+                .expect("a pipe can be read");
+            output += &line.unwrap_or_else(|| panic!("the commands exited without printing {fragment:?}: {output}"));
+            output.push('\n');
+        }
+        output
+    }
+}

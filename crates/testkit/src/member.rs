@@ -1,0 +1,228 @@
+//! The launcher: one member of Quorate or etcd, with its flags and its process.
+
+use crate::command;
+use crate::ports::Ports;
+use crate::process::Process;
+use crate::wait::TIMEOUT;
+use client::{Client, Config, Tls};
+use proto::etcdserverpb::StatusResponse;
+use rustix::process::Signal;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+/// One member. Dropping it kills its process.
+pub struct Member {
+    /// Its `--name`.
+    pub name: String,
+    /// The program that [`Member::start`] runs.
+    pub program: PathBuf,
+    /// The command line, without the program. Of two equal flags, the later one applies.
+    pub arguments: Vec<String>,
+    /// Additional environment variables.
+    pub environment: Vec<(String, String)>,
+    /// The working directory, if it is not that of the test.
+    pub working_directory: Option<PathBuf>,
+    /// Its data directory.
+    pub data: PathBuf,
+    /// The file for its stdout and stderr.
+    pub log: PathBuf,
+    /// The port for clients, on 127.0.0.1.
+    pub client_port: u16,
+    /// The port for other members, on 127.0.0.1.
+    pub peer_port: u16,
+    /// The TLS settings of its clients. `None` if its URLs are plain text.
+    pub tls: Option<Tls>,
+    process: Option<Process>,
+}
+
+impl Member {
+    /// A member without flags, whose data and log are in `directory`. Does not start the process.
+    pub fn new(name: &str, program: PathBuf, directory: &Path, client_port: u16, peer_port: u16) -> Member {
+        Member {
+            name: name.to_owned(),
+            program,
+            arguments: Vec::new(),
+            environment: Vec::new(),
+            working_directory: None,
+            data: directory.join(name),
+            log: directory.join(format!("{name}.log")),
+            client_port,
+            peer_port,
+            tls: None,
+            process: None,
+        }
+    }
+
+    /// The members `m1`, `m2`, … of a new cluster, with the flags for their names, directories, URLs and initial
+    /// cluster. Each takes two ports from the start of the block.
+    pub fn founders(programs: Vec<PathBuf>, directory: &Path, ports: &Ports, tls: Option<&Tls>) -> Vec<Member> {
+        let member = |(number, program): (u16, PathBuf)| {
+            let (client_port, peer_port) = (ports.port(2 * number), ports.port(2 * number + 1));
+            let mut member = Member::new(&format!("m{}", number + 1), program, directory, client_port, peer_port);
+            member.tls = tls.cloned();
+            member.add_address_flags();
+            member
+        };
+        let mut members: Vec<Member> = (0..).zip(programs).map(member).collect();
+        let pairs = members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+        members.iter_mut().for_each(|member| member.flags(&["--initial-cluster", &pairs]));
+        members
+    }
+
+    /// The address of its client port, without a scheme.
+    pub fn endpoint(&self) -> String {
+        format!("127.0.0.1:{}", self.client_port)
+    }
+
+    /// The URL of its client port.
+    pub fn client_url(&self) -> String {
+        format!("{}://{}", self.scheme(), self.endpoint())
+    }
+
+    /// The URL of its peer port.
+    pub fn peer_url(&self) -> String {
+        format!("{}://127.0.0.1:{}", self.scheme(), self.peer_port)
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
+    /// Its entry in `--initial-cluster`.
+    pub fn pair(&self) -> String {
+        format!("{}={}", self.name, self.peer_url())
+    }
+
+    fn add_address_flags(&mut self) {
+        let (client, peer) = (self.client_url(), self.peer_url());
+        let data = self.data.display().to_string();
+        self.flags(&["--name", &self.name.clone(), "--data-dir", &data]);
+        self.flags(&["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+        self.flags(&["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+    }
+
+    /// Adds the flags for its name, data directory and URLs, and [`Member::disable_syncs`].
+    pub fn add_identity_flags(&mut self) {
+        self.add_address_flags();
+        self.disable_syncs();
+    }
+
+    /// On a busy disk, a sync can exceed the request timeout. `cargo x chaos` runs with syncs.
+    pub fn disable_syncs(&mut self) {
+        self.flags(&["--unsafe-no-fsync"]);
+    }
+
+    /// Appends to its command line.
+    pub fn flags(&mut self, flags: &[&str]) {
+        self.arguments.extend(flags.iter().map(|&flag| flag.to_owned()));
+    }
+
+    /// The command that starts it.
+    pub fn command(&self) -> Command {
+        let mut command = command::new(&self.program);
+        command.args(&self.arguments).envs(self.environment.iter().cloned());
+        if let Some(directory) = &self.working_directory {
+            command.current_dir(directory);
+        }
+        command
+    }
+
+    /// Starts the process, without waiting until it serves.
+    ///
+    /// # Errors
+    /// If the log cannot be opened, or the program cannot be started.
+    pub fn try_start(&mut self) -> io::Result<()> {
+        assert!(self.process.is_none(), "{} is already running", self.name);
+        self.process = Some(Process::spawn_logged(&mut self.command(), &self.log)?);
+        Ok(())
+    }
+
+    /// Like [`Member::try_start`], but panics on an error.
+    pub fn start(&mut self) {
+        self.try_start().expect("the program starts");
+    }
+
+    /// Whether it was started, and neither killed nor waited for.
+    pub fn is_running(&self) -> bool {
+        self.process.is_some()
+    }
+
+    /// The status of a process that has exited by itself.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.process.as_mut()?.exit_status()
+    }
+
+    fn process(&self) -> &Process {
+        self.process.as_ref().expect("the process is running")
+    }
+
+    /// The id of its running process.
+    pub fn pid(&self) -> u32 {
+        self.process().pid()
+    }
+
+    /// A memory counter from /proc/PID/status, such as `VmRSS` or `VmHWM`, in bytes.
+    pub fn memory_bytes(&self, counter: &str) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the process runs");
+        let counted = |line: &str| line.strip_prefix(counter)?.strip_prefix(':').map(str::to_owned);
+        let counted = status.lines().find_map(counted).expect("the kernel counts it");
+        let kib: u64 = counted.trim().trim_end_matches("kB").trim().parse().expect("a number");
+        kib << 10
+    }
+
+    /// Sends SIGKILL and waits for the process to exit.
+    pub fn kill(&mut self) {
+        self.process = None;
+    }
+
+    /// Sends a signal without waiting for the process.
+    pub fn signal(&self, signal: Signal) {
+        self.process().signal(signal);
+    }
+
+    /// Sends SIGSTOP and waits until it has taken effect. Until then, the member may still respond.
+    pub fn pause(&self) {
+        self.process().pause();
+    }
+
+    /// Blocks until the process exits.
+    pub fn wait(&mut self) -> ExitStatus {
+        let status = self.process.take().expect("the process is running").wait();
+        status.unwrap_or_else(|| panic!("timed out after {TIMEOUT:?} waiting until {} exits", self.name))
+    }
+
+    /// Waits for the process to exit.
+    pub async fn ended(&mut self) -> ExitStatus {
+        let process = self.process.take().expect("the process is running");
+        let status = tokio::task::spawn_blocking(move || process.wait()).await.expect("waiting does not panic");
+        status.unwrap_or_else(|| panic!("timed out after {TIMEOUT:?} waiting until {} exits", self.name))
+    }
+
+    /// Its stdout and stderr so far, across restarts.
+    pub fn output(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+
+    /// The last lines of [`Member::output`].
+    pub fn log_tail(&self, count: usize) -> String {
+        let output = self.output();
+        let lines: Vec<&str> = output.lines().collect();
+        lines[lines.len().saturating_sub(count)..].join("\n")
+    }
+
+    /// A client of this member alone.
+    pub fn client(&self) -> Client {
+        let mut config = Config::to([self.endpoint()]);
+        config.timeout = Some(TIMEOUT);
+        config.tls = self.tls.clone();
+        Client::new(config).expect("the endpoint is well-formed")
+    }
+
+    /// Its status, if it responds within five seconds.
+    pub async fn status(&self) -> Option<StatusResponse> {
+        let client = self.client().with_timeout(Some(Duration::from_secs(5)));
+        client.status().await.ok()
+    }
+}

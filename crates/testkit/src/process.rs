@@ -1,0 +1,85 @@
+//! A child process that does not outlive its owner.
+
+use crate::wait::TIMEOUT;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc;
+
+/// A running process. Dropping it sends SIGKILL and waits for the exit.
+#[derive(Debug)]
+pub struct Process {
+    /// The handle, for its pipes.
+    pub child: Child,
+}
+
+impl Process {
+    /// Starts a command.
+    ///
+    /// # Errors
+    /// If the program cannot be started. The error names it.
+    pub fn spawn(command: &mut Command) -> io::Result<Process> {
+        let child = command.spawn().map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot start {}: {error}", command.get_program().display()))
+        })?;
+        Ok(Process { child })
+    }
+
+    /// Starts a command without input, and appends its stdout and stderr to `log`.
+    ///
+    /// # Errors
+    /// If the log cannot be opened, or the program cannot be started.
+    pub fn spawn_logged(command: &mut Command, log: &Path) -> io::Result<Process> {
+        let log = File::options().create(true).append(true).open(log)?;
+        Process::spawn(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
+    }
+
+    /// The process id.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// The exit status, or `None` while the process runs.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("a child can be waited for")
+    }
+
+    /// Sends a signal without waiting for the process.
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("a child can be signalled");
+    }
+
+    /// Sends SIGSTOP and waits until it has taken effect.
+    pub fn pause(&self) {
+        self.signal(Signal::STOP);
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let pid = Pid::from_child(&self.child);
+        rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options)).expect("a child can be waited for");
+    }
+
+    /// Waits for the exit. After [`TIMEOUT`], kills the process and returns `None`.
+    pub fn wait(mut self) -> Option<ExitStatus> {
+        if let Some(status) = self.exit_status() {
+            return Some(status);
+        }
+        let pid = Pid::from_child(&self.child);
+        let (sender, exited) = mpsc::channel();
+        // The thread ends when the child exits. It does not reap the child, whose id therefore stays reserved.
+        std::thread::spawn(move || {
+            let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            sender.send(rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options)).is_ok())
+        });
+        exited.recv_timeout(TIMEOUT).ok()?;
+        self.exit_status()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // The process may already have exited.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

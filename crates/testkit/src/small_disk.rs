@@ -1,0 +1,96 @@
+//! A small file system for tests of full disks.
+
+use crate::member::Member;
+use crate::process::Process;
+use crate::tier;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// A tmpfs in its own mount namespace, so that nothing is left behind however the test ends. The namespace disappears
+/// with its last process, and the holder process exits when its stdin closes.
+pub struct SmallDisk {
+    holder: Process,
+    mounted_on: PathBuf,
+}
+
+impl SmallDisk {
+    /// Mounts a tmpfs with these options, such as `size=4m`.
+    pub fn mount(directory: &Path, options: &str) -> SmallDisk {
+        tier::require("small_disks");
+        std::fs::create_dir_all(directory).expect("the test's directory can be written");
+        let mut command = Command::new("unshare");
+        if !rustix::process::geteuid().is_root() {
+            command.arg("--map-root-user");
+        }
+        let script = "mount -t tmpfs -o \"$1\" tmpfs \"$2\" && echo mounted && exec cat";
+        command.args(["--mount", "sh", "-c", script, "sh", options]).arg(directory);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut holder = Process::spawn(&mut command).expect("unshare is needed: apt-get install util-linux");
+        let mut line = String::new();
+        let out = holder.child.stdout.take().expect("it is a pipe");
+        BufReader::new(out).read_line(&mut line).expect("a pipe can be read");
+        let disk = SmallDisk { holder, mounted_on: directory.to_owned() };
+        assert_eq!(line, "mounted\n", "a tmpfs cannot be mounted: run as root, or allow user namespaces");
+        disk
+    }
+
+    /// The command prefix that enters the namespace.
+    pub fn entry(&self) -> Vec<String> {
+        let holder = self.holder.pid().to_string();
+        let mut entry: Vec<String> = ["nsenter", "--target", &holder, "--mount"].map(str::to_owned).to_vec();
+        if !rustix::process::geteuid().is_root() {
+            entry.extend(["--user", "--preserve-credentials"].map(str::to_owned));
+        }
+        entry.push("--".to_owned());
+        entry
+    }
+
+    /// Makes `member` run in the namespace.
+    pub fn attach_to(&self, member: &mut Member) {
+        let mut command = self.entry();
+        command.push(member.program.display().to_string());
+        command.append(&mut member.arguments);
+        member.program = PathBuf::from(command.remove(0));
+        member.arguments = command;
+    }
+
+    /// The disk's path from outside the namespace.
+    fn root(&self) -> PathBuf {
+        let root = PathBuf::from(format!("/proc/{}/root", self.holder.pid()));
+        root.join(self.mounted_on.strip_prefix("/").expect("an absolute path"))
+    }
+
+    fn filler(&self) -> PathBuf {
+        self.root().join("filler")
+    }
+
+    /// Uses up all free space.
+    pub fn fill(&self) {
+        let mut file = File::create(self.filler()).expect("an empty file needs no space");
+        while file.write_all(&[0; 4096]).is_ok() {}
+    }
+
+    /// Undoes `fill`.
+    pub fn free(&self) {
+        std::fs::remove_file(self.filler()).expect("the filler can be removed");
+    }
+
+    /// Uses up all inodes.
+    pub fn take_all_files(&self) {
+        std::fs::create_dir(self.filler()).expect("some inodes are free");
+        let mut names = (0..u32::MAX).map(|at| self.filler().join(at.to_string()));
+        while names.next().is_some_and(|name| File::create_new(name).is_ok()) {}
+    }
+
+    /// Undoes `take_all_files`.
+    pub fn free_files(&self) {
+        std::fs::remove_dir_all(self.filler()).expect("the filler can be removed");
+    }
+
+    /// The number of segments in one of the member's directories.
+    pub fn segments(&self, directory: &str) -> usize {
+        std::fs::read_dir(self.root().join(directory)).expect("the member has created the directory").count()
+    }
+}
