@@ -67,6 +67,19 @@ impl Cluster {
         cluster
     }
 
+    /// Starts the first `count` members as a cluster of their own, and waits for a leader. The others are configured to
+    /// join it.
+    pub async fn start_first(&mut self, count: usize) {
+        let (founders, others) = self.members.split_at_mut(count);
+        let pairs = founders.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+        for member in founders {
+            member.flags(&["--initial-cluster", &pairs]);
+            member.start();
+        }
+        others.iter_mut().for_each(|member| member.flags(&["--initial-cluster-state", "existing"]));
+        self.leader().await;
+    }
+
     /// Starts the members that are not running.
     pub fn start_all(&mut self) {
         self.members.iter_mut().filter(|member| !member.is_running()).for_each(Member::start);
@@ -91,6 +104,9 @@ impl Cluster {
     }
 
     /// Waits until all running members serve and agree on a running leader. Returns its index.
+    ///
+    /// A new cluster usually has a leader at once. After a split vote, a restart of all members or the loss of the
+    /// leader, an election takes one to two election timeouts.
     pub async fn leader(&self) -> usize {
         until("all running members agree on a leader", async || {
             let mut leader = None;
@@ -112,9 +128,9 @@ impl Cluster {
 
     /// Transfers leadership to this member. Raft abandons a transfer after one election timeout, so it is repeated.
     pub async fn make_leader(&self, number: usize) {
-        let id = self.id(number).await;
         until("leadership has moved", async || {
             let leader = self.leader().await;
+            let id = self.id(number).await;
             // After an abandoned transfer, etcd waits until the deadline of the call.
             let client = self.members[leader].client().with_timeout(Some(Duration::from_secs(4)));
             if leader != number
@@ -162,6 +178,7 @@ impl Cluster {
                 let answer = client.hash_kv(0).await.ok()?;
                 answers.push(((answer.header?.revision, answer.compact_revision), answer.hash));
             }
+            assert!(!answers.is_empty(), "no member is running");
             if answers.iter().any(|(applied, _)| *applied != answers[0].0) {
                 return None;
             }

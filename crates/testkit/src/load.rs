@@ -38,8 +38,7 @@ impl Load {
             stop: Arc::default(),
             writers: Vec::new(),
         };
-        let endpoints: Vec<String> =
-            members.iter().map(|&number| cluster.members[number].endpoint()).collect();
+        let endpoints: Vec<String> = members.iter().map(|&number| cluster.members[number].endpoint()).collect();
         for writer in 0..writers {
             let mut config = Config::to(endpoints.clone());
             config.timeout = Some(WRITE_TIMEOUT);
@@ -103,13 +102,14 @@ async fn write(
     }
 }
 
-/// Reads all keys that begin with `title` and compares them with the acknowledged writes.
+/// Reads all keys that begin with `title` and compares them with the acknowledged writes, of which there must be some.
 pub async fn expect_all(client: &Client, title: &str, acknowledged: &Acknowledged) {
     expect_since(client, title, acknowledged, 0).await;
 }
 
 /// Like [`expect_all`], for the writes after revision `seen`.
 pub async fn expect_since(client: &Client, title: &str, acknowledged: &Acknowledged, seen: i64) {
+    assert!(acknowledged.values().any(|revision| *revision > seen), "no write was acknowledged after revision {seen}");
     let prefix = format!("{title}/");
     let range = RangeRequest {
         key: prefix.clone().into(),
