@@ -3,8 +3,10 @@
 
 use crate::member::Member;
 use crate::wait::in_time;
+use bytes::{Buf, BufMut, Bytes};
 use prost::Message;
 use tonic::client::Grpc;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
@@ -32,10 +34,8 @@ where
     R: Message + Default + 'static,
 {
     in_time(path, async {
-        let mut grpc = Grpc::new(channel.clone());
-        grpc.ready().await.map_err(|error| Status::unavailable(format!("no connection: {error}")))?;
         let codec = ProstCodec::<M, R>::default();
-        let response = grpc.unary(request, PathAndQuery::from_static(path), codec).await?;
+        let response = ready(channel).await?.unary(request, PathAndQuery::from_static(path), codec).await?;
         Ok(response.into_inner())
     })
     .await
@@ -58,12 +58,73 @@ where
     M: Message + 'static,
     R: Message + Default + 'static,
 {
+    begin(channel, path, Request::new(message), ProstCodec::<M, R>::default()).await
+}
+
+/// Like [`stream`], with custom metadata and encoded messages. It can call any RPC.
+pub async fn encoded(
+    channel: &Channel,
+    path: &'static str,
+    request: Request<Bytes>,
+) -> Result<Streaming<Bytes>, Status> {
+    begin(channel, path, request, Unparsed).await
+}
+
+async fn begin<C>(
+    channel: &Channel,
+    path: &'static str,
+    request: Request<C::Encode>,
+    codec: C,
+) -> Result<Streaming<C::Decode>, Status>
+where
+    C: Codec<Encode: Sync, Decode: Sync>,
+{
     in_time(path, async {
-        let mut grpc = Grpc::new(channel.clone());
-        grpc.ready().await.map_err(|error| Status::unavailable(format!("no connection: {error}")))?;
-        let codec = ProstCodec::<M, R>::default();
-        let response = grpc.server_streaming(Request::new(message), PathAndQuery::from_static(path), codec).await?;
+        let response = ready(channel).await?.server_streaming(request, PathAndQuery::from_static(path), codec).await?;
         Ok(response.into_inner())
     })
     .await
+}
+
+async fn ready(channel: &Channel) -> Result<Grpc<Channel>, Status> {
+    let mut grpc = Grpc::new(channel.clone());
+    grpc.ready().await.map_err(|error| Status::unavailable(format!("no connection: {error}")))?;
+    Ok(grpc)
+}
+
+/// Passes messages as bytes.
+struct Unparsed;
+
+impl Codec for Unparsed {
+    type Encode = Bytes;
+    type Decode = Bytes;
+    type Encoder = Unparsed;
+    type Decoder = Unparsed;
+
+    fn encoder(&mut self) -> Unparsed {
+        Unparsed
+    }
+
+    fn decoder(&mut self) -> Unparsed {
+        Unparsed
+    }
+}
+
+impl Encoder for Unparsed {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn encode(&mut self, message: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        out.put_slice(&message);
+        Ok(())
+    }
+}
+
+impl Decoder for Unparsed {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(message.copy_to_bytes(message.remaining())))
+    }
 }

@@ -4,12 +4,26 @@ use crate::cluster::Cluster;
 use crate::member::Member;
 use crate::paths::project_root;
 use crate::programs::ours;
-use crate::wait::TIMEOUT;
+use crate::tier;
+use crate::wait::{TIMEOUT, in_time};
 use rustix::process::Signal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
+
+/// Where commands find the programs of the system.
+const SYSTEM_PATH: &str = "/usr/bin:/bin";
+/// A busy machine can exceed the default timeouts of etcdctl.
+const ETCDCTL_TIMEOUTS: [(&str, &str); 2] = [("ETCDCTL_DIAL_TIMEOUT", "30s"), ("ETCDCTL_COMMAND_TIMEOUT", "30s")];
+
+/// Fails a test whose commands need this program of this Debian package, if it is missing.
+#[track_caller]
+pub fn require(program: &str, package: &str) {
+    tier::require("with_tools");
+    let is_installed = SYSTEM_PATH.split(':').any(|directory| Path::new(directory).join(program).is_file());
+    assert!(is_installed, "{program} is missing: run `apt-get install {package}`");
+}
 
 /// A metrics port in the cluster's reserved block, above the client and peer ports of all members.
 pub fn metrics_port(member: &Member) -> u16 {
@@ -79,6 +93,7 @@ impl Page {
 
     /// Runs commands on the machine of a member, where `systemctl` stops and starts it.
     pub async fn run_at(&self, member: &mut Member, commands: &str) {
+        assert!(!commands.trim().is_empty(), "the block has no command");
         for command in commands.lines().map(str::trim).filter(|command| !command.is_empty()) {
             let Some(action) = command.strip_prefix("systemctl ") else {
                 self.run(&command.replace("/var/lib/etcd", &member.data.display().to_string())).await;
@@ -103,9 +118,7 @@ impl Page {
 
     /// Like `try_run`, with `entry` as the command prefix of the shell.
     pub async fn try_run_in(&self, entry: &[String], commands: &str) -> Result<String, String> {
-        let mut shell = self.shell(entry, commands);
-        let ended =
-            tokio::time::timeout(TIMEOUT, shell.output()).await.expect("the commands finish in time").expect("a shell");
+        let ended = in_time(commands, self.shell(entry, commands).output()).await.expect("a shell");
         let output = [&ended.stdout[..], &ended.stderr[..]].map(|output| String::from_utf8_lossy(output).into_owned());
         if ended.status.success() { Ok(output.concat()) } else { Err(output.concat()) }
     }
@@ -124,11 +137,12 @@ impl Page {
                 commands = commands.replace(&format!("10.0.0.{number}:{port}"), &format!("127.0.0.1:{own}"));
             }
         }
-        let path = format!("{}:/usr/bin:/bin", self.directory.join("bin").display());
+        let path = format!("{}:{SYSTEM_PATH}", self.directory.join("bin").display());
         let mut arguments = entry.iter().map(String::as_str).chain(["bash", "-e", "-o", "pipefail", "-c", &commands]);
         let mut shell = Command::new(arguments.next().expect("there is a program"));
         shell.args(arguments).current_dir(&self.directory).kill_on_drop(true);
         shell.env_clear().env("PATH", path).env("ETCDCTL_ENDPOINTS", format!("127.0.0.1:{}", self.ports[0][0]));
+        shell.envs(ETCDCTL_TIMEOUTS);
         if commands.contains("--endpoints") {
             shell.env_remove("ETCDCTL_ENDPOINTS");
         }

@@ -1,7 +1,5 @@
 //! Many keys under one prefix: read page by page, and all at once by clients that do not read the response.
 
-use testkit::http2::{Client as RawClient, Reader, in_time};
-use testkit::{Member};
 use crate::many;
 use crate::memory::{self, MIB};
 use crate::slow;
@@ -11,6 +9,8 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
 use std::time::{Duration, Instant};
+use testkit::http2::{Client as RawClient, Reader};
+use testkit::{Member, in_time};
 
 const KEYS: usize = 1_000_000;
 const VALUE_BYTES: usize = 256;
@@ -242,7 +242,6 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_keys_are_read_in_pages_and_at_once_within_the_budget() {
-    let _guard = testkit::exclusive_lock().await;
     let cluster = memory::start_single("scale-keys").await;
     let (member, client) = (&cluster.members[0], cluster.client());
     let keys = memory::number("KEYS", KEYS);

@@ -1,14 +1,14 @@
 //! Many leases that expire in the same second.
 
-use testkit::http2::in_time;
 use crate::memory::MIB;
-use crate::{harness, many, memory};
+use crate::{many, memory};
 use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use proto::mvccpb::event::EventType;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use testkit::in_time;
 
 const LEASES: usize = 100_000;
 /// The memory limit for all leases, with one key each (docs/operating.md).
@@ -35,7 +35,6 @@ async fn count(client: &Client) -> i64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_leases_expire_in_the_same_second() {
-    let _guard = testkit::exclusive_lock().await;
     let cluster = memory::start_single("scale-leases").await;
     let leases = memory::number("LEASES", LEASES);
     memory::reset_peak(&cluster.members[0]);
@@ -83,31 +82,29 @@ async fn many_leases_expire_in_the_same_second() {
     // Another client writes and reads while they expire.
     let ended = Arc::new(AtomicBool::new(false));
     let (worker, is_over) = (client.clone(), ended.clone());
-    let answered = Arc::new(Mutex::new(0_u32));
-    let counted = answered.clone();
     let working = tokio::spawn(async move {
+        let mut answered = 0;
         while !is_over.load(Ordering::Relaxed) {
             let put = PutRequest { key: "beside".into(), ..PutRequest::default() };
             let revision = worker.put(put).await.expect("a concurrent put").header.expect("a header").revision;
             let range = RangeRequest { key: "beside".into(), ..RangeRequest::default() };
             let read = worker.range(range).await.expect("a concurrent read");
             assert!(read.kvs[0].mod_revision >= revision, "it is linearizable");
-            *counted.lock().expect("the mutex is not poisoned") += 1;
+            answered += 1;
         }
+        answered
     });
     let mut gone = vec![false; leases];
     let mut first_end = None;
     let mut last_end = Duration::ZERO;
-    for _ in 0..leases {
-        // Several may come in one response; they are counted below.
-        if gone.iter().all(|&gone| gone) {
-            break;
-        }
+    let mut left = leases;
+    while left > 0 {
         let response = in_time("the end of a lease", watching.next())
             .await
             .expect("the watch succeeds")
             .expect("the stream is open");
         let now = begun.elapsed();
+        assert!(!response.events.is_empty(), "{response:?}");
         for event in response.events {
             assert_eq!(event.r#type, EventType::Delete as i32);
             let key = event.kv.expect("an event has a key").key;
@@ -115,15 +112,16 @@ async fn many_leases_expire_in_the_same_second() {
             let promise = u128::from(promised[number].load(Ordering::Relaxed));
             assert!(now.as_millis() >= promise, "lease {number} expired {} ms early", promise - now.as_millis());
             assert!(!std::mem::replace(&mut gone[number], true), "key {number} was deleted twice");
+            left -= 1;
             first_end.get_or_insert(now);
             last_end = now;
         }
     }
     ended.store(true, Ordering::Relaxed);
-    working.await.expect("all concurrent requests succeed");
+    let answered = working.await.expect("all concurrent requests succeed");
     assert_eq!(count(&client).await, 0, "all keys are gone");
     assert_eq!(client.lease_list().await.expect("a list").leases.len(), 0, "all leases are gone");
-    assert!(*answered.lock().expect("the mutex is not poisoned") > 10, "the member kept serving");
+    assert!(answered > 10, "the member kept serving");
     println!("the first key expired after {first_end:?}, the last after {last_end:?}");
     memory::check(&format!("{leases} leases"), memory::peak(&cluster.members[0]).saturating_sub(idle), LEASES_BYTES);
 }

@@ -1,4 +1,5 @@
 //! Large numbers of keys, watchers, leases, and clients that do not read. Real processes on loopback.
+//! `cargo x check --all` runs these tests one at a time.
 //!
 //! The tests assert memory use and correctness, never duration. They can also measure any etcd at any scale;
 //! docs/performance.md has the figures and commands. With `QUORATE_SCALE_PROGRAM`, they run that program and only print

@@ -1,7 +1,7 @@
 //! The memory use of a process, as the kernel reports it.
 
-use testkit::{Cluster, Member};
 use std::path::PathBuf;
+use testkit::{Cluster, Member};
 
 pub const MIB: u64 = 1 << 20;
 
@@ -30,7 +30,7 @@ pub fn program() -> (PathBuf, bool) {
 
 /// Starts a single-member cluster of that program.
 pub async fn start_single(title: &str) -> Cluster {
-    let mut cluster = Cluster::plan_of(title, vec![program().0], &["--unsafe-no-fsync"]);
+    let mut cluster = Cluster::plan_of(title, vec![program().0], &[]);
     cluster.start_all();
     cluster.leader().await;
     cluster

@@ -1,12 +1,11 @@
 //! Ten thousand watchers of idle prefixes, while other clients write as fast as they can.
 
-use testkit::http2::in_time;
-use testkit::{TIMEOUT};
 use crate::memory::{self, MIB};
 use crate::watchers::{WATCHERS_PER_STREAM, open_stream};
 use client::{Client, WatchStream};
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 use std::time::Instant;
+use testkit::{TIMEOUT, in_time};
 
 const CONNECTIONS: usize = 4;
 const STREAMS: usize = 100;
@@ -50,7 +49,6 @@ async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
-    let _guard = testkit::exclusive_lock().await;
     let cluster = memory::start_single("scale-prefixes").await;
     let member = &cluster.members[0];
     let clients: Vec<Client> = (0..CONNECTIONS).map(|_| member.client()).collect();
@@ -81,7 +79,7 @@ async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
     }
     tokio::time::timeout(4 * TIMEOUT, writing.join_all()).await.expect("the writes finish");
     println!("{} puts answered after {:?}", WRITERS * PUTS_PER_WRITER, begun.elapsed());
-    memory::check("writing with 10,000 prefix watchers", memory::peak(member) - before, WRITING_BYTES);
+    memory::check("writing with 10,000 prefix watchers", memory::peak(member).saturating_sub(before), WRITING_BYTES);
     // A new watch gets its events too.
     let begun = Instant::now();
     let create = prefix("late/".to_owned());

@@ -1,10 +1,10 @@
 //! More writes than can be queued while there is no leader.
 
-use testkit::{Cluster};
 use crate::memory::{self, MIB};
 use crate::slow;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use std::collections::BTreeMap;
+use testkit::Cluster;
 
 const PUTS: usize = 80;
 const VALUE_BYTES: usize = 1_400_000;
@@ -15,8 +15,7 @@ const MEMORY_BYTES: u64 = 64 * MIB + 128 * MIB;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_above_the_queue_limit_are_refused_and_the_rest_time_out() {
-    let _guard = testkit::exclusive_lock().await;
-    let mut cluster = Cluster::start("scale-pressure", 3, &["--unsafe-no-fsync"]).await;
+    let mut cluster = Cluster::start("scale-pressure", 3, &[]).await;
     cluster.members[1].kill();
     cluster.members[2].kill();
     let member = &cluster.members[0];

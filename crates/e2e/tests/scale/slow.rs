@@ -1,14 +1,13 @@
 //! Clients that read responses only when the test decides.
 
-use testkit::http2::{Call, Client, frame};
-use testkit::Member;
 use bytes::Bytes;
 use prost::Message;
-use tokio::net::TcpStream;
+use testkit::http2::{Call, Client, frame};
+use testkit::{Member, http1};
 
 /// Connects with this flow-control window for each stream.
 pub async fn connect(member: &Member, window_bytes: u32) -> Client {
-    let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("the member listens");
+    let stream = http1::connect(member.client_port).await.expect("the member listens");
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(window_bytes).initial_connection_window_size(1 << 30);
     Client::with(stream, &builder).await

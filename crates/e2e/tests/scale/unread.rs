@@ -1,10 +1,11 @@
 //! Watchers that never read, among others that do. The test runs in lockstep, so blocking any client would stall it.
 
-use testkit::http2::{Client as RawClient, Reader, frame, in_time};
 use crate::memory::{self, MIB};
 use crate::slow;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use testkit::http2::{Client as RawClient, Reader, frame};
+use testkit::in_time;
 
 /// The number of unread streams.
 const UNREAD: usize = 200;
@@ -36,7 +37,6 @@ async fn expect_event(reader: &mut Reader, revision: i64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unread_watches_do_not_block_other_clients() {
-    let _guard = testkit::exclusive_lock().await;
     let cluster = memory::start_single("scale-unread").await;
     let member = &cluster.members[0];
     let mut narrow = slow::connect(member, WINDOW_BYTES).await;

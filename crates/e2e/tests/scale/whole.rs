@@ -1,13 +1,13 @@
 //! Checks a response with all keys incrementally, without buffering it.
 
-use testkit::http2::{Reader, data};
-use testkit::Member;
 use crate::{memory, slow};
 use bytes::{Buf, BytesMut};
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 use proto::methods::path;
 use proto::mvccpb::KeyValue;
+use testkit::Member;
+use testkit::http2::{Reader, data};
 
 const WINDOW_BYTES: u32 = 1 << 20;
 /// The protobuf tag of `RangeResponse::kvs` (field 2, length-delimited).

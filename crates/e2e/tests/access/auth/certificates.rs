@@ -1,13 +1,12 @@
 //! With `--client-cert-auth`, the common name of a client's certificate is its user name.
 
 use super::fixture::{Fixture, ours};
-use testkit::TIMEOUT;
-use super::http;
 use super::session::{Refusal, put, range};
 use client::{Client, Config, Credentials, Tls};
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb::AuthUserAddRequest;
 use proto::methods::path;
+use testkit::{TIMEOUT, http1};
 use tls::{Authority, ClientSettings, Socket};
 
 /// One member whose client port accepts both plain text and TLS.
@@ -82,10 +81,11 @@ async fn the_gateway_refuses_a_common_name() {
     let pair = Some(authority.sign("alice", &[]).expect("a certificate"));
     let settings = ClientSettings { pair, ..ClientSettings::default() };
     let client = tls::Client::new(settings).expect("the files can be read");
-    let socket = Socket::Tcp(http::connect(&fixture.cluster.members[0]).await);
+    let socket = Socket::Tcp(http1::connect(fixture.cluster.members[0].client_port).await.expect("the member listens"));
     let stream = client.connect(socket, "127.0.0.1", TIMEOUT).await.expect("a handshake");
-    let (status, text) = http::send(stream, "POST", "/v3/maintenance/status", None, "").await;
+    let answer =
+        http1::send(stream, http1::request("POST", "/v3/maintenance/status", &[], "")).await.expect("a response");
     let expected = "CommonName of client sending a request against gateway will be ignored and not used as expected";
-    assert_eq!((status, text.trim_end()), (400, expected));
+    assert_eq!((answer.status.as_u16(), answer.text().trim_end()), (400, expected));
     fixture.finish().await;
 }

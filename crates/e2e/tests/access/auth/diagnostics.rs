@@ -3,11 +3,11 @@
 use super::fixture::{Fixture, ours};
 use super::secrets::{KEY, VALUE, key, password};
 use super::session::{Refusal, Session, put, range};
-use super::{harness, http};
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, RequestOp, TxnRequest};
 use proto::methods::path;
+use testkit::http1;
 
 /// Sends each kind of request for keys, and waits until all are reported as slow.
 async fn send_slow_requests(fixture: &Fixture, session: &Session) {
@@ -27,7 +27,7 @@ async fn send_slow_requests(fixture: &Fixture, session: &Session) {
     session.change(path::DELETE_RANGE, delete).await;
     let member = &fixture.cluster.members[0];
     testkit::until("the requests are reported", async || {
-        let (page, log) = (http::get(member, "/debug/requests").await.1, member.output());
+        let (page, log) = (http1::get(member.client_port, "/debug/requests").await.text(), member.output());
         let is_reported = |method| page.contains(method) && log.contains(method);
         [path::PUT, path::RANGE, path::TXN, path::DELETE_RANGE].into_iter().all(is_reported).then_some(())
     })

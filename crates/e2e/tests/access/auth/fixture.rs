@@ -1,7 +1,5 @@
 //! A cluster with authentication, whose members log as much as they can.
 
-use testkit::{Cluster, TIMEOUT};
-use super::http;
 use super::secrets::{self, Audit, Leak, SIGNING_KEY, password};
 use super::session::{Refusal, Session};
 use client::{Client, Config, Credentials};
@@ -9,6 +7,7 @@ use proto::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
 use proto::methods::path;
 use std::path::PathBuf;
 use std::rc::Rc;
+use testkit::{Cluster, STABLE_ELECTION, TIMEOUT, http1};
 
 const FLAGS: [&str; 5] = [
     "--bcrypt-cost=4",
@@ -87,9 +86,9 @@ impl Fixture {
         let member = &mut self.cluster.members[number];
         if member.program == testkit::our_program() {
             for page in PAGES {
-                let (status, text) = http::get(member, page).await;
-                assert_eq!(status, 200, "{page}");
-                self.audit.add_text(page, &text);
+                let answer = http1::get(member.client_port, page).await;
+                assert_eq!(answer.status, 200, "{page}");
+                self.audit.add_text(page, &answer.text());
             }
         }
         member.kill();
@@ -103,7 +102,7 @@ impl Fixture {
         self.start_all().await;
     }
 
-    /// Makes this member the leader. On a machine that stalls, it may not remain so.
+    /// Makes this member the leader. Unlike [`Cluster::make_leader`], it logs in.
     pub async fn elect(&self, number: usize) {
         let root = self.log_in(number, "root").await;
         testkit::until("the member leads", async || {
@@ -113,7 +112,7 @@ impl Fixture {
                 // Followers refuse the request. etcd never responds if raft abandons the transfer.
                 let session = self.with_token(other, root.token());
                 let transfer = session.send::<()>(path::MOVE_LEADER, MoveLeaderRequest { target_id });
-                let _ = tokio::time::timeout(8 * testkit::ELECTION, transfer).await;
+                let _ = tokio::time::timeout(2 * STABLE_ELECTION, transfer).await;
             }
             (status.leader == target_id).then_some(())
         })
@@ -176,8 +175,9 @@ impl Fixture {
             self.kill(number).await;
         }
         for member in self.cluster.members.iter().filter(|member| member.program == testkit::our_program()) {
-            let log = std::fs::read(&member.log).expect("the member has a log");
-            self.audit.add_text("log", &String::from_utf8_lossy(&log));
+            let log = member.output();
+            assert!(!log.is_empty(), "{} has no log", member.name);
+            self.audit.add_text("log", &log);
             secrets::expect_no_password(&member.data);
         }
         self.is_searched = true;

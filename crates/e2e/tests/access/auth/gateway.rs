@@ -2,18 +2,19 @@
 
 use super::fixture::{Fixture, ours};
 use super::secrets::{VALUE, key, password};
-use super::{harness, http};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use testkit::http1;
 
 /// Returns the response without its header, or the HTTP status and the error message.
 async fn post(fixture: &Fixture, token: Option<&str>, path: &str, body: &Value) -> Result<Value, String> {
-    let stream = http::connect(&fixture.cluster.members[0]).await;
-    let (status, text) = http::send(stream, "POST", &format!("/v3/{path}"), token, &body.to_string()).await;
-    let mut response: Value = serde_json::from_str(&text).expect("JSON");
+    let authorization = token.map(|token| ("authorization", token));
+    let request = http1::request("POST", &format!("/v3/{path}"), authorization.as_slice(), body.to_string());
+    let answer = http1::ask(fixture.cluster.members[0].client_port, request).await;
+    let (status, mut response) = (answer.status.as_u16(), answer.json());
     if status != 200 {
-        fixture.audit.add_text(path, &text);
+        fixture.audit.add_text(path, &answer.text());
         return Err(format!("{status} {}", response["message"].as_str().expect("a message")));
     }
     response.as_object_mut().expect("an object").remove("header").expect("a header");
@@ -75,9 +76,12 @@ async fn users_are_managed_with_json() {
     manage_users("gateway", ours(1)).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_responds_the_same() {
-    let Some(real) = testkit::newest_program() else { return };
-    manage_users("gateway-real", vec![real]).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_responds_the_same() {
+        let real = testkit::etcd_3_7("etcd");
+        manage_users("gateway-real", vec![real]).await;
+    }
 }

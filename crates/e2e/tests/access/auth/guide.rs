@@ -3,7 +3,7 @@
 //! Only addresses, timeouts and the directory `/etc/etcd` are changed.
 
 use super::fixture::{Fixture, ours};
-use super::page::Page;
+use testkit::manual::{self, Page};
 
 /// The passwords, the key and the value on the page.
 const SECRETS: [&str; 5] = ["root-secret", "alice-secret", "new-secret", "/app/greeting", "hello"];
@@ -30,8 +30,7 @@ impl Reader {
     }
 
     async fn run(&self, commands: &str) -> Result<String, String> {
-        let timeouts = "export ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=30s";
-        self.page.try_run(&format!("{timeouts}\n{}", self.localise(commands))).await
+        self.page.try_run(&self.localise(commands)).await
     }
 
     /// Runs a section in which every block of commands is followed by its output.
@@ -39,6 +38,7 @@ impl Reader {
         let (commands, outputs) = (self.page.commands(title), self.page.blocks(title, "text"));
         assert!(!commands.is_empty() && commands.len() == outputs.len(), "{title}");
         for (commands, expected) in commands.iter().zip(outputs) {
+            assert!(!expected.trim().is_empty(), "{commands}has no documented output");
             let result = self.run(commands).await;
             assert_eq!(result.is_err(), expected.contains("Error: "), "{commands}{result:?}");
             let (Ok(output) | Err(output)) = result;
@@ -61,43 +61,60 @@ impl Reader {
 
 #[tokio::test]
 async fn the_example_works_as_written() {
-    let mut reader = Reader::start("guide").await;
+    let reader = Reader::start("guide").await;
     reader.follow("Enable authentication").await;
     reader.follow("Log in with a certificate").await;
-
-    let [keys, settings] = &reader.page.commands("Tokens")[..] else { panic!("two blocks") };
-    reader.run(keys).await.expect("a key");
-    reader.configure(settings);
-    reader.fixture.restart().await;
-    let token = reader.fixture.anonymous(0).authenticate("alice", "alice-secret").await.expect("a token");
-    assert_eq!(token.split('.').count(), 3, "a JSON Web Token");
-
     reader.follow("Change users and roles").await;
     reader.fixture.finish().await;
 }
 
-#[tokio::test]
-async fn a_lost_root_password_is_replaced() {
-    let mut reader = Reader::start("guide-root").await;
-    reader.fixture.set_up().await;
-    let [certificate, settings, change] = &reader.page.commands("A lost root password")[..] else {
-        panic!("three blocks")
-    };
-    reader.run(certificate).await.expect("a certificate");
-    let original = reader.fixture.cluster.members[0].arguments.clone();
-    reader.configure(settings);
-    reader.fixture.kill(0).await;
-    let member = &mut reader.fixture.cluster.members[0];
-    let offset = member.output().len();
-    member.start();
-    testkit::until("the member serves", async || member.output()[offset..].contains("ready to serve").then_some(()))
-        .await;
-    reader.run(change).await.expect("the password is changed");
+mod with_tools {
+    use super::*;
 
-    reader.fixture.cluster.kill_all();
-    reader.fixture.cluster.members[0].arguments = original;
-    reader.fixture.start_all().await;
-    reader.fixture.anonymous(0).authenticate("root", "new-secret").await.expect("the new password is accepted");
-    reader.fixture.expect_account(0, "alice").await;
-    reader.fixture.finish().await;
+    #[tokio::test]
+    async fn the_example_works_with_json_web_tokens() {
+        manual::require("openssl", "openssl");
+        let mut reader = Reader::start("guide-jwt").await;
+        reader.follow("Enable authentication").await;
+        reader.follow("Log in with a certificate").await;
+
+        let [keys, settings] = &reader.page.commands("Tokens")[..] else { panic!("two blocks") };
+        reader.run(keys).await.expect("a key");
+        reader.configure(settings);
+        reader.fixture.restart().await;
+        let token = reader.fixture.anonymous(0).authenticate("alice", "alice-secret").await.expect("a token");
+        assert_eq!(token.split('.').count(), 3, "a JSON Web Token");
+
+        reader.follow("Change users and roles").await;
+        reader.fixture.finish().await;
+    }
+
+    #[tokio::test]
+    async fn a_lost_root_password_is_replaced() {
+        manual::require("openssl", "openssl");
+        let mut reader = Reader::start("guide-root").await;
+        reader.fixture.set_up().await;
+        let [certificate, settings, change] = &reader.page.commands("A lost root password")[..] else {
+            panic!("three blocks")
+        };
+        reader.run(certificate).await.expect("a certificate");
+        let original = reader.fixture.cluster.members[0].arguments.clone();
+        reader.configure(settings);
+        reader.fixture.kill(0).await;
+        let member = &mut reader.fixture.cluster.members[0];
+        let offset = member.output().len();
+        member.start();
+        testkit::until("the member serves", async || {
+            member.output()[offset..].contains("ready to serve").then_some(())
+        })
+        .await;
+        reader.run(change).await.expect("the password is changed");
+
+        reader.fixture.cluster.kill_all();
+        reader.fixture.cluster.members[0].arguments = original;
+        reader.fixture.start_all().await;
+        reader.fixture.anonymous(0).authenticate("root", "new-secret").await.expect("the new password is accepted");
+        reader.fixture.expect_account(0, "alice").await;
+        reader.fixture.finish().await;
+    }
 }

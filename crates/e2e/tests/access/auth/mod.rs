@@ -1,10 +1,9 @@
 //! Users, roles and tokens in clusters of real processes.
 //!
 //! Every test uses marked passwords, keys and values, and ends with a search for them in all diagnostic output
-//! (`secrets`). Which request needs which permission is the subject of the test program `permissions`.
+//! (`secrets`). Which request needs which permission is the subject of `permissions`.
 
 mod fixture;
-mod http;
 mod secrets;
 mod session;
 
@@ -13,10 +12,12 @@ mod certificates;
 mod diagnostics;
 mod gateway;
 mod guide;
-#[cfg(feature = "real-etcd")]
-mod mixed;
 mod promotion;
 mod recovery;
 mod services;
 mod tokens;
 mod watches;
+
+mod with_etcd {
+    mod mixed;
+}

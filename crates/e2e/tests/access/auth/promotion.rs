@@ -52,8 +52,9 @@ async fn promote(title: &str, programs: Vec<PathBuf>) {
     let log = || fixture.cluster.members[2].output();
     testkit::until("the learner serves", async || log().contains("ready to serve").then_some(())).await;
     testkit::until("the learner is promoted", async || {
-        // The leader refuses while the learner lags.
-        let _ = root.send::<()>(path::MEMBER_PROMOTE, request).await;
+        if let Err(status) = root.send::<()>(path::MEMBER_PROMOTE, request).await {
+            assert!(status.message().ends_with("which is in sync with leader"), "{status}");
+        }
         last_member(&fixture).await.filter(|member| !member.is_learner)
     })
     .await;
@@ -65,17 +66,20 @@ async fn root_promotes_through_a_follower() {
     promote("promote", ours(3)).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn promotions_are_forwarded_to_and_from_etcd() {
-    let Some(real) = testkit::newest_program() else { return };
-    let ours = testkit::our_program;
-    promote("promote-to-etcd", vec![real.clone(), ours(), ours()]).await;
-    promote("promote-from-etcd", vec![ours(), real, ours()]).await;
-}
-
 #[tokio::test]
 async fn the_leader_promotes_automatically() {
     let (fixture, _) = with_learner("promote-automatically", ours(3), &["--auto-promote-learners"]).await;
     expect_voter(fixture).await;
+}
+
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn promotions_are_forwarded_to_and_from_etcd() {
+        let real = testkit::etcd_3_7("etcd");
+        let ours = testkit::our_program;
+        promote("promote-to-etcd", vec![real.clone(), ours(), ours()]).await;
+        promote("promote-from-etcd", vec![ours(), real, ours()]).await;
+    }
 }

@@ -73,16 +73,18 @@ async fn a_snapshot_contains_users() {
     catch_up("snapshot", testkit::our_program(), testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn a_snapshot_from_etcd_contains_users() {
-    let Some(real) = testkit::newest_program() else { return };
-    catch_up("snapshot-from-etcd", real, testkit::our_program()).await;
-}
+mod with_etcd {
+    use super::*;
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn a_snapshot_for_etcd_contains_users() {
-    let Some(real) = testkit::newest_program() else { return };
-    catch_up("snapshot-for-etcd", testkit::our_program(), real).await;
+    #[tokio::test]
+    async fn a_snapshot_from_etcd_contains_users() {
+        let real = testkit::etcd_3_7("etcd");
+        catch_up("snapshot-from-etcd", real, testkit::our_program()).await;
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_for_etcd_contains_users() {
+        let real = testkit::etcd_3_7("etcd");
+        catch_up("snapshot-for-etcd", testkit::our_program(), real).await;
+    }
 }

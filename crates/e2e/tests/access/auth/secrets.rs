@@ -3,6 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::cell::RefCell;
 use std::path::Path;
+use testkit::command;
 
 /// Every password begins with this.
 const PASSWORD: &str = "MARKED-PASSWORD";
@@ -84,7 +85,6 @@ fn encodings(secret: &str) -> [String; 4] {
 /// Panics if this file, or a file below this directory, contains a plain password.
 pub fn expect_no_password(path: &Path) {
     // Segments are preallocated, and a search without optimisation would take seconds.
-    let mut grep = std::process::Command::new("grep");
-    let found = grep.env("LC_ALL", "C").args(["-rlF", PASSWORD]).arg(path).output().expect("grep starts");
+    let found = command::run(command::new("grep").env("LC_ALL", "C").args(["-rlF", PASSWORD]).arg(path), b"");
     assert_eq!(found.status.code(), Some(1), "{found:?}");
 }

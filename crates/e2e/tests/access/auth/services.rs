@@ -3,12 +3,12 @@
 use super::fixture::{Fixture, ours};
 use super::secrets::{VALUE, key};
 use super::session::{Refusal, put, range};
-use super::{harness, http};
 use proto::etcdserverpb::*;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use proto::methods::path;
 use proto::v3electionpb::{CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, ResignRequest};
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest};
+use testkit::{ELECTIONS, http1};
 
 /// Attaches a key to a short lease, and waits until every member has deleted it.
 pub async fn expire_lease(fixture: &Fixture) {
@@ -44,7 +44,7 @@ pub async fn renew_lease(fixture: &Fixture) {
 
 #[tokio::test]
 async fn leases_are_renewed_and_expire() {
-    let fixture = Fixture::start("leases", ours(3), &[]).await;
+    let fixture = Fixture::start("leases", ours(3), &ELECTIONS).await;
     renew_lease(&fixture).await;
     expire_lease(&fixture).await;
     fixture.common_state().await;
@@ -102,14 +102,16 @@ async fn history_is_compacted_automatically() {
 #[tokio::test]
 async fn health_checks_and_metrics_need_no_login() {
     let fixture = Fixture::start("health", ours(1), &[]).await;
-    let (member, anonymous) = (&fixture.cluster.members[0], fixture.anonymous(0));
+    let (port, anonymous) = (fixture.cluster.members[0].client_port, fixture.anonymous(0));
     for page in ["/health", "/health?serializable=true", "/livez", "/readyz", "/version"] {
-        testkit::until(&format!("{page} succeeds"), async || (http::get(member, page).await.0 == 200).then_some(()))
-            .await;
+        testkit::until(&format!("{page} succeeds"), async || {
+            (http1::get(port, page).await.status == 200).then_some(())
+        })
+        .await;
     }
     let health = anonymous.call::<HealthCheckResponse>(path::HEALTH_CHECK, HealthCheckRequest::default()).await;
     assert_eq!(health.map(|health| health.status), Ok(1));
     let line = format!("\netcd_debugging_auth_revision {}\n", anonymous.auth_status().await.auth_revision);
-    assert!(http::get(member, "/metrics").await.1.contains(&line), "{line}");
+    assert!(http1::get(port, "/metrics").await.text().contains(&line), "{line}");
     fixture.finish().await;
 }

@@ -1,7 +1,5 @@
 //! Calls to one member with a fixed token. Unlike the client library, a session never logs in again.
 
-use testkit::{Member};
-use testkit::grpc;
 use super::secrets::{Audit, VALUE, key, password};
 use client::range::prefix_end;
 use prost::Message;
@@ -9,6 +7,7 @@ use proto::authpb::{Permission, permission};
 use proto::etcdserverpb::*;
 use proto::methods::path;
 use std::rc::Rc;
+use testkit::{Member, grpc};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 

@@ -1,10 +1,10 @@
 //! An open watch is cancelled when its user loses the permission. etcd checks only when a watch is created.
 
 use super::fixture::{Fixture, ours};
-use testkit::{TIMEOUT};
 use super::secrets::{key, password};
 use client::{Client, WatchStream};
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use testkit::in_time;
 
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
@@ -13,8 +13,7 @@ fn create(name: &str, watch_id: i64) -> WatchCreateRequest {
 }
 
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = tokio::time::timeout(TIMEOUT, stream.next()).await.expect("a response in time");
-    response.expect("no error").expect("the stream is open")
+    in_time("a watch response", stream.next()).await.expect("no error").expect("the stream is open")
 }
 
 /// Opens a stream with the watch 1.

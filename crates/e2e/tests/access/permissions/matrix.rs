@@ -13,7 +13,7 @@ use super::cases::{self, Case};
 use super::model::{Identity, Refusal};
 use super::requests::Call;
 use super::server::{Credential, Outcome, Server, send};
-use super::{fixture, harness, identities};
+use super::{fixture, identities};
 
 /// The permitted cells of a case of these RPCs do not affect each other, and are sent at once.
 const CONCURRENT: [&str; 6] = [path::RANGE, path::RANGE_STREAM, path::PUT, path::DELETE_RANGE, path::TXN, path::WATCH];
@@ -32,20 +32,6 @@ async fn every_cell_agrees_with_the_model() {
 
     assert!(matrix.refused >= 15_000, "only {} cells are refused", matrix.refused);
     assert!(matrix.permitted >= 5_000, "only {} cells are permitted", matrix.permitted);
-}
-
-/// The sample has every pair of RPC and identity, except for reflection, which etcd does not serve.
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_agrees_with_the_model() {
-    let Some(program) = testkit::newest_program() else { return };
-    // The step is prime, so that it does not select the same form of each request.
-    let step = if std::env::var_os("QUORATE_ALL_CELLS").is_some() { 1 } else { 13 };
-    let (mut matrix, cases) = Matrix::start(program).await;
-    let sample = cases.iter().flat_map(|of_rpc| of_rpc.iter().step_by(step));
-    let sample: Vec<&Case> = sample.filter(|case| !case.call.path.starts_with("/grpc.reflection")).collect();
-
-    matrix.run(&sample).await;
 }
 
 struct Matrix {
@@ -172,5 +158,25 @@ fn error_of(call: &Call, outcome: Outcome) -> Option<(Code, String)> {
             response.canceled.then_some((Code::Ok, response.cancel_reason))
         }
         outcome => outcome.err(),
+    }
+}
+
+mod with_etcd {
+    use super::*;
+
+    /// The sample has every pair of RPC and identity, except for reflection, which etcd does not serve.
+    #[tokio::test]
+    async fn etcd_agrees_with_the_model() {
+        let program = testkit::etcd_3_7("etcd");
+        // The step is prime, so that it does not select the same form of each request.
+        let step = if std::env::var_os("QUORATE_ALL_CELLS").is_some() { 1 } else { 13 };
+        let (mut matrix, cases) = Matrix::start(program).await;
+        let sample = cases.iter().flat_map(|of_rpc| of_rpc.iter().step_by(step));
+        let sample: Vec<&Case> = sample.filter(|case| !case.call.path.starts_with("/grpc.reflection")).collect();
+
+        matrix.run(&sample).await;
+
+        assert!(matrix.refused >= 1_000, "only {} cells are refused", matrix.refused);
+        assert!(matrix.permitted >= 400, "only {} cells are permitted", matrix.permitted);
     }
 }

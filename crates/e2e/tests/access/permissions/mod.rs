@@ -1,22 +1,22 @@
 //! Tests who may send which request, with gRPC calls to real processes.
 //!
-//! `matrix` sends every case as every identity and compares the outcome with `model`. With the feature `real-etcd`, a
-//! sample of the cells also goes to etcd 3.7.4, and `differential` sends random requests to both programs.
+//! `matrix` sends every case as every identity and compares the outcome with `model`. A sample of the cells
+//! also goes to etcd 3.7.4, and `differential` sends random requests to both programs.
 //!
 //! | variable | effect |
 //! |---|---|
 //! | `QUORATE_ALL_CELLS=1` | etcd gets the whole matrix |
 //! | `QUORATE_AUTH_SEEDS=100..200` | the seeds of the differential test |
 
-
 mod cases;
-#[cfg(feature = "real-etcd")]
-mod differential;
 mod fixture;
-#[cfg(feature = "real-etcd")]
-mod grammar;
 mod identities;
 mod matrix;
 mod model;
 mod requests;
 mod server;
+
+mod with_etcd {
+    mod differential;
+    mod grammar;
+}

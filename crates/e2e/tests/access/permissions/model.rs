@@ -87,7 +87,6 @@ pub const OLD_REVISION: Refusal = (Code::InvalidArgument, "etcdserver: revision 
 const DENIED: Refusal = (Code::PermissionDenied, "etcdserver: permission denied");
 
 /// The ways in which [`Need::Admin`] is refused.
-#[cfg(feature = "real-etcd")]
 pub const NOT_ADMIN: [Refusal; 4] = [INVALID_TOKEN, USER_EMPTY, USER_NOT_FOUND, DENIED];
 
 impl Identity {

@@ -2,17 +2,14 @@
 
 use std::path::PathBuf;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::{AuthStatusRequest, AuthStatusResponse};
 use proto::methods::path;
-use tonic::client::Grpc;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, Endpoint};
+use testkit::{Cluster, grpc, in_time};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-use testkit::{Cluster, TIMEOUT};
 use super::requests::Call;
 
 pub const JWT_KEY: &[u8] = b"the key that signs tokens in the permission tests";
@@ -32,7 +29,6 @@ pub type Outcome = Result<Bytes, (Code, String)>;
 
 pub struct Server {
     pub cluster: Cluster,
-    endpoint: Endpoint,
     channel: Channel,
 }
 
@@ -49,14 +45,13 @@ impl Server {
         }
         cluster.start_all();
         cluster.leader().await;
-        let endpoint = Endpoint::from_shared(cluster.members[0].client_url()).expect("a URL");
-        Server { cluster, channel: endpoint.connect_lazy(), endpoint }
+        Server { channel: grpc::channel(&cluster.members[0]), cluster }
     }
 
     /// A connection for this call. Endless streams get a new one, because HTTP/2 libraries close a connection on which
     /// many streams are reset.
     pub fn channel(&self, call: &Call) -> Channel {
-        if ENDLESS.contains(&call.path) { self.endpoint.connect_lazy() } else { self.channel.clone() }
+        if ENDLESS.contains(&call.path) { grpc::channel(&self.cluster.members[0]) } else { self.channel.clone() }
     }
 
     /// Sends a call that must succeed.
@@ -84,51 +79,11 @@ pub async fn send(channel: Channel, call: &Call, credential: &Credential) -> Out
         }
     };
     let exchange = async {
-        let mut grpc = Grpc::new(channel);
-        grpc.ready().await.expect("the member accepts connections");
-        let path = PathAndQuery::from_static(call.path);
-        let mut responses = grpc.server_streaming(request, path, Unparsed).await?.into_inner();
+        let mut responses = grpc::encoded(&channel, call.path, request).await?;
         let first = responses.message().await?.ok_or_else(|| Status::ok(""))?;
         while !ENDLESS.contains(&call.path) && responses.message().await?.is_some() {}
         Ok(first)
     };
-    let outcome = tokio::time::timeout(2 * TIMEOUT, exchange).await.unwrap_or_else(|_| panic!("no response to {call}"));
+    let outcome = in_time(&format!("the response to {call}"), exchange).await;
     outcome.map_err(|status: Status| (status.code(), status.message().to_owned()))
-}
-
-/// Passes messages as bytes, so that one function serves all RPCs.
-struct Unparsed;
-
-impl Codec for Unparsed {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Unparsed;
-    type Decoder = Unparsed;
-
-    fn encoder(&mut self) -> Unparsed {
-        Unparsed
-    }
-
-    fn decoder(&mut self) -> Unparsed {
-        Unparsed
-    }
-}
-
-impl Encoder for Unparsed {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, message: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        out.put_slice(&message);
-        Ok(())
-    }
-}
-
-impl Decoder for Unparsed {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(message.copy_to_bytes(message.remaining())))
-    }
 }

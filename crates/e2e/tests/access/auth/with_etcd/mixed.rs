@@ -1,20 +1,20 @@
 //! Members of Quorate and etcd 3.7 accept each other's changes, password hashes and tokens.
 
-use super::fixture::Fixture;
-use super::secrets::password;
-use super::session::Refusal::{Denied, InvalidToken, OldRevision, WrongPassword};
-use super::{harness, services};
+use crate::auth::fixture::Fixture;
+use crate::auth::secrets::password;
+use crate::auth::services;
+use crate::auth::session::Refusal::{Denied, InvalidToken, OldRevision, WrongPassword};
 
 /// Member 0 runs Quorate and member 1 etcd. Each pair is a member that makes changes, and one that issues tokens.
 const DIRECTIONS: [(usize, usize); 2] = [(0, 1), (1, 0)];
 
-fn plan(title: &str) -> Option<Fixture> {
-    Some(Fixture::plan(title, vec![testkit::our_program(), testkit::newest_program()?, testkit::our_program()], &[]))
+fn plan(title: &str) -> Fixture {
+    Fixture::plan(title, vec![testkit::our_program(), testkit::etcd_3_7("etcd"), testkit::our_program()], &[])
 }
 
 #[tokio::test]
 async fn changes_and_simple_tokens_come_from_either_side() {
-    let Some(mut fixture) = plan("mixed") else { return };
+    let mut fixture = plan("mixed");
     fixture.start_all().await;
     fixture.set_up().await;
     for (changer, issuer) in DIRECTIONS {
@@ -56,7 +56,7 @@ async fn changes_and_simple_tokens_come_from_either_side() {
 
 #[tokio::test]
 async fn jwts_come_from_either_side() {
-    let Some(mut fixture) = plan("mixed-jwt") else { return };
+    let mut fixture = plan("mixed-jwt");
     fixture.use_jwt("1h");
     fixture.start_all().await;
     fixture.set_up().await;
@@ -72,7 +72,7 @@ async fn jwts_come_from_either_side() {
 
 #[tokio::test]
 async fn leases_are_renewed_and_expire_under_either_leader() {
-    let Some(mut fixture) = plan("mixed-leases") else { return };
+    let mut fixture = plan("mixed-leases");
     fixture.start_all().await;
     fixture.set_up().await;
     for leader in [0, 1] {

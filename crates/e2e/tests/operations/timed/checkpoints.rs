@@ -1,67 +1,35 @@
 //! A lease's remaining TTL and its renewals survive a leader change.
 //!
-//! With `--as-member`, this test program runs a member that checkpoints every second. No flag can change the default of
-//! five minutes.
-
+//! Quorate's members are the example `checkpointing_member`.
 
 use client::Client;
-use etcd::flags::{self, Action};
-use testkit::Cluster;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use testkit::Cluster;
 
-const AS_MEMBER: &str = "--as-member";
-const INTERVAL: Duration = Duration::from_secs(1);
+/// An election extends every lease, so it must be short beside the TTL.
+const TIMING: [&str; 2] = ["--election-timeout", "500"];
 /// The TTL of all leases, in seconds.
 const TTL: u64 = 12;
 
-fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if arguments.first().is_some_and(|first| first == AS_MEMBER) {
-        return run_member(&arguments[1..]);
-    }
-    let wanted = |name: &str| arguments.iter().all(|word| word.starts_with('-') || name.contains(word));
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime.expect("a runtime").block_on(async {
-        if wanted("the_remaining_ttl_survives_a_leader_change") {
-            the_remaining_ttl_survives_a_leader_change().await;
-        }
-        #[cfg(feature = "real-etcd")]
-        if wanted("with_real_etcd") {
-            with_real_etcd().await;
-        }
-    });
-    ExitCode::SUCCESS
-}
-
-/// Runs the member that the flags describe, with a shorter checkpoint interval.
-fn run_member(arguments: &[String]) -> ExitCode {
-    let Ok(Action::Run(mut config, _)) = flags::parse(arguments, &[]) else { return ExitCode::from(2) };
-    assert!(config.lease_checkpoint_interval.is_some(), "the gate is on");
-    config.lease_checkpoint_interval = Some(INTERVAL);
-    etcd::logging::install(config.log);
-    ExitCode::from(etcd::serve::main(&config) as u8)
+fn ours() -> PathBuf {
+    let program = testkit::ours("examples/checkpointing_member");
+    assert!(program.is_file(), "{} is missing: run `cargo build --example checkpointing_member`", program.display());
+    program
 }
 
 /// Plans a cluster with lease checkpoints enabled.
 fn plan(title: &str, programs: Vec<PathBuf>) -> Cluster {
-    let this_program = std::env::current_exe().expect("this program has a name");
-    let mut cluster = Cluster::plan_of(title, programs, &[]);
+    let mut cluster = Cluster::plan_of(title, programs, &TIMING);
     for member in &mut cluster.members {
-        if member.program == this_program {
-            member.arguments.insert(0, AS_MEMBER.to_owned());
+        if member.program == ours() {
             member.flags(&["--feature-gates", "LeaseCheckpoint=true"]);
         } else {
             member.flags(&["--experimental-enable-lease-checkpoint"]);
         }
     }
     cluster
-}
-
-fn this_program() -> PathBuf {
-    std::env::current_exe().expect("this program has a name")
 }
 
 fn key(id: i64) -> String {
@@ -120,8 +88,9 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
     cluster
 }
 
+#[tokio::test]
 async fn the_remaining_ttl_survives_a_leader_change() {
-    let mut cluster = plan("checkpoints", vec![this_program(), this_program(), this_program()]);
+    let mut cluster = plan("checkpoints", vec![ours(); 3]);
     cluster.start_all();
     let leader = cluster.leader().await;
     let mut cluster = outlive_the_leader(cluster, leader).await;
@@ -145,10 +114,10 @@ async fn the_remaining_ttl_survives_a_leader_change() {
 }
 
 /// etcd 3.5.1 honours Quorate's checkpoints, and all members stay consistent.
-#[cfg(feature = "real-etcd")]
+#[tokio::test]
 async fn with_real_etcd() {
     let real = testkit::etcd_3_5("etcd");
-    let mut cluster = plan("checkpoints-mixed", vec![real.clone(), real, this_program()]);
+    let mut cluster = plan("checkpoints-mixed", vec![real.clone(), real, ours()]);
     cluster.start_all();
     cluster.make_leader(2).await;
     outlive_the_leader(cluster, 2).await;

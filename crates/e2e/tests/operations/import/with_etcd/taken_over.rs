@@ -1,13 +1,12 @@
 //! A member is stopped or killed as etcd, and restarted as Quorate.
 
-use testkit::{Cluster, Member};
-use testkit::load::{Load, expect_all};
 use proto::etcdserverpb::{
     CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest,
 };
 use rustix::process::Signal;
 use std::path::PathBuf;
-use std::process::Command;
+use testkit::load::{Load, expect_all};
+use testkit::{Cluster, Member, command};
 
 /// Makes the member run Quorate from its next start on.
 fn become_ours(member: &mut Member) {
@@ -20,7 +19,7 @@ fn logged_import(member: &Member) -> bool {
 
 #[tokio::test]
 async fn after_a_graceful_shutdown() {
-    let Some(real) = testkit::newest_program() else { return };
+    let real = testkit::etcd_3_7("etcd");
     let mut cluster = Cluster::plan_of("import-stopped", vec![real.clone()], &[]);
     cluster.start_all();
     cluster.leader().await;
@@ -51,7 +50,7 @@ async fn after_a_graceful_shutdown() {
         *argument = moved.iter().fold(argument.clone(), |text, (from, to)| text.replace(from, to));
     }
     early.start();
-    assert!(!early.ended().await.success());
+    assert_eq!(early.ended().await.code(), Some(1));
     assert!(early.output().contains("in use by a running etcd"), "{}", early.output());
 
     cluster.members[0].signal(Signal::TERM);
@@ -97,7 +96,7 @@ async fn killed(title: &str, real: PathBuf) {
 
 #[tokio::test]
 async fn killed_while_it_writes() {
-    let Some(real) = testkit::newest_program() else { return };
+    let real = testkit::etcd_3_7("etcd");
     killed("import-killed", real).await;
 }
 
@@ -109,7 +108,7 @@ async fn killed_as_etcd_3_5() {
 /// With `--wal-dir`, etcd's log is read from that directory, and Quorate's is created there.
 #[tokio::test]
 async fn with_its_log_on_another_disk() {
-    let Some(real) = testkit::newest_program() else { return };
+    let real = testkit::etcd_3_7("etcd");
     let mut cluster = Cluster::plan_of("import-wal-dir", vec![real], &[]);
     let wal = cluster.directory.join("wal");
     cluster.members[0].flags(&["--wal-dir", &wal.display().to_string()]);
@@ -121,8 +120,7 @@ async fn with_its_log_on_another_disk() {
     let acknowledged = load.stop().await;
     // As if the flag had been added later, leaving a copy of the log in the data directory.
     let old = cluster.members[0].data.join("member/wal");
-    let copied = Command::new("cp").arg("-a").arg(&wal).arg(&old).status();
-    assert!(copied.expect("cp starts").success());
+    command::copy(&wal, &old);
     for _ in 0..2 {
         become_ours(&mut cluster.members[0]);
         cluster.start_all();
@@ -136,15 +134,12 @@ async fn with_its_log_on_another_disk() {
 
 #[tokio::test]
 async fn one_of_three_while_the_others_run() {
-    let Some(real) = testkit::newest_program() else { return };
+    let real = testkit::etcd_3_7("etcd");
     let mut cluster = Cluster::plan_of("import-one-of-three", vec![real; 3], &["--snapshot-count", "200"]);
     cluster.start_all();
-    let mut replaced = Vec::new();
     // First a follower, then the leader.
-    for leads in [false, true] {
-        let leader = cluster.leader().await;
-        let number = if leads { leader } else { cluster.others(leader)[0] };
-        assert!(!replaced.contains(&number) || leads);
+    for (number, leads) in [(1, false), (0, true)] {
+        cluster.make_leader(0).await;
         let load = Load::start(&cluster, &format!("leads-{leads}"), 4, &[0, 1, 2]);
         load.wait_for_writes(500).await;
         cluster.members[number].kill();
@@ -160,6 +155,5 @@ async fn one_of_three_while_the_others_run() {
         }
         cluster.wait_until_consistent().await;
         assert!(logged_import(&cluster.members[number]));
-        replaced.push(number);
     }
 }

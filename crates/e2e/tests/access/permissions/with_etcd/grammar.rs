@@ -8,8 +8,8 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 
-use super::model::Span;
-use super::requests::*;
+use crate::permissions::model::Span;
+use crate::permissions::requests::*;
 
 pub const USERS: [&str; 3] = ["ann", "bob", "eve"];
 pub const ROLES: [&str; 3] = ["dev", "ops", "ann"];

@@ -1,15 +1,14 @@
 //! Runs the commands of docs/operating.md verbatim and checks the documented results.
 //!
-//! Addresses are the only thing that is changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
+//! Only addresses and timeouts are changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
 //! and `/var/lib/etcd` its data directory.
 
-mod page;
 mod repairs;
 
 use client::Client;
-use testkit::{Cluster, Member};
-use page::Page;
 use proto::etcdserverpb::{MemberListRequest, PutRequest, RangeRequest};
+use testkit::manual::Page;
+use testkit::{Cluster, Member};
 
 async fn put(client: &Client, key: &str) -> i64 {
     let put = PutRequest { key: key.to_owned().into(), value: "v".into(), ..PutRequest::default() };
@@ -75,8 +74,9 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
         put(&cluster.client(), &format!("key/{number}")).await;
     }
     cluster.wait_until_consistent().await;
+    // The member that continues is a follower.
+    cluster.make_leader(1).await;
     cluster.members[2].kill();
-    cluster.leader().await;
     put(&cluster.client_of(&[0, 1]), "last").await;
     cluster.kill_all();
 
@@ -117,7 +117,8 @@ async fn a_store_over_its_quota_accepts_writes_again() {
     let client = cluster.client();
     let big =
         |key: &'static str| PutRequest { key: key.into(), value: vec![7; 500_000].into(), ..PutRequest::default() };
-    while client.put(big("big")).await.is_ok() {}
+    let refusal = testkit::until("the quota is exceeded", async || client.put(big("big")).await.err()).await;
+    assert!(refusal.says("etcdserver: mvcc: database space exceeded"), "{refusal:?}");
     let [compact] = &page.commands("Over the quota")[..] else { panic!("one block of commands") };
     page.run("etcdctl --endpoints 10.0.0.1:2379 del big").await;
     page.run(&compact.replace("etcdctl ", "etcdctl --endpoints 10.0.0.1:2379 ")).await;

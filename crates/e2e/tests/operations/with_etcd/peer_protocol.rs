@@ -1,14 +1,9 @@
 //! Tests the peer transport against a real etcd.
 //!
-//! Needs the feature `real-etcd`, and the directory with etcd's binary in `QUORATE_ETCD_BIN`. etcd runs as one member
-//! of a two-member cluster. This test is the other: a minimal mock of a raft member on top of `etcd::peer`.
-
-#![cfg(feature = "real-etcd")]
-
+//! etcd 3.5 runs as one member of a two-member cluster. This test is the other: a minimal mock of a raft member on top
+//! of `etcd::peer`.
 
 use std::io;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,16 +11,16 @@ use bytes::Bytes;
 use etcd::peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
 };
-use ports::Ports;
 use proto::etcdserverpb::Member;
 use raft::{CAMPAIGN_TRANSFER, Entry, Message, MessageKind};
 use sha1::{Digest, Sha1};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use testkit::{Cluster, STABLE, http1, in_time};
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-const TIMEOUT: Duration = Duration::from_secs(20);
 const TOKEN: &str = "etcd-cluster";
+/// The key `key-of-etcd` with the value `value`.
+const PUT: &str = r#"{"key":"a2V5LW9mLWV0Y2Q=","value":"dmFsdWU="}"#;
 
 /// The first eight bytes of a SHA-1, which is how etcd derives ids.
 fn id_of(parts: &[&[u8]]) -> u64 {
@@ -109,80 +104,19 @@ impl Local for MockLocal {
     }
 }
 
-/// The process and its directory, both gone when dropped.
-struct RealEtcd {
-    child: Child,
-    directory: PathBuf,
-    client: String,
+/// A cluster whose only member is etcd. It has not been started.
+fn plan() -> Cluster {
+    let flags = [&STABLE[..], &["--initial-cluster-token", TOKEN, "--snapshot-count", "10"]].concat();
+    Cluster::plan_of("peer-protocol", vec![testkit::etcd_3_5("etcd")], &flags)
 }
 
-impl RealEtcd {
-    /// Starts `etcd` at these URLs, in a directory named after `peer`.
-    fn start(peer: &str, client: &str, initial_cluster: &str) -> RealEtcd {
-        let binaries = std::env::var("QUORATE_ETCD_BIN");
-        let binaries = binaries.expect("QUORATE_ETCD_BIN names the directory with a real etcd; it is not set");
-        let program = PathBuf::from(&binaries).join("etcd");
-        assert!(program.is_file(), "QUORATE_ETCD_BIN={binaries}, but there is no {}", program.display());
-        let name = format!("quorate-peer-{}-{peer}", std::process::id()).replace(['/', ':'], "-");
-        let directory = std::env::temp_dir().join(name);
-        let child = Command::new(program)
-            .args(["--name", "real", "--log-level", "error", "--initial-cluster-token", TOKEN])
-            .arg("--data-dir")
-            .arg(&directory)
-            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
-            .args(["--listen-client-urls", client, "--advertise-client-urls", client])
-            .args(["--initial-cluster", initial_cluster])
-            .args(["--snapshot-count", "10"])
-            // On a busy disk, a sync can exceed the request timeout.
-            .arg("--unsafe-no-fsync")
-            .stdout(Stdio::null())
-            .spawn()
-            .expect("etcd starts");
-        RealEtcd { child, directory, client: client.trim_start_matches("http://").to_owned() }
-    }
-
-    /// Kills the process and keeps its directory.
-    fn kill(mut self) {
-        self.end();
-        self.directory = PathBuf::new();
-    }
-
-    fn end(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-
-    /// Posts to its JSON gateway.
-    async fn post(&self, path: &str, body: &str) -> String {
-        // Connections are refused until etcd listens.
-        let dial = async {
-            loop {
-                match TcpStream::connect(&self.client).await {
-                    Ok(stream) => break stream,
-                    Err(_) => tokio::task::yield_now().await,
-                }
-            }
-        };
-        let mut stream = tokio::time::timeout(TIMEOUT, dial).await.expect("etcd listens for clients");
-        let length = body.len();
-        let request =
-            format!("POST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut answer));
-        read.await.expect("etcd answers in time").unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-        answer
-    }
-}
-
-impl Drop for RealEtcd {
-    fn drop(&mut self) {
-        self.end();
-        if !self.directory.as_os_str().is_empty() {
-            let _ = std::fs::remove_dir_all(&self.directory);
-        }
-    }
+/// Posts to etcd's JSON gateway.
+async fn post(cluster: &Cluster, path: &str, body: &str) -> serde_json::Value {
+    let port = cluster.members[0].client_port;
+    let stream = testkit::until("etcd listens for clients", async || http1::connect(port).await.ok()).await;
+    let answer = http1::send(stream, http1::request("POST", path, &[], body)).await.expect("a response");
+    assert_eq!(answer.status, 200, "{answer:?}");
+    answer.json()
 }
 
 /// The mock member: a follower that accepts everything. A test can also make it lead.
@@ -202,14 +136,10 @@ impl Ours {
         self.peers.send(std::iter::once(message));
     }
 
-    async fn next(&mut self) -> Event {
-        tokio::time::timeout(TIMEOUT, self.events.recv()).await.expect("a message from etcd in time").unwrap()
-    }
-
     /// Answers as a follower does. Returns the message.
     async fn follow(&mut self) -> Message {
         loop {
-            let message = match self.next().await {
+            let message = match self.events.recv().await.expect("the transport runs") {
                 Event::Delivered(message) => message,
                 Event::Snapshot(index, body) => {
                     self.stored = Some((index, body));
@@ -237,14 +167,22 @@ impl Ours {
         }
     }
 
+    /// Follows until a message is selected, and returns it.
+    async fn follow_until(&mut self, what: &str, is_selected: impl Fn(&Message) -> bool) -> Message {
+        in_time(what, async {
+            loop {
+                let message = self.follow().await;
+                if is_selected(&message) {
+                    return message;
+                }
+            }
+        })
+        .await
+    }
+
     fn holds(&self, needle: &[u8]) -> Option<&Entry> {
         self.log.iter().find(|entry| entry.data.windows(needle.len()).any(|part| part == needle))
     }
-}
-
-/// The peer URL and the client URL of etcd.
-fn urls(ports: &Ports) -> [String; 2] {
-    [0, 1].map(|number| format!("http://127.0.0.1:{}", ports.port(number)))
 }
 
 /// Starts the peer transport of the mock member on this listener.
@@ -266,78 +204,65 @@ fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &s
 }
 
 /// Starts a new cluster of etcd and the mock.
-async fn begin(ports: &Ports) -> (RealEtcd, Ours) {
+async fn begin() -> (Cluster, Ours) {
     // etcd derives these ids from its default peer URL. The rest depends on computing the same ones.
     assert_eq!(member_id("http://localhost:2380"), 0x8e9e_05c5_2164_694d);
     assert_eq!(cluster_id(vec![0x8e9e_05c5_2164_694d]), 0xcdf8_1819_4e3a_8c32);
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
-    let [real_url, client_url] = urls(ports);
+    let mut etcd = plan();
+    let real_url = etcd.members[0].peer_url();
     let (id, real) = (member_id(&our_url), member_id(&real_url));
     let members = [(id, &our_url), (real, &real_url)];
     let members = members.map(|(id, url)| Member { id, peer_urls: vec![url.clone()], ..Member::default() }).to_vec();
     let mut ours = ours(listener, id, real, cluster_id(vec![id, real]), &real_url, members);
     // A new cluster's log begins with one entry per member, in term 1.
     ours.log = (1..=2).map(|index| Entry { term: 1, index, ..Entry::default() }).collect();
-    let etcd = RealEtcd::start(&real_url, &client_url, &format!("real={real_url},ours={our_url}"));
+    let pairs = format!("{},ours={our_url}", etcd.members[0].pair());
+    etcd.members[0].flags(&["--initial-cluster", &pairs]);
+    etcd.start_all();
     (etcd, ours)
 }
 
 /// Follows until etcd leads and has committed something in its term. Returns the term.
 async fn elect(ours: &mut Ours) -> u64 {
-    loop {
-        let message = ours.follow().await;
-        if message.kind == MessageKind::App && message.commit > 2 {
-            return message.term;
-        }
-    }
+    ours.follow_until("etcd to lead", |message| message.kind == MessageKind::App && message.commit > 2).await.term
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_leads_us_and_a_key_arrives() {
-    let ports = Ports::reserve();
-    let (etcd, mut ours) = begin(&ports).await;
+    let (etcd, mut ours) = begin().await;
     elect(&mut ours).await;
     assert!(ours.peers.active_since(ours.real).is_some());
-    {
-        // "key-of-etcd" and "value". etcd responds only after the mock has acknowledged the entry.
-        let put = etcd.post("/v3/kv/put", "{\"key\":\"a2V5LW9mLWV0Y2Q=\",\"value\":\"dmFsdWU=\"}");
-        tokio::pin!(put);
-        loop {
-            tokio::select! {
-                _ = &mut put => break,
-                _ = ours.follow() => {}
-            }
-        }
+    // etcd responds only after the mock has acknowledged the entry.
+    tokio::select! {
+        _ = post(&etcd, "/v3/kv/put", PUT) => {}
+        _ = ours.follow_until("the response to a put", |_| false) => {}
     }
     assert!(ours.holds(b"key-of-etcd").is_some(), "the entry came over the msgapp stream");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_follows_us_and_accepts_our_appends() {
-    let ports = Ports::reserve();
-    let (_etcd, mut ours) = begin(&ports).await;
+    let (_etcd, mut ours) = begin().await;
     // Campaign as in a leadership transfer, so that etcd steps down. While it still appends entries, our log may be
     // shorter. It then rejects the vote and is elected again, and we retry.
-    let (term, last) = loop {
+    let (term, last) = testkit::until("etcd grants its vote", async || {
         let term = elect(&mut ours).await + 1;
         let last = ours.log.last().unwrap().clone();
         let mut vote = Message::new(MessageKind::Vote, 0);
         (vote.index, vote.log_term, vote.context) = (last.index, last.term, Bytes::from_static(CAMPAIGN_TRANSFER));
         ours.send(vote, term);
-        let granted = loop {
-            let message = ours.follow().await;
-            match message.kind {
-                MessageKind::VoteResp if message.term == term => break !message.reject,
-                MessageKind::App if message.term >= term => break false,
-                _ => {}
-            }
+        let is_outcome = |message: &Message| match message.kind {
+            MessageKind::VoteResp => message.term == term,
+            MessageKind::App => message.term >= term,
+            _ => false,
         };
-        if granted {
-            break (term, last);
-        }
-    };
+        let outcome = ours.follow_until("a vote", is_outcome).await;
+        (outcome.kind == MessageKind::VoteResp && !outcome.reject).then_some((term, last))
+    })
+    .await;
     // The first append is a full message. Later ones use the short frame, and one of them is large.
     let mut next = last.index + 1;
     let mut previous = last.term;
@@ -359,56 +284,38 @@ async fn etcd_follows_us_and_accepts_our_appends() {
         previous = term;
         let expected = next - 1;
         ours.send(append, term);
-        loop {
-            let message = ours.follow().await;
-            if message.kind == MessageKind::AppResp && message.index >= expected {
-                assert!(!message.reject);
-                assert_eq!((message.term, message.index), (term, expected));
-                break;
-            }
-        }
+        let is_answer = |message: &Message| message.kind == MessageKind::AppResp && message.index >= expected;
+        let answer = ours.follow_until("the response to an append", is_answer).await;
+        assert_eq!((answer.reject, answer.term, answer.index), (false, term, expected));
     }
     let mut heartbeat = Message::new(MessageKind::Heartbeat, 0);
     heartbeat.context = Bytes::from_static(b"a round");
     ours.send(heartbeat, term);
-    loop {
-        let message = ours.follow().await;
-        if message.kind == MessageKind::HeartbeatResp {
-            assert_eq!(&message.context[..], b"a round");
-            break;
-        }
-    }
+    let answer = ours.follow_until("the response to a heartbeat", |message| message.kind == MessageKind::HeartbeatResp);
+    assert_eq!(&answer.await.context[..], b"a round");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_sends_us_a_snapshot() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
-    let ports = Ports::reserve();
-    let [real_url, client_url] = urls(&ports);
-    let alone = format!("real={real_url}");
+    let mut etcd = plan();
+    let real_url = etcd.members[0].peer_url();
     // etcd writes and takes snapshots alone, then adds the mock. A restart drops the entries before its snapshot.
-    let etcd = RealEtcd::start(&real_url, &client_url, &alone);
+    etcd.start_all();
     for _ in 0..30 {
-        etcd.post("/v3/kv/put", "{\"key\":\"a2V5LW9mLWV0Y2Q=\",\"value\":\"dmFsdWU=\"}").await;
+        post(&etcd, "/v3/kv/put", PUT).await;
     }
-    let added = etcd.post("/v3/cluster/member/add", &format!("{{\"peerURLs\":[\"{our_url}\"]}}")).await;
-    let number = |after: &str| -> u64 {
-        let (_, rest) = added.split_once(after).unwrap_or_else(|| panic!("no {after} in {added}"));
-        rest.split('"').next().and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("no number in {rest}"))
-    };
-    let (cluster, id, real) = (number("\"cluster_id\":\""), number("\"member\":{\"ID\":\""), member_id(&real_url));
+    let added = post(&etcd, "/v3/cluster/member/add", &format!(r#"{{"peerURLs":["{our_url}"]}}"#)).await;
+    let number = |digits: &serde_json::Value| -> u64 { digits.as_str().expect("an id").parse().expect("a number") };
+    let (cluster, id) = (number(&added["header"]["cluster_id"]), number(&added["member"]["ID"]));
+    let real = member_id(&real_url);
     assert_eq!(cluster, cluster_id(vec![real]));
-    etcd.kill();
-    let _etcd = RealEtcd::start(&real_url, &client_url, &alone);
+    etcd.kill_all();
+    etcd.start_all();
 
     let mut ours = ours(listener, id, real, cluster, &real_url, Vec::new());
-    let snap = loop {
-        let message = ours.follow().await;
-        if message.kind == MessageKind::Snap {
-            break message;
-        }
-    };
+    let snap = ours.follow_until("a snapshot", |message| message.kind == MessageKind::Snap).await;
     let meta = snap.snapshot.expect("a snapshot message has one").meta;
     assert!(meta.index > 10 && meta.conf_state.voters.contains(&id), "{meta:?}");
     let (index, body) = ours.stored.take().expect("the state came before the message");
@@ -423,11 +330,7 @@ async fn etcd_sends_us_a_snapshot() {
     answer.index = index;
     ours.send(answer, snap.term);
     ours.log = (1..=index).map(|index| Entry { index, ..Entry::default() }).collect();
-    loop {
-        let message = ours.follow().await;
-        if message.kind == MessageKind::App && message.index == index {
-            break;
-        }
-    }
-    assert!(ours.log.len() as u64 >= index);
+    let is_next = |message: &Message| message.kind == MessageKind::App && message.index == index;
+    let append = ours.follow_until("the entries after the snapshot", is_next).await;
+    assert_eq!((append.log_term, append.entries.first().map(|entry| entry.index)), (meta.term, Some(index + 1)));
 }

@@ -11,9 +11,9 @@ use proto::etcdserverpb::*;
 use proto::methods::{METHODS, path};
 
 use super::grammar::{Grammar, ROLES, Step, USERS};
-use super::model::{NOT_ADMIN, OLD_REVISION};
-use super::requests::*;
-use super::server::{Credential, Outcome, Server, send};
+use crate::permissions::model::{NOT_ADMIN, OLD_REVISION};
+use crate::permissions::requests::*;
+use crate::permissions::server::{Credential, Outcome, Server, send};
 
 /// Even seeds use simple tokens, and odd seeds JWT.
 const SEEDS: Range<u64> = 0..2;
@@ -26,7 +26,7 @@ const NOBODY: [Credential; 2] = [Credential::None, Credential::None];
 
 #[tokio::test]
 async fn random_requests_are_answered_as_by_etcd() {
-    let Some(etcd) = testkit::newest_program() else { return };
+    let etcd = testkit::etcd_3_7("etcd");
     let mut succeeded = BTreeSet::new();
     for seed in seeds() {
         let mut pair = Pair::start(&etcd, seed).await;
@@ -160,7 +160,10 @@ fn is_known_difference(call: &Call, etcd: &Outcome, ours: &Outcome) -> bool {
 }
 
 fn has_no_key(txn: &TxnRequest) -> bool {
-    let is_empty = |operation: &RequestOp| matches!(&operation.request, Some(request_op::Request::RequestTxn(nested)) if has_no_key(nested));
+    let is_empty = |operation: &RequestOp| match &operation.request {
+        Some(request_op::Request::RequestTxn(nested)) => has_no_key(nested),
+        _ => false,
+    };
     txn.compare.is_empty() && txn.success.iter().chain(&txn.failure).all(is_empty)
 }
 

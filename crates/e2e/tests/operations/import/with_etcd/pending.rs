@@ -1,11 +1,11 @@
-//! A follower that is killed after it has recorded a leader's snapshot in its log, and before the snapshot's database has replaced
-//! its own.
+//! A follower that is killed after it has recorded a leader's snapshot in its log, and before the snapshot's
+//! database has replaced its own.
 
-use testkit::{Cluster, Member};
-use testkit::load::{Load, expect_all};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use testkit::load::{Load, expect_all};
+use testkit::{Cluster, Member, command};
 
 /// The maximum number of attempts to catch the follower with a pending snapshot.
 const STARTS_MAX: usize = 20;
@@ -37,7 +37,7 @@ fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
 
 #[tokio::test]
 async fn with_an_uninstalled_leader_snapshot() {
-    let Some(real) = testkit::newest_program() else { return };
+    let real = testkit::etcd_3_7("etcd");
     let away = 2;
     let mut cluster = Cluster::plan_of("import-pending", vec![real; 3], &["--snapshot-catchup-entries", "10"]);
     for (number, member) in cluster.members.iter_mut().enumerate() {
@@ -73,8 +73,7 @@ async fn with_an_uninstalled_leader_snapshot() {
     // Check that etcd itself recovers from this state.
     let whole = cluster.members[away].data.clone();
     let copy = cluster.directory.join("copy");
-    let copied = std::process::Command::new("cp").arg("-a").arg(&whole).arg(&copy).status();
-    assert!(copied.expect("cp starts").success());
+    command::copy(&whole, &copy);
     let offset = cluster.members[away].output().len();
     cluster.members[away].start();
     testkit::until("etcd recovers from the snapshot", async || {

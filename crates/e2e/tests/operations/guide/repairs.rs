@@ -1,0 +1,217 @@
+//! Repairs of a single member: its disk is lost or full, it was removed, or its clock is wrong.
+
+use super::{configure, has, put};
+use testkit::Cluster;
+use testkit::manual::Page;
+
+async fn all_are_healthy(page: &Page, check: &str, members: usize) {
+    testkit::until("all members are healthy", async || {
+        let output = page.try_run(check).await.ok()?;
+        (output.matches("is healthy").count() == members).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn lost_data() {
+    let mut cluster = Cluster::start("guide-lost", 3, &[]).await;
+    let page = Page::read(&cluster);
+    cluster.make_leader(0).await;
+    put(&cluster.client(), "before").await;
+    // The others must know that the member has run.
+    cluster.wait_for_membership().await;
+    cluster.members[2].kill();
+    std::fs::remove_dir_all(&cluster.members[2].data).expect("the data is lost");
+    std::fs::create_dir(&cluster.members[2].data).expect("there is another disk");
+    cluster.members[2].start();
+    assert_eq!(cluster.members[2].ended().await.code(), Some(1));
+    let output = cluster.members[2].output();
+    assert!(output.lines().next_back().is_some_and(|last| last.contains("has already been bootstrapped")), "{output}");
+
+    let [list, replace, start, check] = &page.commands("A member has lost its data")[..] else { panic!("four blocks") };
+    let members = page.run(list).await;
+    let lost = members.lines().find(|line| line.contains(&cluster.members[2].peer_url())).expect("it is listed");
+    let id = lost.split(',').next().expect("an id");
+    let mut replacing = page.begin(&replace.replace("ID", id));
+    let output = replacing.until("Waiting: the new member has not started.").await;
+    configure(&mut cluster.members[2], &output);
+    page.run_at(&mut cluster.members[2], start).await;
+    let output = replacing.until("is replaced by member").await;
+    assert!(output.lines().next_back().is_some_and(|last| last.contains(id)), "{output}");
+    all_are_healthy(&page, check, 3).await;
+    assert!(has(&cluster.members[2].client(), "before").await);
+}
+
+#[tokio::test]
+async fn removed_by_mistake() {
+    let mut cluster = Cluster::start("guide-removed", 3, &[]).await;
+    let page = Page::read(&cluster);
+    cluster.make_leader(0).await;
+    put(&cluster.client(), "before").await;
+    let id = cluster.id(2).await;
+    testkit::until("the member is removed", async || page.try_run(&format!("etcdctl member remove {id:x}")).await.ok())
+        .await;
+    testkit::until("the member logs it", async || {
+        cluster.members[2].output().contains("the member has been permanently removed from the cluster").then_some(())
+    })
+    .await;
+
+    let [aside, add, start, promote, delete] = &page.commands("The wrong member was removed")[..] else {
+        panic!("five blocks")
+    };
+    page.run_at(&mut cluster.members[2], aside).await;
+    let output = testkit::until("it is added", async || page.try_run(add).await.ok()).await;
+    configure(&mut cluster.members[2], &output);
+    page.run_at(&mut cluster.members[2], start).await;
+    let id = output.split_whitespace().nth(1).expect("the id of the new member");
+    testkit::until("it votes", async || page.try_run(&promote.replace("ID", id)).await.ok()).await;
+    page.run_at(&mut cluster.members[2], delete).await;
+    assert_eq!(std::fs::read_dir(&cluster.members[2].data).expect("its data").count(), 1);
+    // The member refuses reads until it has applied its promotion.
+    cluster.wait_until_consistent().await;
+    assert!(has(&cluster.members[2].client(), "before").await);
+}
+
+mod small_disks {
+    use super::*;
+    use testkit::small_disk::SmallDisk;
+
+    #[tokio::test]
+    async fn a_full_disk() {
+        const FULL: &str = "no space left on device";
+        let mut cluster = Cluster::plan("guide-full", 3, &[]);
+        let disk = SmallDisk::mount(&cluster.members[2].data, "size=16m");
+        let data = cluster.members[2].data.display().to_string();
+        disk.attach_to(&mut cluster.members[2]);
+        cluster.start_all();
+        cluster.make_leader(0).await;
+        let page = Page::read(&cluster);
+        disk.fill();
+        let client = cluster.client_of(&[0, 1]);
+        let [status, used, largest] = &page.commands("A full disk")[..] else { panic!("three blocks") };
+        let output = testkit::until("the member reports the full disk", async || {
+            for _ in 0..20 {
+                put(&client, "more").await;
+            }
+            Some(page.run(status).await).filter(|output| output.contains(FULL))
+        })
+        .await;
+        assert!(
+            output.contains("ERRORS") && output.lines().filter(|line| line.contains(FULL)).count() == 1,
+            "{output}"
+        );
+
+        let there = async |commands: &str| {
+            let commands = commands.replace("/var/lib/etcd", &data);
+            page.try_run_in(&disk.entry(), &commands).await.unwrap_or_else(|output| panic!("{commands}\n{output}"))
+        };
+        let output = there(used).await;
+        assert_eq!(output.matches("100%").count(), 1, "space, and not inodes: {output}");
+        let output = there(largest).await;
+        assert!(output.lines().any(|line| line.ends_with("/filler")), "{output}");
+        disk.free();
+        testkit::until("the member recovers", async || {
+            cluster.members[2].output().contains("disk space is available again").then_some(())
+        })
+        .await;
+        testkit::until("the error is gone", async || (!page.run(status).await.contains(FULL)).then_some(())).await;
+    }
+}
+
+mod with_tools {
+    use super::*;
+    use std::path::Path;
+    use testkit::Member;
+    use testkit::certificates::Certificates;
+    use testkit::manual::{self, metrics_port};
+
+    /// Kept in step with `chaos::clock`, which moves the clocks of members in the same way.
+    const CLOCK: [&str; 2] = [
+        "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
+        "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
+    ];
+
+    #[tokio::test]
+    async fn the_volume_of_the_data_is_found() {
+        manual::require("findmnt", "util-linux");
+        let mut cluster = Cluster::plan("guide-volume", 1, &[]);
+        let page = Page::read(&cluster);
+        std::fs::create_dir(&cluster.members[0].data).expect("the directory can be written");
+        let [mounted] = &page.inline("A member has lost its data", "findmnt")[..] else {
+            panic!("one command of findmnt")
+        };
+        page.run_at(&mut cluster.members[0], mounted).await;
+    }
+
+    /// Offsets a member's clock by `days`.
+    fn set_clock(file: &Path, days: i32) {
+        let next = file.with_extension("next");
+        std::fs::write(&next, format!("{:+}\n", days * 24 * 60 * 60)).expect("the directory can be written");
+        std::fs::rename(next, file).expect("a file can be renamed");
+    }
+
+    /// Makes a member read its clock offset from `file`.
+    fn use_fake_clock(member: &mut Member, library: &str, file: &Path) {
+        let variables = [
+            ("LD_PRELOAD", library),
+            ("FAKETIME_TIMESTAMP_FILE", &file.display().to_string()),
+            ("FAKETIME_NO_CACHE", "1"),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+            ("DONT_FAKE_MONOTONIC", "1"),
+            ("FAKETIME_DONT_RESET", "1"),
+        ];
+        member.environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+
+    #[tokio::test]
+    async fn a_wrong_clock() {
+        manual::require("curl", "curl");
+        let library = CLOCK.into_iter().find(|path| Path::new(path).exists());
+        let library = library.expect("libfaketime is missing: run `apt-get install faketime`");
+        let mut cluster = Cluster::plan("guide-clock", 3, &[]);
+        let certificates = Certificates::make(&cluster.directory);
+        let file = |path: &Path| path.display().to_string();
+        let (certificate, key) = (file(&certificates.member.certificate), file(&certificates.member.key));
+        let authority = file(&certificates.authority);
+        let ports: Vec<u16> = cluster.members.iter().map(|member| member.peer_port).collect();
+        for member in &mut cluster.members {
+            for argument in &mut member.arguments {
+                for port in &ports {
+                    *argument =
+                        argument.replace(&format!("http://127.0.0.1:{port}"), &format!("https://127.0.0.1:{port}"));
+                }
+            }
+            member.flags(&["--peer-cert-file", &certificate, "--peer-key-file", &key]);
+            member.flags(&["--peer-trusted-ca-file", &authority, "--peer-client-cert-auth"]);
+            member.flags(&["--listen-metrics-urls", &format!("http://127.0.0.1:{}", metrics_port(member))]);
+        }
+        let clock = cluster.directory.join("clock");
+        set_clock(&clock, 0);
+        use_fake_clock(&mut cluster.members[2], library, &clock);
+        cluster.start_all();
+        cluster.make_leader(0).await;
+        // Its machine restarts with a wrong clock.
+        cluster.members[2].kill();
+        set_clock(&clock, 400);
+        cluster.members[2].start();
+        testkit::until("the member refuses the others", async || {
+            cluster.members[2].output().contains("expired on").then_some(())
+        })
+        .await;
+
+        let page = Page::read(&cluster);
+        let [compare, check] = &page.commands("A wrong clock")[..] else { panic!("two blocks") };
+        let dates = testkit::until("all members report their time", async || {
+            let output = page.try_run(compare).await.ok()?;
+            let dates: Vec<String> = output.lines().map(|line| line.trim().to_owned()).collect();
+            (dates.len() == 3).then_some(dates)
+        })
+        .await;
+        let year =
+            |date: &String| date.split_whitespace().nth(4).and_then(|year| year.parse::<u32>().ok()).expect("a year");
+        assert!(year(&dates[2]) > year(&dates[0]), "{dates:?}");
+        set_clock(&clock, 0);
+        all_are_healthy(&page, check, 3).await;
+        assert_eq!(cluster.members[2].output().matches("starting an etcd server").count(), 2, "it was not restarted");
+    }
+}
