@@ -1,9 +1,9 @@
 //! A member that was down catches up while clients write: from the leader's log, or from a snapshot if that log is
 //! truncated.
 
-use testkit::{Cluster};
-use testkit::load::{self, Load};
 use proto::etcdserverpb::RangeRequest;
+use testkit::Cluster;
+use testkit::load::{self, Load};
 
 /// The log message of a member that installs a leader's snapshot.
 const INSTALLED: &str = "applied snapshot";

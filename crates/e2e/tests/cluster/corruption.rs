@@ -1,11 +1,11 @@
 //! A member whose state diverges is identified, gets etcd's CORRUPT alarm, and stops serving. This needs no flag and no
 //! restart.
 
-use testkit::{Cluster, TIMEOUT};
 use client::Client;
 use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use std::path::Path;
+use testkit::{Cluster, ELECTIONS};
 
 /// The offset of the first item in a revision log frame.
 const PRELUDE_BYTES: usize = 36;
@@ -59,14 +59,14 @@ fn get(serializable: bool) -> RangeRequest {
     RangeRequest { key: "held/7".into(), serializable, ..RangeRequest::default() }
 }
 
-async fn refused(what: &str, answer: Result<(), client::Error>) {
+fn refused(what: &str, answer: Result<(), client::Error>) {
     let message = answer.expect_err(what).to_string();
     assert!(message.contains("etcdserver: corrupt cluster"), "{what}: {message}");
 }
 
 /// Returns a cluster that was restarted after one value was changed in the files of member 1.
 async fn forged(title: &str, members: u16) -> Cluster {
-    let mut cluster = Cluster::start(title, members, &[]).await;
+    let mut cluster = Cluster::start(title, members, &ELECTIONS).await;
     let client = cluster.client();
     for count in 0..20 {
         let value = format!("as it was written {count}");
@@ -97,24 +97,24 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
     testkit::until("the alarm is raised", async || (alarms(&healthy).await == [named]).then_some(())).await;
     testkit::until("the member refuses reads", async || corrupt.range(get(true)).await.is_err().then_some(())).await;
     for serializable in [true, false] {
-        refused("a read on the corrupt member", corrupt.range(get(serializable)).await.map(|_| ())).await;
+        refused("a read on the corrupt member", corrupt.range(get(serializable)).await.map(|_| ()));
         let read = healthy.range(get(serializable)).await.expect("the others still serve reads, as in etcd");
         assert_eq!(read.kvs[0].value, "as it was written 7");
     }
     let put = PutRequest { key: "more".into(), value: "x".into(), ..Default::default() };
     for client in [&healthy, &corrupt] {
-        refused("a write anywhere, as in etcd", client.put(put.clone()).await.map(|_| ())).await;
+        refused("a write anywhere, as in etcd", client.put(put.clone()).await.map(|_| ()));
     }
     for grant in [
         healthy.lease_grant(LeaseGrantRequest { id: 5, ttl: 60 }).await,
         corrupt.lease_grant(LeaseGrantRequest { id: 6, ttl: 60 }).await,
     ] {
-        refused("a lease anywhere, as in etcd", grant.map(|_| ())).await;
+        refused("a lease anywhere, as in etcd", grant.map(|_| ()));
     }
-    refused("a renewal on the corrupt member", corrupt.lease_keep_alive_once(7).await.map(|_| ())).await;
+    refused("a renewal on the corrupt member", corrupt.lease_keep_alive_once(7).await.map(|_| ()));
     let watched =
         corrupt.watch_stream(WatchCreateRequest { key: "held/7".into(), start_revision: 1, ..Default::default() });
-    refused("a watch on the corrupt member", first_response(watched).await).await;
+    refused("a watch on the corrupt member", first_response(watched).await);
     let name = format!("\"member-id\":\"{:x}\"", named.member_id);
     let names = |line: &str| line.contains("differs from the majority") && line.contains(&name);
     let output = cluster.members[0].output() + &cluster.members[1].output() + &cluster.members[2].output();
@@ -125,8 +125,8 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
 async fn first_response(
     watched: impl Future<Output = Result<client::WatchStream, client::Error>>,
 ) -> Result<(), client::Error> {
-    let response = tokio::time::timeout(TIMEOUT, async { watched.await?.next().await });
-    response.await.expect("in time").map(|_| ())
+    let response = testkit::in_time("a response", async { watched.await?.next().await });
+    response.await.map(|_| ())
 }
 
 /// The alarm ends the member's open streams with the same error. Streams of other members stay open.
@@ -134,36 +134,36 @@ async fn first_response(
 async fn the_alarm_ends_the_streams_of_a_corrupt_member() {
     let cluster = Cluster::start("named-streams", 3, &[]).await;
     let (healthy, corrupt) = (cluster.client_of(&[0]), cluster.client_of(&[1]));
-    healthy.lease_grant(LeaseGrantRequest { id: 7, ttl: 3 }).await.expect("a lease");
+    healthy.lease_grant(LeaseGrantRequest { id: 7, ttl: 9 }).await.expect("a lease");
     let create = WatchCreateRequest { key: "held/7".into(), ..Default::default() };
     let mut watches = Vec::new();
     for client in [&healthy, &corrupt] {
         let mut watch = client.watch_stream(create.clone()).await.expect("a stream");
-        let created = tokio::time::timeout(TIMEOUT, watch.next()).await.expect("in time");
+        let created = testkit::in_time("a response", watch.next()).await;
         assert!(created.expect("the stream is open").expect("the stream is open").created);
         watches.push(watch);
     }
     let mut renewals = corrupt.lease_keep_alive(7);
-    assert_eq!(renewals.next().await.expect("the renewal succeeds").expect("it exists").ttl, 3);
+    assert_eq!(renewals.next().await.expect("the renewal succeeds").expect("it exists").ttl, 9);
 
     let alarm = AlarmRequest { action: 1, member_id: cluster.id(1).await, alarm: 2 };
     healthy.alarm(alarm).await.expect("an alarm is raised");
-    let response = tokio::time::timeout(TIMEOUT, watches[1].next()).await.expect("in time");
-    refused("a watch on the corrupt member", response.map(|_| ())).await;
-    let ended = async {
-        loop {
-            if let Err(error) = renewals.next().await {
-                return error;
-            }
+    let response = testkit::in_time("a response", watches[1].next()).await;
+    refused("a watch on the corrupt member", response.map(|_| ()));
+    let ended = testkit::until("the renewals end", async || match renewals.next().await {
+        Ok(renewed) => {
+            assert!(renewed.is_some(), "the lease was lost without an error");
+            None
         }
-    };
-    let ended = tokio::time::timeout(TIMEOUT, ended).await.expect("in time");
-    refused("renewals on the corrupt member", Err(ended)).await;
+        Err(error) => Some(error),
+    })
+    .await;
+    refused("renewals on the corrupt member", Err(ended));
 
     healthy.alarm(AlarmRequest { action: 2, ..alarm }).await.expect("the alarm is disarmed");
     let put = PutRequest { key: "held/7".into(), value: "x".into(), ..Default::default() };
     healthy.put(put).await.expect("a put");
-    let response = tokio::time::timeout(TIMEOUT, watches[0].next()).await.expect("in time");
+    let response = testkit::in_time("a response", watches[0].next()).await;
     assert_eq!(
         response.expect("the stream is open").expect("the stream is open").events.len(),
         1,
@@ -182,6 +182,6 @@ async fn in_a_diverged_cluster_of_two_both_stop_serving() {
     .await;
     for client in &clients {
         testkit::until("it stops", async || client.range(get(true)).await.is_err().then_some(())).await;
-        refused("a read", client.range(get(true)).await.map(|_| ())).await;
+        refused("a read", client.range(get(true)).await.map(|_| ()));
     }
 }

@@ -1,11 +1,11 @@
 //! Damage on disk. A torn tail is truncated. Damage that no crash can cause is reported with file and offset, and stops
 //! only that member.
 
-use testkit::{Cluster};
-use testkit::load::{self, Load};
 use disk::{OsDisk, OsFile, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
+use testkit::load::{self, Load};
+use testkit::{Cluster, ELECTIONS};
 
 /// The newest file of a directory, by name.
 fn newest(directory: &Path) -> PathBuf {
@@ -17,7 +17,7 @@ fn newest(directory: &Path) -> PathBuf {
 
 /// Returns a cluster that was killed after replicating some writes to every member.
 async fn all_dead(title: &str) -> (Cluster, load::Acknowledged) {
-    let mut cluster = Cluster::start(title, 3, &[]).await;
+    let mut cluster = Cluster::start(title, 3, &ELECTIONS).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(200).await;
     let acknowledged = load.stop().await;
@@ -119,20 +119,21 @@ async fn half_a_frame_at_the_end_of_the_revision_log_is_truncated() {
     assert_eq!(kept.value, vec![7; 3_000]);
 }
 
-/// Returns a cluster with one killed follower, whose revision log is ahead of the first half of its write-ahead log.
+/// Returns a cluster with one killed follower, whose revision log has all acknowledged writes.
 async fn one_dead(title: &str) -> (Cluster, usize, load::Acknowledged) {
     let mut cluster = Cluster::start(title, 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(200).await;
     let dead = cluster.others(cluster.leader().await)[0];
-    let data = cluster.members[dead].data.clone();
-    testkit::until("the revision log is written", async || {
-        let length = |directory: &str| std::fs::metadata(newest(&data.join(directory))).map_or(0, |file| file.len());
-        (length("member/store") > 20_000).then_some(())
-    })
-    .await;
+    let revisions = newest(&cluster.members[dead].data.join("member/store"));
+    let read = || std::fs::read(&revisions).expect("the revision log can be read");
+    testkit::until("the revision log is written", async || (read().len() > 20_000).then_some(())).await;
+    let acknowledged = load.stop().await;
+    let (last, _) = acknowledged.iter().max_by_key(|(_, revision)| **revision).expect("there are writes");
+    let has_last = async || read().windows(last.len()).any(|part| part == last.as_bytes()).then_some(());
+    testkit::until("the revision log has the last write", has_last).await;
     cluster.members[dead].kill();
-    (cluster, dead, load.stop().await)
+    (cluster, dead, acknowledged)
 }
 
 /// The start of the frame that contains the byte at `offset` of a segment.

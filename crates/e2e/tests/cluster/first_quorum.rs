@@ -1,23 +1,9 @@
 //! Logs and responses of a member before its cluster first reaches a quorum.
 
-use testkit::{Cluster, Member, Ports, TIMEOUT};
-#[cfg(feature = "real-etcd")]
-use testkit::grpc;
-#[cfg(feature = "real-etcd")]
-use proto::{
-    etcdserverpb::{MemberAddRequest, MemberAddResponse, MemberListRequest},
-    methods::path,
-};
+use crate::records::{NO_QUORUM, records};
+use crate::{SHORT, SHORT_ELECTION};
 use std::time::Duration;
-
-const NO_QUORUM: &str = "no leader: too few members are reachable for a quorum";
-
-/// The log records with this message.
-fn records(member: &Member, message: &str) -> Vec<serde_json::Value> {
-    let output = member.output();
-    let records = output.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    records.filter(|record| record["msg"] == message).collect()
-}
+use testkit::{Cluster, Member, http1};
 
 /// The time without a leader that the record reports, in seconds.
 fn waited_seconds(record: &serde_json::Value) -> u64 {
@@ -25,14 +11,28 @@ fn waited_seconds(record: &serde_json::Value) -> u64 {
     waited.strip_suffix('s').expect("in seconds").parse().expect("a number")
 }
 
-async fn get(port: u16, path: &str) -> etcd::ask::Answer {
-    let authority = format!("127.0.0.1:{port}");
-    testkit::until("the port answers", async || etcd::ask::get(&authority, path, TIMEOUT).await.ok()).await
+async fn get(port: u16, path: &str) -> http1::Answer {
+    testkit::until("the port answers", async || http1::try_get(port, path).await.ok()).await
+}
+
+/// Starts only the first member and checks its health. Returns its metrics port.
+async fn start_without_quorum(cluster: &mut Cluster) -> u16 {
+    let port = cluster.ports.port(6);
+    let member = &mut cluster.members[0];
+    member.flags(&["--listen-metrics-urls", &format!("http://127.0.0.1:{port}")]);
+    member.start();
+    let health = get(port, "/health").await;
+    assert_eq!(health.status.as_u16(), 503);
+    assert_eq!(health.text(), "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n");
+    // Clients wait until the member can serve them.
+    let early = tokio::time::timeout(Duration::from_millis(300), http1::try_get(member.client_port, "/health")).await;
+    assert!(early.is_err(), "clients are not served yet: {early:?}");
+    port
 }
 
 #[tokio::test]
 async fn the_log_names_missing_members_until_there_is_a_leader() {
-    let mut cluster = Cluster::plan("first-quorum", 3, &[]);
+    let mut cluster = Cluster::plan("first-quorum", 3, &SHORT);
     cluster.members[0].start();
     let first = &cluster.members[0];
     let lines = testkit::until("the missing members are logged three times", async || {
@@ -42,7 +42,7 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
     .await;
     // Three election timeouts, then twice and four times as long.
     for (line, timeouts) in lines.iter().zip([3, 9, 21]) {
-        let least = (testkit::ELECTION * timeouts).as_secs();
+        let least = (SHORT_ELECTION * timeouts).as_secs();
         assert!(waited_seconds(line) >= least, "sooner than {least} s: {line}");
     }
     let record = &lines[2];
@@ -64,118 +64,19 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
     assert!(output.rfind("elected leader") > output.rfind(NO_QUORUM), "{output}");
 }
 
-/// A joining member has no configuration until a leader sends one, so it cannot count missing members. An etcd member
-/// adds it.
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
-    const UNREACHED: &str = "no leader has reached this member yet";
-    let programs = vec![testkit::etcd_3_5("etcd"), testkit::etcd_3_5("etcd"), testkit::our_program()];
-    let mut cluster = Cluster::plan_of("first-quorum-join", programs, &[]);
-    let two = format!("{},{}", cluster.members[0].pair(), cluster.members[1].pair());
-    for member in &mut cluster.members[..2] {
-        member.flags(&["--initial-cluster", &two]);
-        member.start();
-    }
-    cluster.leader().await;
-    let url = cluster.members[2].peer_url();
-    let add = MemberAddRequest { peer_urls: vec![url.clone()], is_learner: true };
-    let voter = grpc::channel(&cluster.members[0]);
-    // etcd refuses until its voters have been connected for five seconds.
-    let added: MemberAddResponse =
-        testkit::until("it is added", async || grpc::unary(&voter, path::MEMBER_ADD, add.clone()).await.ok()).await;
-    assert_eq!(added.members.len(), 3);
-    let list = MemberListRequest { linearizable: true };
-    let list = cluster.members[1].client().member_list(list).await.expect("a list");
-    assert_eq!(list.members.len(), 3, "the surviving member lists the learner");
-
-    cluster.members[0].kill();
-    let stays = &cluster.members[1];
-    testkit::until("there is no leader", async || (stays.status().await?.leader == 0).then_some(())).await;
-    cluster.members[2].flags(&["--initial-cluster-state", "existing"]);
-    cluster.members[2].start();
-    let joiner = &cluster.members[2];
-    let record = testkit::until("the member logs the reason", async || records(joiner, UNREACHED).pop()).await;
-    assert_eq!(record["peer-urls"], serde_json::json!([url]));
-    // The member list that it fetched includes the member that is down.
-    let gone = cluster.members[0].peer_url();
-    let unreachable = record["lacking"].as_array().expect("a list");
-    assert!(unreachable.len() == 1 && unreachable[0].as_str().is_some_and(|one| one.contains(&gone)), "{record}");
-    assert!(records(joiner, NO_QUORUM).is_empty(), "{}", joiner.output());
-
-    cluster.members[0].start();
-    cluster.leader().await;
-    // A learner cannot campaign and never forgets its leader, so it logs that the leader is silent.
-    let led = cluster.leader().await;
-    let names = [0, 1].map(|number| cluster.members[number].name.clone());
-    cluster.members[..2].iter_mut().for_each(Member::kill);
-    let joiner = &cluster.members[2];
-    const SILENT: &str = "the leader is unresponsive: too few members are reachable for a quorum";
-    let lines = testkit::until("the silent leader is logged twice", async || {
-        let records = records(joiner, SILENT);
-        (records.len() >= 2).then_some(records)
-    })
-    .await;
-    for record in lines {
-        assert_eq!(record["leader"], names[led], "{record}");
-        let unreachable = record["lacking"].as_array().expect("a list");
-        let found = |name: &String| {
-            unreachable.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
-        };
-        assert!(unreachable.len() == 2 && names.iter().all(found), "{record}");
-    }
-    cluster.start_all();
-    cluster.leader().await;
-    testkit::until("the learner reconnects and stops warning", async || {
-        let output = cluster.members[2].output();
-        let last = output.rfind(SILENT)?;
-        output[last..].contains("established TCP streaming connection").then_some(())
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn probes_are_answered_at_once_on_the_metrics_port() {
-    let ports = Ports::reserve();
-    let port = ports.port(0);
-    let url = format!("http://127.0.0.1:{port}");
     let mut cluster = Cluster::plan("first-quorum-probes", 3, &[]);
-    cluster.members[0].flags(&["--listen-metrics-urls", &url]);
-    cluster.members[0].start();
-    let health = get(port, "/health").await;
-    assert_eq!(health.status.as_u16(), 503);
-    assert_eq!(&health.body[..], b"{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n");
+    let port = start_without_quorum(&mut cluster).await;
     assert_eq!(get(port, "/livez").await.status.as_u16(), 200);
     assert_eq!(get(port, "/metrics").await.status.as_u16(), 200);
     // The peer port responds too.
     assert_eq!(get(cluster.members[0].peer_port, "/version").await.status.as_u16(), 200);
-    // As with etcd, clients wait until the member can serve them.
-    let client = format!("127.0.0.1:{}", cluster.members[0].client_port);
-    let early = etcd::ask::get(&client, "/health", Duration::from_millis(300)).await;
-    assert_eq!(early.expect_err("clients are not served yet"), "no answer within 300 ms");
 
     cluster.start_all();
     cluster.leader().await;
     assert_eq!(get(port, "/readyz").await.status.as_u16(), 200);
     assert_eq!(get(cluster.members[0].client_port, "/health").await.status.as_u16(), 200);
-}
-
-/// Before its first quorum, etcd gives the same health response and does not serve its client port either.
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn the_real_etcd_answers_the_same_probes() {
-    let ports = Ports::reserve();
-    let port = ports.port(0);
-    let url = format!("http://127.0.0.1:{port}");
-    let mut cluster = Cluster::plan_of("first-quorum-real", vec![testkit::etcd_3_5("etcd"); 3], &[]);
-    cluster.members[0].flags(&["--listen-metrics-urls", &url]);
-    cluster.members[0].start();
-    let health = get(port, "/health").await;
-    assert_eq!(health.status.as_u16(), 503);
-    assert_eq!(&health.body[..], b"{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n");
-    let client = format!("127.0.0.1:{}", cluster.members[0].client_port);
-    let early = etcd::ask::get(&client, "/health", Duration::from_millis(300)).await;
-    assert_eq!(early.expect_err("clients are not served yet"), "no answer within 300 ms");
 }
 
 #[tokio::test]
@@ -208,4 +109,80 @@ async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
     let found = output.lines().find(|line| line.contains("etcdctl member update")).expect("advice is logged");
     let command = format!("etcdctl member update {id:x} --peer-urls=http://127.0.0.1:1");
     assert!(found.contains(&command) && found.contains(&cluster.members[0].peer_url()), "{found}");
+}
+
+mod with_etcd {
+    use super::*;
+    use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, MemberListRequest};
+    use proto::methods::path;
+    use testkit::{ELECTIONS, grpc};
+
+    /// A joining member has no configuration until a leader sends one, so it cannot count missing members. An etcd
+    /// member adds it.
+    #[tokio::test]
+    async fn a_member_that_joins_without_a_leader_logs_that_none_has_reached_it() {
+        const UNREACHED: &str = "no leader has reached this member yet";
+        let programs = vec![testkit::etcd_3_5("etcd"), testkit::etcd_3_5("etcd"), testkit::our_program()];
+        let mut cluster = Cluster::plan_of("first-quorum-join", programs, &ELECTIONS);
+        cluster.start_first(2).await;
+        let url = cluster.members[2].peer_url();
+        let add = MemberAddRequest { peer_urls: vec![url.clone()], is_learner: true };
+        let voter = grpc::channel(&cluster.members[0]);
+        // etcd refuses until its voters have been connected for five seconds.
+        let added: MemberAddResponse =
+            testkit::until("it is added", async || grpc::unary(&voter, path::MEMBER_ADD, add.clone()).await.ok()).await;
+        assert_eq!(added.members.len(), 3);
+        let list = MemberListRequest { linearizable: true };
+        let list = cluster.members[1].client().member_list(list).await.expect("a list");
+        assert_eq!(list.members.len(), 3, "the surviving member lists the learner");
+
+        cluster.members[0].kill();
+        let stays = &cluster.members[1];
+        testkit::until("there is no leader", async || (stays.status().await?.leader == 0).then_some(())).await;
+        cluster.members[2].start();
+        let joiner = &cluster.members[2];
+        let record = testkit::until("the member logs the reason", async || records(joiner, UNREACHED).pop()).await;
+        assert_eq!(record["peer-urls"], serde_json::json!([url]));
+        // The member list that it fetched includes the member that is down.
+        let gone = cluster.members[0].peer_url();
+        let unreachable = record["lacking"].as_array().expect("a list");
+        assert!(unreachable.len() == 1 && unreachable[0].as_str().is_some_and(|one| one.contains(&gone)), "{record}");
+        assert!(records(joiner, NO_QUORUM).is_empty(), "{}", joiner.output());
+
+        cluster.members[0].start();
+        // A learner cannot campaign and never forgets its leader, so it logs that the leader is silent.
+        let led = cluster.leader().await;
+        let names = [0, 1].map(|number| cluster.members[number].name.clone());
+        cluster.members[..2].iter_mut().for_each(Member::kill);
+        let joiner = &cluster.members[2];
+        const SILENT: &str = "the leader is unresponsive: too few members are reachable for a quorum";
+        let lines = testkit::until("the silent leader is logged twice", async || {
+            let records = records(joiner, SILENT);
+            (records.len() >= 2).then_some(records)
+        })
+        .await;
+        for record in lines {
+            assert_eq!(record["leader"], names[led], "{record}");
+            let unreachable = record["lacking"].as_array().expect("a list");
+            let found = |name: &String| {
+                unreachable.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
+            };
+            assert!(unreachable.len() == 2 && names.iter().all(found), "{record}");
+        }
+        cluster.start_all();
+        cluster.leader().await;
+        testkit::until("the learner reconnects and stops warning", async || {
+            let output = cluster.members[2].output();
+            let last = output.rfind(SILENT)?;
+            output[last..].contains("established TCP streaming connection").then_some(())
+        })
+        .await;
+    }
+
+    /// Before its first quorum, etcd gives the same health response and does not serve its client port either.
+    #[tokio::test]
+    async fn the_real_etcd_answers_the_same_probes() {
+        let mut cluster = Cluster::plan_of("first-quorum-real", vec![testkit::etcd_3_5("etcd"); 3], &[]);
+        start_without_quorum(&mut cluster).await;
+    }
 }

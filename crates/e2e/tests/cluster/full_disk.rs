@@ -1,10 +1,7 @@
 //! With a full disk, a member reports the condition in its status, probes and log. It refuses writes, serves everything
 //! else, and resumes when space is free. No acknowledged write is lost.
 
-use testkit::{Cluster, Member};
-use testkit::load::{self, Load};
-use testkit::grpc;
-use testkit::small_disk::SmallDisk;
+use crate::records::all_records;
 use client::Client;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
@@ -13,6 +10,9 @@ use proto::etcdserverpb::{
 use proto::methods::path;
 use serde_json::Value;
 use std::time::{Duration, Instant};
+use testkit::load::{self, Load};
+use testkit::small_disk::SmallDisk;
+use testkit::{Cluster, Member, grpc, http1};
 
 fn put(key: &str) -> PutRequest {
     PutRequest { key: key.to_owned().into(), value: vec![7; 2_000].into(), ..PutRequest::default() }
@@ -32,28 +32,25 @@ async fn until_refused(client: &Client) {
 }
 
 async fn until_accepted(client: &Client) {
-    let client = client.clone().with_timeout(Some(Duration::from_secs(1)));
     testkit::until("writes are accepted again", async || client.put(put("taken")).await.ok()).await;
 }
 
 const FULL: &str = "etcdserver: no space left on device: this member is waiting for free space in its data directory";
 
-/// A linearizable read needs all committed entries applied. If the full disk prevents that, it fails promptly with the
-/// reason.
-async fn linearizable_in_time(member: &Member) {
+/// A linearizable read needs all committed entries applied. If the full disk prevents that, it fails with the reason.
+/// Returns its duration.
+async fn read_linearizable(member: &Member) -> Duration {
     let asked = Instant::now();
     let range = RangeRequest { key: "load/0/00000000".into(), ..RangeRequest::default() };
     match grpc::unary::<_, RangeResponse>(&grpc::channel(member), path::RANGE, range).await {
         Ok(answer) => assert_eq!(answer.kvs.len(), 1),
         Err(status) => assert_eq!((status.code() as i32, status.message()), (14, FULL)),
     }
-    let took = asked.elapsed();
-    println!("a linearizable read on a full disk took {took:?}");
-    testkit::assert_in_time("a linearizable read", took, Duration::from_secs(3));
+    asked.elapsed()
 }
 
-/// Writes are refused promptly, with the reason and a code that makes clients try another member.
-async fn expect_writes_refused(member: &Member) {
+/// Writes are refused with the reason and a code that makes clients try another member. Returns the duration of five.
+async fn expect_writes_refused(member: &Member) -> Duration {
     let channel = grpc::channel(member);
     let asked = Instant::now();
     let delete = DeleteRangeRequest { key: "load/0/00000000".into(), ..Default::default() };
@@ -79,19 +76,17 @@ async fn expect_writes_refused(member: &Member) {
     // Each refusal is delayed by a second, to throttle retries.
     let took = asked.elapsed();
     assert!(took >= Duration::from_secs(5), "five refusals took {took:?}");
-    testkit::assert_in_time("five refusals", took, Duration::from_secs(9));
+    took
 }
 
 async fn page(member: &Member, path: &str) -> (u16, String) {
-    let address = format!("127.0.0.1:{}", member.client_port);
-    let answer = etcd::ask::get(&address, path, Duration::from_secs(20)).await.expect("a response");
-    (answer.status.as_u16(), String::from_utf8_lossy(&answer.body).into_owned())
+    let answer = http1::get(member.client_port, path).await;
+    (answer.status.as_u16(), answer.text())
 }
 
 /// The log records whose message starts with this text.
 fn records(member: &Member, message: &str) -> Vec<Value> {
-    let output = member.output();
-    let records = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let records = all_records(member).into_iter();
     records.filter(|record| record["msg"].as_str().is_some_and(|output| output.starts_with(message))).collect()
 }
 
@@ -151,128 +146,165 @@ async fn start(title: &str, count: u16, options: &str) -> (Cluster, SmallDisk) {
     (cluster, disk)
 }
 
-#[tokio::test]
-async fn a_single_member_refuses_writes_until_space_is_free() {
-    let (mut cluster, disk) = start("full-alone", 1, SIXTEEN_MIB).await;
-    let client = cluster.client();
-    let load = Load::start(&cluster, "load", 4, &[0]);
-    for _ in 0..2 {
-        load.wait_for_writes(100).await;
-        disk.fill();
-        until_refused(&client).await;
-        // Reads need no space.
-        let range = RangeRequest { key: "load/0/00000000".into(), serializable: true, ..RangeRequest::default() };
-        assert_eq!(client.range(range).await.expect("a read").count, 1);
-        linearizable_in_time(&cluster.members[0]).await;
-        expect_writes_refused(&cluster.members[0]).await;
-        expect_full_disk_reported(&cluster.members[0]).await;
-        disk.free();
-        until_accepted(&client).await;
-        load.wait_for_writes(100).await;
-        expect_recovered(&cluster.members[0]).await;
-    }
-    let acknowledged = load.stop().await;
-    load::expect_all(&client, "load", &acknowledged).await;
-    assert_eq!(cluster.members[0].output().matches("starting an etcd server").count(), 1, "the member did not restart");
+mod small_disks {
+    use super::*;
 
-    // Writes acknowledged before, during and after the full disk are durable.
-    cluster.members[0].kill();
-    cluster.members[0].start();
-    cluster.leader().await;
-    load::expect_all(&client, "load", &acknowledged).await;
-}
-
-#[tokio::test]
-async fn a_member_killed_on_a_full_disk_loses_nothing() {
-    let (mut cluster, disk) = start("full-killed", 1, SIXTEEN_MIB).await;
-    let client = cluster.client();
-    for _ in 0..3 {
+    #[tokio::test]
+    async fn a_single_member_refuses_writes_until_space_is_free() {
+        let (mut cluster, disk) = start("full-alone", 1, SIXTEEN_MIB).await;
+        let client = cluster.client();
         let load = Load::start(&cluster, "load", 4, &[0]);
-        load.wait_for_writes(50).await;
-        disk.fill();
-        until_refused(&client).await;
-        cluster.members[0].kill();
+        for _ in 0..2 {
+            load.wait_for_writes(100).await;
+            disk.fill();
+            until_refused(&client).await;
+            // Reads need no space.
+            let range = RangeRequest { key: "load/0/00000000".into(), serializable: true, ..RangeRequest::default() };
+            assert_eq!(client.range(range).await.expect("a read").count, 1);
+            read_linearizable(&cluster.members[0]).await;
+            expect_writes_refused(&cluster.members[0]).await;
+            expect_full_disk_reported(&cluster.members[0]).await;
+            disk.free();
+            until_accepted(&client).await;
+            load.wait_for_writes(100).await;
+            expect_recovered(&cluster.members[0]).await;
+        }
         let acknowledged = load.stop().await;
-        disk.free();
+        load::expect_all(&client, "load", &acknowledged).await;
+        assert_eq!(
+            cluster.members[0].output().matches("starting an etcd server").count(),
+            1,
+            "the member did not restart"
+        );
+
+        // Writes acknowledged before, during and after the full disk are durable.
+        cluster.members[0].kill();
         cluster.members[0].start();
         cluster.leader().await;
         load::expect_all(&client, "load", &acknowledged).await;
-        until_accepted(&client).await;
+    }
+
+    #[tokio::test]
+    async fn a_member_killed_on_a_full_disk_loses_nothing() {
+        let (mut cluster, disk) = start("full-killed", 1, SIXTEEN_MIB).await;
+        let client = cluster.client();
+        for _ in 0..3 {
+            let load = Load::start(&cluster, "load", 4, &[0]);
+            load.wait_for_writes(50).await;
+            disk.fill();
+            until_refused(&client).await;
+            cluster.members[0].kill();
+            let acknowledged = load.stop().await;
+            disk.free();
+            cluster.members[0].start();
+            cluster.leader().await;
+            load::expect_all(&client, "load", &acknowledged).await;
+            until_accepted(&client).await;
+        }
+    }
+
+    /// The other members continue without the full one, which catches up once it has space.
+    #[tokio::test]
+    async fn one_full_disk_of_three_does_not_block_the_cluster() {
+        let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
+        cluster.make_leader(1).await;
+        let load = Load::start(&cluster, "load", 4, &[1, 2]);
+        load.wait_for_writes(50).await;
+        disk.fill();
+        until_refused(&cluster.members[0].client()).await;
+        load.wait_for_writes(300).await;
+        read_linearizable(&cluster.members[0]).await;
+        expect_writes_refused(&cluster.members[0]).await;
+        expect_full_disk_reported(&cluster.members[0]).await;
+        disk.free();
+        until_accepted(&cluster.members[0].client()).await;
+        let acknowledged = load.stop().await;
+        cluster.wait_until_consistent().await;
+        load::expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
+    }
+
+    /// The error names the directory once and gives advice.
+    #[tokio::test]
+    async fn a_first_start_on_a_full_disk_says_what_to_do() {
+        let mut cluster = Cluster::plan("full-first", 1, &[]);
+        let disk = SmallDisk::mount(&cluster.members[0].data, "size=64k");
+        disk.fill();
+        let member = &mut cluster.members[0];
+        disk.attach_to(member);
+        member.start();
+        assert_eq!(member.ended().await.code(), Some(1));
+        let output = member.output();
+        let last = output.lines().next_back().expect("a reason");
+        let directory = member.data.display().to_string();
+        assert!(
+            last.starts_with(&format!("etcd: cannot use data directory {directory} (--data-dir): member")),
+            "{last}"
+        );
+        assert!(last.contains(": No space left on device (os error 28); free up space on that file system"), "{last}");
+        assert_eq!(last.matches(&directory).count(), 1, "{last}");
+    }
+
+    /// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
+    #[tokio::test]
+    async fn without_free_inodes_the_logs_keep_their_current_segments() {
+        const STORE: &str = "member/store";
+        const LOG: &str = "member/log";
+        let (mut cluster, disk) = start("full-files", 1, "size=600m,nr_inodes=100").await;
+        let client = cluster.client();
+        let big = |at: usize| PutRequest {
+            key: format!("big/{at}").into(),
+            value: vec![7; 1_000_000].into(),
+            ..PutRequest::default()
+        };
+        client.put(big(0)).await.expect("a healthy member");
+        let files = (disk.segments(STORE), disk.segments(LOG));
+        assert_eq!(files, (1, 1));
+        disk.take_all_files();
+        for at in 1..75 {
+            client.put(big(at)).await.expect("there is space for the write");
+        }
+        assert_eq!((disk.segments(STORE), disk.segments(LOG)), files, "no inode was free");
+        disk.free_files();
+        for at in 75..77 {
+            client.put(big(at)).await.expect("a write");
+        }
+        testkit::until("both logs have another segment", async || {
+            let more = disk.segments(STORE) > files.0 && disk.segments(LOG) > files.1;
+            more.then_some(())
+        })
+        .await;
+        assert_eq!(
+            cluster.members[0].output().matches("starting an etcd server").count(),
+            1,
+            "the member did not restart"
+        );
+        cluster.members[0].kill();
+        cluster.members[0].start();
+        cluster.leader().await;
+        let all =
+            RangeRequest { key: "big/".into(), range_end: "big0".into(), count_only: true, ..RangeRequest::default() };
+        assert_eq!(client.range(all).await.expect("a read").count, 77);
     }
 }
 
-/// The other members continue without the full one, which catches up once it has space.
-#[tokio::test]
-async fn one_full_disk_of_three_does_not_block_the_cluster() {
-    let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
-    cluster.make_leader(1).await;
-    let load = Load::start(&cluster, "load", 4, &[1, 2]);
-    load.wait_for_writes(50).await;
-    disk.fill();
-    until_refused(&cluster.members[0].client()).await;
-    load.wait_for_writes(300).await;
-    linearizable_in_time(&cluster.members[0]).await;
-    expect_writes_refused(&cluster.members[0]).await;
-    expect_full_disk_reported(&cluster.members[0]).await;
-    disk.free();
-    until_accepted(&cluster.members[0].client()).await;
-    let acknowledged = load.stop().await;
-    cluster.wait_until_consistent().await;
-    load::expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
-}
+/// These tests also need a small disk.
+mod timed {
+    use super::*;
 
-/// The error names the directory once and gives advice.
-#[tokio::test]
-async fn a_first_start_on_a_full_disk_says_what_to_do() {
-    let mut cluster = Cluster::plan("full-first", 1, &[]);
-    let disk = SmallDisk::mount(&cluster.members[0].data, "size=64k");
-    disk.fill();
-    let member = &mut cluster.members[0];
-    disk.attach_to(member);
-    member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
-    let output = member.output();
-    let last = output.lines().next_back().expect("a reason");
-    let directory = member.data.display().to_string();
-    assert!(last.starts_with(&format!("etcd: cannot use data directory {directory} (--data-dir): member")), "{last}");
-    assert!(last.contains(": No space left on device (os error 28); free up space on that file system"), "{last}");
-    assert_eq!(last.matches(&directory).count(), 1, "{last}");
-}
-
-/// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
-#[tokio::test]
-async fn without_free_inodes_the_logs_keep_their_current_segments() {
-    const STORE: &str = "member/store";
-    const LOG: &str = "member/log";
-    let (mut cluster, disk) = start("full-files", 1, "size=600m,nr_inodes=100").await;
-    let client = cluster.client();
-    let big = |at: usize| PutRequest {
-        key: format!("big/{at}").into(),
-        value: vec![7; 1_000_000].into(),
-        ..PutRequest::default()
-    };
-    client.put(big(0)).await.expect("a healthy member");
-    let files = (disk.segments(STORE), disk.segments(LOG));
-    assert_eq!(files, (1, 1));
-    disk.take_all_files();
-    for at in 1..75 {
-        client.put(big(at)).await.expect("there is space for the write");
+    #[tokio::test]
+    async fn a_member_with_a_full_disk_responds_promptly() {
+        for count in [1, 3] {
+            let (cluster, disk) = start("full-prompt", count, SIXTEEN_MIB).await;
+            let writable: &[usize] = if count == 1 { &[0] } else { &[1, 2] };
+            cluster.make_leader(writable[0]).await;
+            let load = Load::start(&cluster, "load", 4, writable);
+            load.wait_for_writes(100).await;
+            disk.fill();
+            let member = &cluster.members[0];
+            until_refused(&member.client()).await;
+            testkit::assert_in_time("a linearizable read", read_linearizable(member).await, Duration::from_secs(3));
+            testkit::assert_in_time("five refusals", expect_writes_refused(member).await, Duration::from_secs(9));
+            load.stop().await;
+        }
     }
-    assert_eq!((disk.segments(STORE), disk.segments(LOG)), files, "no inode was free");
-    disk.free_files();
-    for at in 75..77 {
-        client.put(big(at)).await.expect("a write");
-    }
-    testkit::until("both logs have another segment", async || {
-        let more = disk.segments(STORE) > files.0 && disk.segments(LOG) > files.1;
-        more.then_some(())
-    })
-    .await;
-    assert_eq!(cluster.members[0].output().matches("starting an etcd server").count(), 1, "the member did not restart");
-    cluster.members[0].kill();
-    cluster.members[0].start();
-    cluster.leader().await;
-    let all =
-        RangeRequest { key: "big/".into(), range_end: "big0".into(), count_only: true, ..RangeRequest::default() };
-    assert_eq!(client.range(all).await.expect("a read").count, 77);
 }

@@ -1,30 +1,14 @@
 //! A non-member that knows the cluster id sends to the peer port. Invalid messages are refused and logged, and every
 //! member keeps running.
 
-use testkit::{Cluster, Member, TIMEOUT};
-use testkit::load::{self, Load};
+use crate::peer::post;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RangeRequest, ResponseHeader};
 use proto::raftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use testkit::load::{self, Load};
+use testkit::{Cluster, Member, http1};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-
-/// Posts one message, as members do without a stream. Returns the status line.
-pub async fn post(member: &Member, cluster_id: u64, message: &Message) -> String {
-    let body = message.encode_to_vec();
-    let head = format!(
-        "POST /raft HTTP/1.1\r\nHost: m\r\nConnection: close\r\nX-Server-From: {:x}\r\nX-Server-Version: 3.7.0\r\n\
-         X-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: {cluster_id:x}\r\nContent-Length: {}\r\n\r\n",
-        message.from,
-        body.len()
-    );
-    let mut stream = TcpStream::connect(("127.0.0.1", member.peer_port)).await.expect("a member listens");
-    stream.write_all(&[head.as_bytes(), &body].concat()).await.expect("a member reads");
-    let mut answer = String::new();
-    let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut answer));
-    read.await.expect("a member answers in time").expect("a member answers");
-    answer.lines().next().unwrap_or_default().to_owned()
-}
 
 /// Starts sending a snapshot with this declared length.
 async fn begin_snapshot(member: &Member, header: &ResponseHeader, from: u64, length: usize) -> TcpStream {
@@ -43,21 +27,19 @@ async fn begin_snapshot(member: &Member, header: &ResponseHeader, from: u64, len
     let message = message.encode_to_vec();
     let head = format!(
         "POST /raft/snapshot HTTP/1.1\r\nHost: m\r\nConnection: close\r\nX-Server-From: {from:x}\r\n\
-         X-Server-Version: 3.7.0\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: {:x}\r\nContent-Length: {}\r\n\r\n",
+         X-Server-Version: 3.7.0\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: {:x}\r\n\
+         Content-Length: {}\r\n\r\n",
         header.cluster_id,
         8 + message.len() + length
     );
-    let mut stream = TcpStream::connect(("127.0.0.1", member.peer_port)).await.expect("a member listens");
+    let mut stream = http1::connect(member.peer_port).await.expect("a member listens");
     let begun = [head.as_bytes(), &(message.len() as u64).to_be_bytes(), &message, b"half of it"].concat();
     stream.write_all(&begun).await.expect("a member reads");
     stream
 }
 
-pub async fn first_line(mut stream: TcpStream) -> String {
-    let mut answer = String::new();
-    let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut answer));
-    read.await.expect("a member answers in time").expect("a member answers");
-    answer.lines().next().unwrap_or_default().to_owned()
+async fn first_line(stream: TcpStream) -> String {
+    http1::exchange(stream, "").await.lines().next().expect("a response").to_owned()
 }
 
 /// The number of received snapshot files on the member's disk.
@@ -68,7 +50,7 @@ fn snapshots(member: &Member) -> usize {
 /// Snapshots that are never installed cannot fill the disk.
 #[tokio::test]
 async fn snapshots_from_non_members_leave_no_files() {
-    let cluster = Cluster::start("strange-snapshots", 1, &[]).await;
+    let cluster = Cluster::start("strange-snapshots", 1, &["--raft-read-timeout=10m"]).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let first = begin_snapshot(member, &header, 0x57a2, 1 << 30).await;
@@ -81,7 +63,11 @@ async fn snapshots_from_non_members_leave_no_files() {
     drop(first);
     testkit::until("half a snapshot is removed", async || (snapshots(member) == 0).then_some(())).await;
     for _ in 0..20 {
-        let answer = first_line(begin_snapshot(member, &header, 0x57a2, 10).await).await;
+        let answer = testkit::until("the previous snapshot has ended", async || {
+            let answer = first_line(begin_snapshot(member, &header, 0x57a2, 10).await).await;
+            (!answer.starts_with("HTTP/1.1 503")).then_some(answer)
+        })
+        .await;
         assert!(answer.starts_with("HTTP/1.1 500"), "not a valid image: {answer}");
     }
     assert_eq!(snapshots(member), 0, "invalid snapshots are removed");
@@ -114,11 +100,9 @@ async fn invalid_proposals_never_enter_the_log() {
         };
         let peer = headers.iter().map(|other| other.member_id).find(|id| *id != header.member_id).expect("another");
         for data in [b"\xff\xff".to_vec(), Vec::from(b"\x0a\x00"), vec![0xf2, 0x7f, 0x01, 0x00]] {
-            let answer = post(member, header.cluster_id, &proposal(peer, data)).await;
-            assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
+            assert_eq!(post(member, header.cluster_id, &proposal(peer, data)).await, 400);
         }
-        let answer = post(member, header.cluster_id, &proposal(0x57a2, put.encode_to_vec())).await;
-        assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
+        assert_eq!(post(member, header.cluster_id, &proposal(0x57a2, put.encode_to_vec())).await, 204);
         member.client().put(PutRequest { key: "known".into(), ..PutRequest::default() }).await.expect("a put");
     }
     let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
@@ -136,8 +120,7 @@ async fn invalid_proposals_never_enter_the_log() {
         entries: vec![entry(b"\xff\xff".to_vec()), entry(put.encode_to_vec())],
         ..Message::default()
     };
-    let answer = post(member, header.cluster_id, &message).await;
-    assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
+    assert_eq!(post(member, header.cluster_id, &message).await, 204);
     testkit::until("it is written", async || {
         let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
         cluster.client().range(forged_key).await.ok().filter(|answer| answer.count == 1)
@@ -169,11 +152,13 @@ async fn invalid_raft_messages_crash_no_member() {
             build(MessageType::MsgApp, |message| message.index = u64::MAX),
             build(MessageType::MsgVote, |message| message.term = u64::MAX),
         ] {
-            let answer = post(member, header.cluster_id, &message).await;
-            assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
+            assert_eq!(post(member, header.cluster_id, &message).await, 204);
         }
-        let refused = post(member, header.cluster_id ^ 1, &build(MessageType::MsgHeartbeat, |_| {})).await;
-        assert!(refused.starts_with("HTTP/1.1 412"), "of another cluster: {refused}");
+        assert_eq!(
+            post(member, header.cluster_id ^ 1, &build(MessageType::MsgHeartbeat, |_| {})).await,
+            412,
+            "of another cluster"
+        );
     }
     load.wait_for_writes(100).await;
     let acknowledged = load.stop().await;

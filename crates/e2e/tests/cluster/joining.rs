@@ -1,20 +1,23 @@
 //! The checks that a member makes before it joins a cluster, tested against a mock member.
 
-use testkit::{Cluster};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use bytes::Bytes;
+use http::Response;
+use http_body_util::Full;
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use testkit::Cluster;
 use tokio::net::TcpListener;
 
 /// Answers every request with this list of members.
 async fn serve_members(listener: TcpListener, members: String) {
-    loop {
-        let Ok((mut stream, _)) = listener.accept().await else { return };
-        let length = members.len();
-        let head = format!(
-            "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-ID: c1\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
-        );
-        // The client may have closed the connection.
-        let _ = stream.read(&mut [0; 4096]).await;
-        let _ = stream.write_all(format!("{head}{members}").as_bytes()).await;
+    let members = Bytes::from(members);
+    while let Ok((stream, _)) = listener.accept().await {
+        let members = members.clone();
+        let respond = service_fn(move |_| {
+            std::future::ready(Response::builder().header("x-etcd-cluster-id", "c1").body(Full::new(members.clone())))
+        });
+        tokio::spawn(Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), respond));
     }
 }
 

@@ -1,7 +1,5 @@
 //! Locks and elections have one holder at a time, in arrival order. A cancelled waiter leaves nothing behind.
 
-use testkit::{Cluster, Member};
-use testkit::grpc;
 use client::Client;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
@@ -11,10 +9,15 @@ use proto::v3electionpb::{
     ResignRequest, ResignResponse,
 };
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
+use std::time::Duration;
+use testkit::{Cluster, ELECTIONS, Member, grpc};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
 
 type Waiting<R> = JoinHandle<Result<R, Status>>;
+
+/// Half the TTL of a server-granted lease. A lease that ends within this time was revoked and has not expired.
+const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
 
 async fn grant(client: &Client, id: i64) {
     client.lease_grant(LeaseGrantRequest { id, ttl: 600 }).await.expect("a lease");
@@ -37,9 +40,16 @@ async fn count(client: &Client, prefix: &str) -> i64 {
     client.range(range).await.expect("a count").count
 }
 
-/// The number of leases, read from a member's local state.
-async fn leases_of(client: &Client) -> usize {
-    client.lease_list().await.expect("a list").leases.len()
+/// Waits until every member has this number of leases.
+async fn wait_for_leases(cluster: &Cluster, count: usize) {
+    let clients: Vec<Client> = cluster.members.iter().map(Member::client).collect();
+    let mut all_agree = async || {
+        for client in &clients {
+            (client.lease_list().await.expect("a list").leases.len() == count).then_some(())?;
+        }
+        Some(())
+    };
+    testkit::within(&format!("there are {count} leases"), BEFORE_EXPIRY, &mut all_agree).await;
 }
 
 fn lock(member: &Member, name: &str, lease: i64) -> Waiting<LockResponse> {
@@ -56,13 +66,13 @@ async fn unlock(member: &Member, key: &str) -> i64 {
 
 /// Waits for the lock. Returns its key and the revision of the response.
 async fn held(waiting: Waiting<LockResponse>) -> (String, i64) {
-    let answer = tokio::time::timeout(testkit::TIMEOUT, waiting).await.expect("in time").expect("no panic");
+    let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     let answer = answer.expect("the lock");
     (String::from_utf8(answer.key.to_vec()).expect("text"), answer.header.expect("a header").revision)
 }
 
 async fn refused<R: std::fmt::Debug>(waiting: Waiting<R>) -> String {
-    let answer = tokio::time::timeout(testkit::TIMEOUT, waiting).await.expect("in time").expect("no panic");
+    let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     let status = answer.expect_err("a refusal");
     assert_eq!(status.code(), tonic::Code::Unknown);
     status.message().to_owned()
@@ -75,7 +85,7 @@ fn campaign(member: &Member, lease: i64, value: String) -> Waiting<CampaignRespo
 }
 
 async fn elected(waiting: Waiting<CampaignResponse>) -> LeaderKey {
-    let answer = tokio::time::timeout(testkit::TIMEOUT, waiting).await.expect("in time").expect("no panic");
+    let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     answer.expect("elected").leader.expect("a key")
 }
 
@@ -114,7 +124,7 @@ async fn locks_are_granted_in_arrival_order() {
 /// The cluster's leader is killed while it has a waiter. Every waiter keeps its queue position.
 #[tokio::test]
 async fn queue_positions_survive_the_loss_of_a_member() {
-    let mut cluster = Cluster::start("locks-loss", 3, &[]).await;
+    let mut cluster = Cluster::start("locks-loss", 3, &ELECTIONS).await;
     let leader = cluster.leader().await;
     let [one, other] = cluster.others(leader)[..] else { panic!("three members") };
     let client = cluster.client_of(&[one, other]);
@@ -205,9 +215,9 @@ async fn a_cancelled_waiter_leaves_nothing() {
     let left = client.lease_time_to_live(LeaseTimeToLiveRequest { id: 2, keys: true }).await.expect("its lease");
     assert!(left.ttl > 0 && left.keys.is_empty(), "the client's own lease stays: {left:?}");
 
-    let leases = leases_of(&client).await;
     let without = lock(&cluster.members[1], "leave", 0);
     testkit::keys_below(&client, "leave/", 3).await;
+    wait_for_leases(&cluster, 4).await;
     // A put without a lease detaches the key. It must still be deleted on cancellation.
     let newest = RangeRequest {
         key: "leave/".into(),
@@ -220,8 +230,8 @@ async fn a_cancelled_waiter_leaves_nothing() {
     let key = client.range(newest).await.expect("a range").kvs.remove(0).key;
     client.put(PutRequest { key, ..PutRequest::default() }).await.expect("a put");
     without.abort();
+    wait_for_leases(&cluster, 3).await;
     testkit::keys_below(&client, "leave/", 2).await;
-    testkit::until("its lease is gone", async || (leases_of(&client).await == leases).then_some(())).await;
 
     unlock(&cluster.members[1], "leave/1").await;
     assert_eq!(held(staying).await.0, "leave/3");
@@ -269,11 +279,11 @@ async fn many_waiters_for_one_lock() {
         })
         .collect();
     testkit::keys_below(&client, "many/", WAITERS as usize + 1).await;
-    testkit::until("each has a lease", async || (leases_of(&client).await == WAITERS as usize + 1).then_some(())).await;
+    wait_for_leases(&cluster, WAITERS as usize + 1).await;
     waiting.iter().for_each(JoinHandle::abort);
     drop(channel);
+    wait_for_leases(&cluster, 1).await;
     testkit::keys_below(&client, "many/", 1).await;
-    testkit::until("their leases are gone", async || (leases_of(&client).await == 1).then_some(())).await;
 }
 
 /// Election leaders change rapidly, and the cluster's leader is killed meanwhile. On every member, an observer sees
@@ -281,13 +291,14 @@ async fn many_waiters_for_one_lock() {
 #[tokio::test]
 async fn observers_see_every_leader_once() {
     const LEADERS: i64 = 24;
-    let mut cluster = Cluster::start("locks-observe", 3, &[]).await;
+    let mut cluster = Cluster::start("locks-observe", 3, &ELECTIONS).await;
     let leader = cluster.leader().await;
     let others = cluster.others(leader);
     let client = cluster.client_of(&others);
     let mut observers = Vec::new();
+    let observing = tokio::sync::watch::Sender::new(0);
     for &number in &others {
-        let channel = grpc::channel(&cluster.members[number]);
+        let (channel, observing) = (grpc::channel(&cluster.members[number]), observing.clone());
         observers.push(tokio::spawn(async move {
             let request = LeaderRequest { name: "e".into() };
             let mut seen: Streaming<LeaderResponse> = grpc::stream(&channel, path::ELECTION_OBSERVE, request).await?;
@@ -300,6 +311,7 @@ async fn observers_see_every_leader_once() {
                 assert!(revision > last && revision >= kv.mod_revision, "at {revision} after {last}: {kv:?}");
                 last = revision;
                 values.push(String::from_utf8(kv.value.to_vec()).expect("text"));
+                observing.send_modify(|seen| *seen += 1);
             }
             Ok::<_, Status>(values)
         }));
@@ -311,6 +323,9 @@ async fn observers_see_every_leader_once() {
         waiting.push(campaign(member, number + 1, format!("{number}")));
         appears(&client, &format!("e/{:x}", number + 1)).await;
     }
+    // An observer that starts late misses the earlier leaders.
+    let started = async || (*observing.borrow() == others.len()).then_some(());
+    testkit::until("each observer has seen the first leader", started).await;
     let mut expected = Vec::new();
     for (number, waiting) in waiting.into_iter().enumerate() {
         let own = elected(waiting).await;
@@ -331,7 +346,7 @@ async fn observers_see_every_leader_once() {
         assert_eq!((refused.code(), refused.message()), (tonic::Code::Unknown, "election: not leader"));
     }
     for observer in observers {
-        let seen = tokio::time::timeout(testkit::TIMEOUT, observer).await.expect("in time").expect("in order");
+        let seen = testkit::in_time("a response", observer).await.expect("in order");
         assert_eq!(seen.expect("the stream outlives the leader"), expected);
     }
 }

@@ -1,37 +1,22 @@
 //! Black-box tests of a cluster's guarantees, with real processes on loopback, real disks and real kills.
 //!
-//! `harness` starts and stops processes. `load` writes and records acknowledged writes. Each test file covers one
-//! guarantee. Tests wait for conditions with a timeout, never for a fixed time.
+//! Each test file covers one guarantee. `peer` and `records` are shared helpers.
 
-mod checkpoints;
-mod guide;
-mod import;
-mod peer_protocol;
+mod peer;
+mod records;
 
-#[cfg(feature = "real-etcd")]
-mod auth_entries;
-#[cfg(feature = "real-etcd")]
-mod auth_off;
 mod catch_up;
 mod corruption;
 mod damage;
-#[cfg(feature = "real-etcd")]
-mod fenced;
 mod first_quorum;
 mod full_disk;
 mod invalid_peers;
 mod joining;
 mod leader_loss;
-#[cfg(feature = "real-etcd")]
-mod learners;
 mod leases;
 mod locks;
-#[cfg(feature = "real-etcd")]
-mod locks_compared;
 mod majority;
 mod membership;
-#[cfg(feature = "real-etcd")]
-mod mixed;
 mod not_ready;
 mod notify;
 mod odd_sizes;
@@ -41,11 +26,18 @@ mod refusals;
 mod requests;
 mod require_leader;
 mod restarts;
-#[cfg(feature = "real-etcd")]
-mod since_3_5;
 mod space;
+mod stdout;
 mod stopped;
 mod stopping;
 mod timeouts;
 mod wal_dir;
 mod watching;
+mod with_etcd;
+
+use std::time::Duration;
+
+/// The timing of tests that wait for several election timeouts without a leader.
+const SHORT: [&str; 4] = ["--heartbeat-interval", "50", "--election-timeout", "400"];
+/// The election timeout in [`SHORT`].
+const SHORT_ELECTION: Duration = Duration::from_millis(400);

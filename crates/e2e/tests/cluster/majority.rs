@@ -1,18 +1,17 @@
 //! Without a majority, a member serves neither writes nor linearizable reads, but still serves local reads. It recovers
 //! automatically when the majority returns.
 
-use testkit::{Cluster, ELECTION, TIMEOUT};
-use testkit::grpc;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse,
 };
 use proto::methods::path;
 use std::time::{Duration, Instant};
+use testkit::{Cluster, ELECTION, ELECTIONS, grpc};
 use tonic::Code;
 
 /// As in etcd: five seconds plus two election timeouts.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5).saturating_add(ELECTION.saturating_mul(2));
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5).saturating_add(ELECTION.saturating_mul(2));
 /// Allows for the round trip and a coarse clock.
 const SLACK: Duration = Duration::from_millis(500);
 
@@ -24,11 +23,21 @@ fn get(key: &'static str, serializable: bool) -> RangeRequest {
     RangeRequest { key: key.into(), serializable, ..RangeRequest::default() }
 }
 
+/// The durations of requests to a member without a majority.
+struct Took {
+    write: Duration,
+    linearizable: Duration,
+    serializable: Duration,
+}
+
 /// `leads`: whether the surviving member was the leader.
-async fn lose_the_majority(title: &str, leads: bool) {
-    let mut cluster = Cluster::start(title, 3, &[]).await;
-    let leader = cluster.leader().await;
-    let survivor = if leads { leader } else { cluster.others(leader)[0] };
+async fn lose_the_majority(title: &str, leads: bool) -> Took {
+    // Only the survivor has short timeouts. As a follower, it cannot depose a stable leader.
+    let survivor = if leads { 0 } else { 2 };
+    let mut cluster = Cluster::plan(title, 3, &[]);
+    cluster.members[survivor].flags(&ELECTIONS);
+    cluster.start_all();
+    cluster.make_leader(0).await;
     cluster.members[survivor].client().put(put("before")).await.expect("all members are up");
 
     let lost = cluster.others(survivor);
@@ -64,14 +73,13 @@ async fn lose_the_majority(title: &str, leads: bool) {
             assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
         }
     }
+    let durations = Took { write: write.1, linearizable: read.1, serializable: stale.1 };
     for (what, (answer, took)) in [("write", write), ("linearizable read", read)] {
         let status = answer.expect_err(what);
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: request timed out"), "{what}");
-        testkit::assert_in_time(&format!("the {what}"), took, REQUEST_TIMEOUT + SLACK);
+        assert!(took >= REQUEST_TIMEOUT - SLACK, "the {what} timed out after {took:?}");
     }
-    let (answer, took) = stale;
-    assert_eq!(answer.expect("a serializable read needs no quorum").kvs[0].value, "value");
-    testkit::assert_in_time("a serializable read", took, Duration::from_secs(1));
+    assert_eq!(stale.0.expect("a serializable read needs no quorum").kvs[0].value, "value");
     let status = cluster.members[survivor].status().await.expect("a status needs no quorum");
     assert_eq!((status.leader, status.errors), (0, vec!["etcdserver: no leader".to_owned()]));
 
@@ -82,7 +90,7 @@ async fn lose_the_majority(title: &str, leads: bool) {
     let client = cluster.members[survivor].client();
     let waiting = tokio::spawn(async move { client.range(get("before", false)).await });
     cluster.members[lost[0]].start();
-    let answer = tokio::time::timeout(TIMEOUT, waiting).await.expect("in time").expect("no panic");
+    let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     assert_eq!(answer.expect("the majority is back").kvs[0].value, "value");
     cluster.members[survivor].client().put(put("after")).await.expect("the majority is back");
     cluster.members[lost[1]].start();
@@ -92,6 +100,7 @@ async fn lose_the_majority(title: &str, leads: bool) {
         assert_eq!(found.count, 1);
     }
     cluster.wait_until_consistent().await;
+    durations
 }
 
 #[tokio::test]
@@ -102,4 +111,18 @@ async fn a_follower_without_its_majority() {
 #[tokio::test]
 async fn a_leader_without_its_majority() {
     lose_the_majority("majority-leader", true).await;
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn requests_without_a_majority_end_in_time() {
+        for leads in [false, true] {
+            let took = lose_the_majority("majority-timed", leads).await;
+            testkit::assert_in_time("the write", took.write, REQUEST_TIMEOUT + SLACK);
+            testkit::assert_in_time("the linearizable read", took.linearizable, REQUEST_TIMEOUT + SLACK);
+            testkit::assert_in_time("the serializable read", took.serializable, Duration::from_secs(1));
+        }
+    }
 }

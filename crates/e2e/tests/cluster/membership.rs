@@ -1,14 +1,13 @@
 //! Membership changes while clients write: no acknowledged write is lost, and every change gets a response.
 
-use testkit::{Cluster, Member};
-use testkit::load::{self, Load};
-use testkit::grpc;
 use client::Client;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest, MemberPromoteResponse,
     MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
 };
 use proto::methods::path;
+use testkit::load::{self, Load};
+use testkit::{Cluster, Member, grpc};
 use tonic::{Code, Status};
 
 async fn members(client: &Client) -> Option<Vec<proto::etcdserverpb::Member>> {
@@ -18,19 +17,8 @@ async fn members(client: &Client) -> Option<Vec<proto::etcdserverpb::Member>> {
 /// Starts a cluster with only the first of `count` members. The others are configured to join it.
 async fn of_one(title: &str, count: u16, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::plan(title, count, flags);
-    let first = cluster.members[0].pair();
-    set_cluster(&mut cluster.members[0], &first);
-    for member in &mut cluster.members[1..] {
-        member.flags(&["--initial-cluster-state", "existing"]);
-    }
-    cluster.members[0].start();
-    cluster.leader().await;
+    cluster.start_first(1).await;
     cluster
-}
-
-fn set_cluster(member: &mut Member, pairs: &str) {
-    let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").expect("the flag is set");
-    pairs.clone_into(&mut member.arguments[at + 1]);
 }
 
 async fn add(cluster: &Cluster, through: usize, number: usize, is_learner: bool) -> Result<MemberAddResponse, Status> {
@@ -59,7 +47,7 @@ async fn join(cluster: &mut Cluster, number: usize) -> u64 {
     .await;
     let id = added.member.expect("the new member").id;
     let pairs: Vec<String> = cluster.members[..=number].iter().map(Member::pair).collect();
-    set_cluster(&mut cluster.members[number], &pairs.join(","));
+    cluster.members[number].flags(&["--initial-cluster", &pairs.join(",")]);
     cluster.wait_for_membership().await;
     cluster.members[number].start();
     testkit::until("the learner is promoted", async || match promote(cluster, through, id).await {
@@ -97,8 +85,10 @@ async fn a_cluster_grows_to_five_and_shrinks_to_one_under_load() {
     load::expect_all(&cluster.members[4].client(), "load", &acknowledged).await;
 
     // A removed member cannot rejoin.
+    let offset = cluster.members[1].output().len();
     cluster.members[1].start();
     cluster.members[1].ended().await;
+    assert!(cluster.members[1].output()[offset..].contains("removed from the cluster"));
     let last = remove(&cluster, 4, ids[4]).await.expect_err("one member must stay");
     let message = "etcdserver: re-configuration failed due to not enough started members";
     assert_eq!((last.code(), last.message()), (Code::Unknown, message));
@@ -162,21 +152,13 @@ async fn add_voter(cluster: &Cluster, port: u16) -> Result<MemberAddResponse, St
 #[tokio::test]
 async fn a_member_moves_to_another_address() {
     let mut cluster = Cluster::plan("moves", 4, &[]);
-    let pairs: Vec<String> = cluster.members[..3].iter().map(Member::pair).collect();
-    for member in &mut cluster.members[..3] {
-        set_cluster(member, &pairs.join(","));
-        member.start();
-    }
-    cluster.leader().await;
+    cluster.start_first(3).await;
+    cluster.make_leader(0).await;
     let (id, new) = (cluster.id(2).await, cluster.members[3].peer_url());
     cluster.members[2].kill();
     let request = MemberUpdateRequest { id, peer_urls: vec![new.clone()] };
-    // The stopped member may have been the leader.
-    let updated = testkit::until("it is updated", async || {
-        let channel = grpc::channel(&cluster.members[0]);
-        grpc::unary::<_, MemberUpdateResponse>(&channel, path::MEMBER_UPDATE, request.clone()).await.ok()
-    })
-    .await;
+    let channel = grpc::channel(&cluster.members[0]);
+    let updated: MemberUpdateResponse = grpc::unary(&channel, path::MEMBER_UPDATE, request).await.expect("an update");
     assert!(updated.members.iter().any(|member| member.id == id && member.peer_urls == [new.clone()]));
     let old = cluster.members[2].peer_url();
     for argument in cluster.members[2].arguments.iter_mut().filter(|argument| **argument == old) {
@@ -204,12 +186,7 @@ async fn learners_are_promoted_automatically_with_the_flag() {
 #[tokio::test]
 async fn the_last_member_forms_a_new_cluster_and_grows() {
     let mut cluster = Cluster::plan("alone", 4, &[]);
-    let pairs: Vec<String> = cluster.members[..3].iter().map(Member::pair).collect();
-    for member in &mut cluster.members[..3] {
-        set_cluster(member, &pairs.join(","));
-        member.start();
-    }
-    cluster.leader().await;
+    cluster.start_first(3).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(200).await;
     let acknowledged = load.stop().await;
@@ -229,8 +206,7 @@ async fn the_last_member_forms_a_new_cluster_and_grows() {
     cluster.leader().await;
     add(&cluster, 0, 3, false).await.expect("it is added");
     let pairs = format!("{},{}", cluster.members[0].pair(), cluster.members[3].pair());
-    set_cluster(&mut cluster.members[3], &pairs);
-    cluster.members[3].flags(&["--initial-cluster-state", "existing"]);
+    cluster.members[3].flags(&["--initial-cluster", &pairs]);
     cluster.members[3].start();
     cluster.leader().await;
     load::expect_all(&cluster.members[3].client(), "load", &acknowledged).await;

@@ -1,17 +1,16 @@
 //! A member of a cluster that has never had a majority does not serve yet. Connections wait until it does.
 
-use testkit::{Cluster, TIMEOUT};
-use testkit::grpc;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::methods::path;
 use std::time::Duration;
+use testkit::{Cluster, grpc};
 
 #[tokio::test]
 async fn calls_wait_for_the_first_quorum() {
     let mut cluster = Cluster::plan("not-ready", 3, &[]);
     cluster.members[0].start();
     testkit::until("the member has bound its port", async || {
-        tokio::net::TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.ok()
+        testkit::http1::connect(cluster.members[0].client_port).await.ok()
     })
     .await;
     let channel = grpc::channel(&cluster.members[0]);
@@ -23,6 +22,7 @@ async fn calls_wait_for_the_first_quorum() {
     assert!(early.is_err(), "answered without a cluster: {early:?}");
 
     cluster.start_all();
-    let answer = tokio::time::timeout(TIMEOUT, waiting).await.expect("served in time").expect("no panic");
+    cluster.leader().await;
+    let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     assert_eq!(answer.expect("the cluster has a quorum").count, 0);
 }

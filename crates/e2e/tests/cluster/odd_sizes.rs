@@ -1,7 +1,7 @@
 //! Cluster sizes other than three.
 
-use testkit::{Cluster};
 use testkit::load::{self, Load};
+use testkit::{Cluster, ELECTIONS};
 
 /// An even size is allowed, but tolerates no more failures than one member fewer.
 #[tokio::test]
@@ -30,7 +30,7 @@ async fn an_odd_number_logs_no_warning() {
 
 #[tokio::test]
 async fn five_members_survive_the_loss_of_two() {
-    let mut cluster = Cluster::start("five", 5, &[]).await;
+    let mut cluster = Cluster::start("five", 5, &ELECTIONS).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2, 3, 4]);
     load.wait_for_writes(50).await;
     let leader = cluster.leader().await;

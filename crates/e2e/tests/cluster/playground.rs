@@ -1,18 +1,18 @@
 //! The playground runs a cluster with one command. It prints a banner, survives the loss of a member, leaves no process
 //! behind, and validates its directory.
 
-use testkit::{Member, Ports};
 use proto::etcdserverpb::PutRequest;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
+use testkit::{Member, Ports, Process, Scratch};
 
 /// A running `etcd playground`, stopped when dropped.
 struct Playground {
     directory: PathBuf,
     /// None after the process has exited.
-    child: Option<Child>,
+    process: Option<Process>,
 }
 
 /// Resets SIGHUP to its default. If the tests run under `nohup`, children would inherit that it is ignored.
@@ -22,7 +22,7 @@ fn command(directory: &Path, base_port: u16, flags: &[&str]) -> Command {
 
 /// `hangups` is the option of `env` that sets the SIGHUP disposition. `env` execs the program, so the pid stays.
 fn command_with(hangups: &str, directory: &Path, base_port: u16, flags: &[&str]) -> Command {
-    let mut command = Command::new("env");
+    let mut command = testkit::command::new("env");
     command.arg(hangups).arg(testkit::our_program());
     command.args(["playground", "--base-port", &base_port.to_string(), "--data-dir"]);
     command.arg(directory.join("data")).args(flags).stdin(Stdio::null());
@@ -37,8 +37,12 @@ impl Playground {
     fn run(mut command: Command, directory: &Path) -> Playground {
         let file = |name| File::create(directory.join(name)).expect("the directory can be written");
         command.stdout(file("out")).stderr(file("err"));
-        let child = Some(command.spawn().expect("the program starts"));
-        Playground { directory: directory.to_owned(), child }
+        let process = Some(Process::spawn(&mut command).expect("the program starts"));
+        Playground { directory: directory.to_owned(), process }
+    }
+
+    fn process(&self) -> &Process {
+        self.process.as_ref().expect("the process is running")
     }
 
     async fn wait_for_banner(&self) {
@@ -54,9 +58,11 @@ impl Playground {
 
     /// Sends the signal and waits for the exit status.
     fn end(&mut self, signal: Signal) -> Option<ExitStatus> {
-        let child = self.child.take()?;
-        kill_process(Pid::from_child(&child), signal).expect("a child can be signalled");
-        testkit::wait_for_exit(child)
+        let mut process = self.process.take()?;
+        if process.exit_status().is_none() {
+            process.signal(signal);
+        }
+        process.wait()
     }
 }
 
@@ -92,8 +98,8 @@ fn kill(directory: &Path, number: u16) {
 /// Runs a playground that must exit with code 1. Returns its output.
 fn refused(directory: &Path, base_port: u16, flags: &[&str]) -> String {
     let file = || File::create(directory.join("refused")).expect("the directory can be written");
-    let child = command(directory, base_port, flags).stdout(file()).stderr(file()).spawn();
-    let ended = testkit::wait_for_exit(child.expect("the program starts")).expect("the process exits");
+    let process = Process::spawn(command(directory, base_port, flags).stdout(file()).stderr(file()));
+    let ended = process.expect("the program starts").wait().expect("the process exits");
     assert_eq!(ended.code(), Some(1));
     std::fs::read_to_string(directory.join("refused")).expect("it was written")
 }
@@ -104,7 +110,7 @@ fn put() -> PutRequest {
 
 #[tokio::test]
 async fn the_playground_starts_stops_and_keeps_its_data() {
-    let (directory, ports) = (testkit::new_directory("playground"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground"), Ports::reserve());
     let output = || std::fs::read_to_string(directory.join("out")).unwrap_or_default();
     let member = |number: u16| {
         let port = ports.port(0) + 10 * number;
@@ -129,12 +135,11 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
         assert!(output().contains("stopped; the data stays in"), "{}", output());
         assert_eq!(running(&directory), []);
     }
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
 #[tokio::test]
 async fn the_playground_runs_until_its_last_member_exits() {
-    let (directory, ports) = (testkit::new_directory("playground-loss"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground-loss"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
     kill(&directory, 2);
@@ -145,17 +150,16 @@ async fn the_playground_runs_until_its_last_member_exits() {
     kill(&directory, 3);
     playground.wait_for("err", "1 of 3 members still up, 2 needed: quorum lost").await;
     kill(&directory, 1);
-    let ended = testkit::wait_for_exit(playground.child.take().expect("it was started")).expect("the process exits");
+    let ended = playground.process.take().expect("it was started").wait().expect("the process exits");
     assert_eq!(ended.code(), Some(1));
     playground.wait_for("err", "all members have exited").await;
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
 /// Like a new user, runs each line in a shell in another directory, after the `export` line if there is one.
 #[tokio::test]
 async fn the_commands_that_the_playground_prints_run_as_printed() {
     for flags in [&["--members", "1"][..], &["--members", "1", "--tls"]] {
-        let (directory, ports) = (testkit::new_directory("playground's words"), Ports::reserve());
+        let (directory, ports) = (Scratch::new("playground's words"), Ports::reserve());
         let mut playground = Playground::start(&directory, &ports, flags);
         playground.wait_for_banner().await;
         playground.wait_for("out", "Ctrl-C stops the cluster").await;
@@ -165,22 +169,20 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();
         // The last command is a watch, which never exits.
         let [put, get, health, _watch] = lines[..] else { panic!("{output}") };
-        for (line, answer) in [(put, "OK\n"), (get, "name\njoe\n"), (health, "")] {
-            let mut shell = Command::new("sh");
+        for (line, answer) in [(put, "OK\n"), (get, "name\njoe\n"), (health, " is healthy: ")] {
             let line = format!("{variables}\n{line}");
-            let output = shell.args(["-c", &line]).current_dir("/").stdin(Stdio::null()).output().expect("a shell");
+            let output = testkit::command::run(testkit::command::new("sh").args(["-c", &line]).current_dir("/"), b"");
             let text = String::from_utf8_lossy(&output.stdout);
             assert!(output.status.success() && text.contains(answer), "{line}: {output:?}");
         }
         assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
-        std::fs::remove_dir_all(&directory).expect("the directory can be removed");
     }
 }
 
 /// A member that lost its data refuses to start, and the playground cannot replace it. The others have all data.
 #[tokio::test]
 async fn the_playground_starts_again_with_a_majority() {
-    let (directory, ports) = (testkit::new_directory("playground-majority"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground-majority"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
     let first = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
@@ -194,27 +196,23 @@ async fn the_playground_starts_again_with_a_majority() {
     playground.wait_for("out", "m2 has exited").await;
     testkit::appears(&first.client(), "name").await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
 /// Follows the printed instructions: `kill -9` of a member's pid, then the restart command.
 #[tokio::test]
 async fn sigusr1_restarts_killed_members() {
-    let (directory, ports) = (testkit::new_directory("playground-again"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground-again"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
-    let me = playground.child.as_ref().expect("the process is running").id();
+    let me = playground.process().pid();
     let before = running(&directory);
     playground.wait_for("out", &format!("m2 {}", before[1].1.as_raw_nonzero())).await;
-    let again = || {
-        kill_process(Pid::from_raw(me as i32).expect("a process"), Signal::USR1).expect("the process can be signalled")
-    };
     for number in [2, 3] {
         kill(&directory, number);
         playground.wait_for("err", &format!("member m{number} exited with signal 9 (SIGKILL)")).await;
     }
     playground.wait_for("err", &format!("quorum lost; kill -USR1 {me} restarts the exited members")).await;
-    again();
+    playground.process().signal(Signal::USR1);
     for number in [2, 3] {
         playground.wait_for("out", &format!("member m{number} restarted, pid ")).await;
         let port = ports.port(0) + 10 * (number - 1);
@@ -222,30 +220,28 @@ async fn sigusr1_restarts_killed_members() {
         testkit::until("the member accepts writes", async || member.client().put(put()).await.ok()).await;
     }
     // With all members running, the signal has no effect.
-    again();
+    playground.process().signal(Signal::USR1);
     let after = running(&directory);
     assert_eq!(after.len(), 3);
     assert!(after[0] == before[0] && after[1] != before[1] && after[2] != before[2], "{before:?} {after:?}");
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     assert_eq!(running(&directory), []);
+    let output = std::fs::read_to_string(directory.join("out")).expect("it was written");
+    assert_eq!(output.matches(" restarted, pid ").count(), 2, "{output}");
 
     // The lines in the file `commands` start a member too.
     let commands = std::fs::read_to_string(directory.join("data/commands")).expect("it is written");
     let first = commands.lines().find(|line| line.contains("--name m1 ")).expect("a line for each");
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("exec {first}")]).stdin(Stdio::null());
-    let log = File::create(directory.join("by-hand")).expect("the directory can be written");
-    let mut by_hand = shell.stderr(log).stdout(Stdio::null()).spawn().expect("a shell");
+    let mut shell = testkit::command::new("sh");
+    shell.args(["-c", &format!("exec {first}")]);
+    let _by_hand = Process::spawn_logged(&mut shell, &directory.join("by-hand")).expect("a shell");
     let output = || std::fs::read_to_string(directory.join("by-hand")).unwrap_or_default();
     testkit::until("it starts", async || output().contains("starting an etcd server").then_some(())).await;
-    by_hand.kill().expect("the process can be signalled");
-    by_hand.wait().expect("the process exits");
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
 #[tokio::test]
 async fn a_failed_start_leaves_no_files_and_foreign_directories_are_refused() {
-    let (directory, ports) = (testkit::new_directory("playground-refused"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground-refused"), Ports::reserve());
     let taken = std::net::TcpListener::bind(("127.0.0.1", ports.port(10))).expect("the reserved port is free");
     let error = refused(&directory, ports.port(0), &[]);
     assert!(
@@ -271,12 +267,11 @@ async fn a_failed_start_leaves_no_files_and_foreign_directories_are_refused() {
     let mut playground = Playground::start(&directory, &ports, &["--members", "1"]);
     playground.wait_for_banner().await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
 #[tokio::test]
 async fn the_playground_leaves_no_member_behind() {
-    let (directory, ports) = (testkit::new_directory("playground-orphans"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground-orphans"), Ports::reserve());
     for (signal, code) in [(Signal::HUP, Some(0)), (Signal::KILL, None)] {
         let mut playground = Playground::start(&directory, &ports, &[]);
         playground.wait_for_banner().await;
@@ -289,26 +284,24 @@ async fn the_playground_leaves_no_member_behind() {
     let nohup = command_with("--ignore-signal=HUP", &directory, ports.port(0), &[]);
     let mut playground = Playground::run(nohup, &directory);
     playground.wait_for_banner().await;
-    kill_process(Pid::from_child(playground.child.as_ref().expect("the process is running")), Signal::HUP)
-        .expect("the process can be signalled");
+    playground.process().signal(Signal::HUP);
     kill(&directory, 2);
     playground.wait_for("err", "2 of 3 members still up, 2 needed: the cluster is still available").await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     // It also runs if its stdout is a closed pipe.
-    let mut child = command(&directory, ports.port(0), &[]).stdout(Stdio::piped()).spawn().expect("the program starts");
-    drop(child.stdout.take());
-    let mut playground = Playground { directory: directory.clone(), child: Some(child) };
+    let process = Process::spawn(command(&directory, ports.port(0), &[]).stdout(testkit::command::closed_pipe()));
+    let process = Some(process.expect("the program starts"));
+    let mut playground = Playground { directory: directory.to_path_buf(), process };
     let first = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
     testkit::until("the member accepts writes", async || first.client().put(put()).await.ok()).await;
     let ended = playground.end(Signal::INT).expect("it stops on SIGINT");
     assert_eq!(ended.code(), Some(0));
     assert_eq!(running(&directory), []);
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
 }
 
 #[tokio::test]
 async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
-    let (directory, ports) = (testkit::new_directory("playground-home"), Ports::reserve());
+    let (directory, ports) = (Scratch::new("playground-home"), Ports::reserve());
     let (port, other) = (ports.port(0), ports.port(4));
     let mut playground = Playground::start(&directory, &ports, &["--members", "1"]);
     playground.wait_for_banner().await;
@@ -335,30 +328,4 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
     let error = refused(&directory, other, &["--members", "1"]);
     assert!(error.contains(&made), "{error}");
     assert!(log() > before, "a restart appends to the log");
-    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
-}
-
-#[test]
-fn help_exits_quietly_on_a_closed_pipe() {
-    for arguments in [&["--help"][..], &["--version"], &["playground", "--help"]] {
-        let writer = testkit::closed_pipe();
-        let mut command = Command::new(testkit::our_program());
-        let Output { status, stderr, .. } = command.args(arguments).stdout(writer).output().expect("the process exits");
-        let stderr = String::from_utf8_lossy(&stderr);
-        assert_eq!(status.code(), Some(128 + 13), "{arguments:?}: {stderr}");
-        assert!(!stderr.contains("panicked"), "{arguments:?}: {stderr}");
-    }
-}
-
-#[test]
-fn help_that_cannot_be_written_is_an_error() {
-    for arguments in [&["--help"][..], &["--version"]] {
-        let full = std::fs::File::options().write(true).open("/dev/full").expect("it exists");
-        let mut command = Command::new(testkit::our_program());
-        let Output { status, stderr, .. } = command.args(arguments).stdout(full).output().expect("the process exits");
-        let stderr = String::from_utf8_lossy(&stderr);
-        let last = stderr.lines().last();
-        let output = "etcd: the output could not be written: No space left on device (os error 28)";
-        assert_eq!((last, status.code()), (Some(output), Some(1)), "{arguments:?}");
-    }
 }

@@ -1,38 +1,19 @@
 //! An invalid configuration is refused at startup: the exit code is not 0, one plain line names the cause and the flag,
 //! and nothing is written.
 
-use testkit::{Cluster, Member, Ports, TIMEOUT};
-use testkit::load::{self, Load};
-#[cfg(feature = "real-etcd")]
-use testkit::grpc;
+use crate::SHORT;
 use proto::etcdserverpb::PutRequest;
-#[cfg(feature = "real-etcd")]
-use proto::{
-    etcdserverpb::{MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberRemoveResponse},
-    methods::path,
-};
+use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use tokio::process::Command;
+use testkit::load::{self, Load};
+use testkit::{Cluster, ELECTIONS, Member, Ports, Scratch, command, grpc};
 
-/// Runs the program with these flags until it exits. Returns its exit
-/// code and the lines that are not log records.
-async fn refused(arguments: &[String]) -> (i32, Vec<String>) {
-    refused_by(&testkit::our_program().display().to_string(), arguments).await
-}
-
-async fn refused_by(program: &str, arguments: &[String]) -> (i32, Vec<String>) {
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
-    let child = command.spawn().expect("the program starts");
-    let Ok(output) = tokio::time::timeout(TIMEOUT, child.wait_with_output()).await else {
-        panic!("not refused: {arguments:?}");
-    };
-    let output = output.expect("the process has exited");
-    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    let plain = stderr.lines().filter(|line| !line.starts_with('{')).map(str::to_owned).collect();
-    (output.status.code().expect("the process was not killed by a signal"), plain)
+/// Runs the server with these flags until it exits with an error. Returns the lines that are not log records.
+fn refused(arguments: &[String]) -> Vec<String> {
+    let output = command::run(command::new(testkit::our_program()).args(arguments), b"");
+    assert!(output.status.code().is_some_and(|code| code != 0), "{arguments:?}: {output:?}");
+    String::from_utf8_lossy(&output.stderr).lines().filter(|line| !line.starts_with('{')).map(str::to_owned).collect()
 }
 
 /// Everything below a directory; files with their contents.
@@ -48,24 +29,23 @@ fn listing(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// A single member whose flags are initially valid.
 struct Fixture {
-    directory: PathBuf,
+    directory: Scratch,
     ports: Ports,
     member: Member,
 }
 
 impl Fixture {
     fn new(title: &str) -> Fixture {
-        let (directory, ports) = (testkit::new_directory(title), Ports::reserve());
+        let (directory, ports) = (Scratch::new(title), Ports::reserve());
         let mut member = Member::new("m1", testkit::our_program(), &directory, ports.port(0), ports.port(1));
         member.add_identity_flags();
         Fixture { directory, ports, member }
     }
 
     /// Expects a refusal with one line that contains all these fragments, and that nothing is written.
-    async fn expect(&self, expected: &[&str]) {
+    fn expect(&self, expected: &[&str]) {
         let before = listing(&self.directory);
-        let (code, stderr) = refused(&self.member.arguments).await;
-        assert_ne!(code, 0);
+        let stderr = refused(&self.member.arguments);
         assert_eq!(stderr.len(), 1, "one plain line: {stderr:#?}");
         for fragment in expected {
             assert!(stderr[0].contains(fragment), "{fragment:?} is not in {:?}", stderr[0]);
@@ -78,102 +58,93 @@ impl Fixture {
     }
 }
 
-impl Drop for Fixture {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.directory);
-    }
-}
-
-#[tokio::test]
-async fn a_name_that_is_not_in_the_cluster() {
+#[test]
+fn a_name_that_is_not_in_the_cluster() {
     let mut fixture = Fixture::new("refused-name");
     let others = fixture.pair("m2", 3);
     fixture.member.flags(&["--initial-cluster", &others]);
     let why =
         "couldn't find local name \"m1\" in the initial cluster configuration (--name; --initial-cluster is \"m2=";
-    fixture.expect(&[why]).await;
+    fixture.expect(&[why]);
     fixture.member.flags(&["--initial-cluster", "10.0.0.1:2380"]);
-    fixture.expect(&["error setting up initial cluster", "\"10.0.0.1:2380\", not NAME=http://HOST:PORT,NAME=…"]).await;
+    fixture.expect(&["error setting up initial cluster", "\"10.0.0.1:2380\", not NAME=http://HOST:PORT,NAME=…"]);
     let elsewhere = fixture.pair("m1", 5);
     fixture.member.flags(&["--initial-cluster", &elsewhere]);
-    fixture.expect(&["missing from --initial-advertise-peer-urls", "both must list the same URLs for m1"]).await;
+    fixture.expect(&["missing from --initial-advertise-peer-urls", "both must list the same URLs for m1"]);
 }
 
-#[tokio::test]
-async fn a_duplicate_url() {
+#[test]
+fn a_duplicate_url() {
     let mut fixture = Fixture::new("refused-url");
     let cluster = [fixture.pair("m1", 1), fixture.pair("m2", 3), fixture.pair("m3", 3)].join(",");
     fixture.member.flags(&["--initial-cluster", &cluster]);
-    fixture.expect(&["initial cluster", "has duplicate url", "m3="]).await;
+    fixture.expect(&["initial cluster", "has duplicate url", "m3="]);
 }
 
 /// With its name listed twice, a member would have a peer URL that it does not advertise.
-#[tokio::test]
-async fn a_duplicate_name() {
+#[test]
+fn a_duplicate_name() {
     let mut fixture = Fixture::new("refused-names");
     let cluster = [fixture.pair("m1", 1), fixture.pair("m1", 3)].join(",");
     fixture.member.flags(&["--initial-cluster", &cluster]);
     let twice = "m1 is listed 2 times: is one of them another member?";
-    fixture.expect(&["--initial-cluster", "missing from --initial-advertise-peer-urls", twice]).await;
+    fixture.expect(&["--initial-cluster", "missing from --initial-advertise-peer-urls", twice]);
 }
 
-#[tokio::test]
-async fn a_file_in_place_of_the_directory() {
+#[test]
+fn a_file_in_place_of_the_directory() {
     let fixture = Fixture::new("refused-file");
     std::fs::write(&fixture.member.data, "not a directory").unwrap();
-    fixture.expect(&["--data-dir", "m1", "is not a directory"]).await;
+    fixture.expect(&["--data-dir", "m1", "is not a directory"]);
 }
 
-#[tokio::test]
-async fn a_path_through_a_file() {
+#[test]
+fn a_path_through_a_file() {
     let mut fixture = Fixture::new("refused-path");
     let file = fixture.directory.join("file");
     std::fs::write(&file, "not a directory").unwrap();
     fixture.member.flags(&["--data-dir", &file.join("data").display().to_string()]);
-    fixture.expect(&["--data-dir", "file/data", "ot a directory"]).await;
+    fixture.expect(&["--data-dir", "file/data", "ot a directory"]);
 }
 
-/// Root could read it, so the test drops those capabilities, as a service does.
-#[tokio::test]
-async fn a_directory_that_cannot_be_read() {
+#[test]
+fn a_directory_that_cannot_be_read() {
     use std::os::unix::fs::PermissionsExt;
-    let mut fixture = Fixture::new("refused-unreadable");
+    let fixture = Fixture::new("refused-unreadable");
     std::fs::create_dir(&fixture.member.data).unwrap();
     let allow = |mode| std::fs::set_permissions(&fixture.member.data, std::fs::Permissions::from_mode(mode)).unwrap();
     allow(0o000);
-    let mut command = vec![fixture.member.program.display().to_string()];
-    if rustix::process::geteuid().is_root() {
-        command.splice(0..0, ["setpriv", "--bounding-set=-dac_override,-dac_read_search"].map(str::to_owned));
-    }
-    command.append(&mut fixture.member.arguments);
-    let (code, stderr) = refused_by(&command[0], &command[1..]).await;
-    assert_ne!(code, 0);
-    assert_eq!(stderr.len(), 1, "one plain line: {stderr:#?}");
-    for fragment in ["--data-dir", "m1", "Permission denied"] {
-        assert!(stderr[0].contains(fragment), "{fragment:?} is not in {:?}", stderr[0]);
-    }
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            // Root could read it. The children of this thread lack those capabilities, as a service does.
+            if rustix::process::geteuid().is_root() {
+                for capability in [CapabilitySet::DAC_OVERRIDE, CapabilitySet::DAC_READ_SEARCH] {
+                    remove_capability_from_bounding_set(capability).expect("root can drop a capability");
+                }
+            }
+            fixture.expect(&["--data-dir", "m1", "Permission denied"]);
+        });
+    });
     allow(0o700);
     assert_eq!(listing(&fixture.member.data), BTreeMap::new(), "something was written");
 }
 
 /// For example, a link to a volume that is not mounted.
-#[tokio::test]
-async fn a_dangling_link() {
+#[test]
+fn a_dangling_link() {
     let fixture = Fixture::new("refused-link");
     std::os::unix::fs::symlink("/no/such/volume/etcd", &fixture.member.data).unwrap();
-    fixture
-        .expect(&["--data-dir", "m1 is a symbolic link to /no/such/volume/etcd, which does not exist", "mounted"])
-        .await;
+    fixture.expect(&["--data-dir", "m1 is a symbolic link to /no/such/volume/etcd, which does not exist", "mounted"]);
 }
 
 /// Otherwise the member would start empty, and the backup would seem to be restored.
-#[tokio::test]
-async fn a_restore_that_was_interrupted() {
+#[test]
+fn a_restore_that_was_interrupted() {
     let fixture = Fixture::new("refused-restore");
     std::fs::create_dir_all(fixture.member.data.join("restore.partial/member/log")).unwrap();
     let what =
         "holds a restore that was interrupted (restore.partial): delete the directory, and restore the backup again";
-    fixture.expect(&["--data-dir", what]).await;
+    fixture.expect(&["--data-dir", what]);
 }
 
 /// Parts of the directory are missing, or the path is one level too deep. Without these checks, a member would start
@@ -186,9 +157,7 @@ async fn incomplete_directories() {
     let data = cluster.members[0].data.clone();
     let mut fixture = Fixture::new("refused-part");
     fixture.member.flags(&["--data-dir", &data.join("member").display().to_string()]);
-    fixture
-        .expect(&["--data-dir", "is a subdirectory of a data directory (log, store)", "the directory above it"])
-        .await;
+    fixture.expect(&["--data-dir", "is a subdirectory of a data directory (log, store)", "the directory above it"]);
     assert!(!data.join("member/member").exists());
 
     fixture.member.flags(&["--data-dir", &data.display().to_string()]);
@@ -198,30 +167,28 @@ async fn incomplete_directories() {
         ("member/log", "but there is no write-ahead log in member/log"),
     ] {
         std::fs::rename(data.join(part), &aside).unwrap();
-        fixture.expect(&[expected, "put it back, or remove this member and add it again"]).await;
+        fixture.expect(&[expected, "put it back, or remove this member and add it again"]);
         std::fs::rename(&aside, data.join(part)).unwrap();
     }
     // The files that etcd creates if it is started on this directory.
     std::fs::create_dir(data.join("member/wal")).unwrap();
     std::fs::write(data.join("member/wal/0000000000000000-0000000000000000.wal"), []).unwrap();
-    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]).await;
+    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]);
     std::fs::rename(data.join("member/log"), &aside).unwrap();
-    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]).await;
+    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]);
     std::fs::rename(&aside, data.join("member/log")).unwrap();
     std::fs::remove_dir_all(data.join("member/wal")).unwrap();
     let wal = data.join("member/log/0000000000000000.wal");
     let bytes = std::fs::read(&wal).unwrap();
     std::fs::write(&wal, vec![7; 1_000]).unwrap();
-    fixture
-        .expect(&["0000000000000000.wal is corrupt at offset 0", "move the directory aside, remove this member"])
-        .await;
+    fixture.expect(&["0000000000000000.wal is corrupt at offset 0", "move the directory aside, remove this member"]);
     std::fs::write(&wal, bytes).unwrap();
     cluster.members[0].start();
     cluster.leader().await;
 }
 
-#[tokio::test]
-async fn invalid_urls() {
+#[test]
+fn invalid_urls() {
     for (flag, url, expected) in [
         ("--listen-client-urls", "127.0.0.1:1", "first path segment in URL cannot contain colon"),
         ("--listen-client-urls", "ftp://127.0.0.1:1", "URL scheme must be http, https, unix, or unixs"),
@@ -236,8 +203,7 @@ async fn invalid_urls() {
         let mut fixture = Fixture::new("refused-bad-url");
         fixture.member.flags(&[flag, url]);
         let before = listing(&fixture.directory);
-        let (code, stderr) = refused(&fixture.member.arguments).await;
-        assert_ne!(code, 0, "{flag} {url}");
+        let stderr = refused(&fixture.member.arguments);
         // A flag that cannot be parsed is followed by the usage, as with etcd.
         let line = stderr.first().expect("a reason");
         assert!(line.contains(expected) && line.contains(flag.trim_start_matches("--")), "{flag} {url}: {line}");
@@ -245,13 +211,13 @@ async fn invalid_urls() {
     }
 }
 
-#[tokio::test]
-async fn a_port_that_is_taken() {
+#[test]
+fn a_port_that_is_taken() {
     for (flag, port) in [("--listen-client-urls", 0), ("--listen-peer-urls", 1)] {
         let fixture = Fixture::new("refused-port");
         let port = fixture.ports.port(port);
         let _taken = std::net::TcpListener::bind(("127.0.0.1", port)).expect("the reserved port is free");
-        fixture.expect(&[flag, &format!("port {port}"), "in use"]).await;
+        fixture.expect(&[flag, &format!("port {port}"), "in use"]);
     }
 }
 
@@ -260,7 +226,7 @@ async fn a_directory_in_use() {
     let cluster = Cluster::start("refused-in-use", 1, &[]).await;
     let mut fixture = Fixture::new("refused-second");
     fixture.member.flags(&["--data-dir", &cluster.members[0].data.display().to_string()]);
-    fixture.expect(&["--data-dir", "m1", "in use"]).await;
+    fixture.expect(&["--data-dir", "m1", "in use"]);
     cluster.leader().await;
 }
 
@@ -269,13 +235,14 @@ async fn a_directory_in_use() {
 async fn data_of_another_cluster() {
     let mut one = Cluster::start("refused-one", 3, &[]).await;
     let other = Cluster::start("refused-other", 3, &[]).await;
+    one.make_leader(1).await;
     one.members[0].kill();
     let mut fixture = Fixture::new("refused-foreign");
     let cluster = [fixture.pair("m1", 1), other.members[1].pair(), other.members[2].pair()].join(",");
     fixture.member.flags(&["--data-dir", &one.members[0].data.display().to_string()]);
     fixture.member.flags(&["--initial-cluster", &cluster]);
     let before = listing(&one.members[0].data);
-    fixture.expect(&["--data-dir", "belongs to cluster", "--initial-cluster"]).await;
+    fixture.expect(&["--data-dir", "belongs to cluster", "--initial-cluster"]);
     assert!(listing(&one.members[0].data) == before, "something was written");
     // The data still works in its own cluster.
     one.members[0].start();
@@ -287,7 +254,7 @@ async fn data_of_another_cluster() {
 /// exits at the first heartbeat or, if the leader has changed, votes with an empty log.
 #[tokio::test]
 async fn an_empty_directory_in_a_running_cluster() {
-    let mut cluster = Cluster::start("refused-amnesia", 3, &[]).await;
+    let mut cluster = Cluster::start("refused-amnesia", 3, &ELECTIONS).await;
     cluster.wait_for_membership().await;
     let leader = cluster.leader().await;
     for (number, state) in
@@ -299,8 +266,7 @@ async fn an_empty_directory_in_a_running_cluster() {
         let aside = member.data.with_extension("aside");
         std::fs::rename(&member.data, &aside).unwrap();
         member.flags(&["--initial-cluster-state", state]);
-        let (code, stderr) = refused(&member.arguments).await;
-        assert_ne!(code, 0);
+        let stderr = refused(&member.arguments);
         assert_eq!(stderr.len(), 1, "{stderr:#?}");
         let (shown, remove) = (member.data.display().to_string(), format!("etcdctl member remove {id:x}"));
         let add = format!("etcdctl member add {} --peer-urls={}", member.name, member.peer_url());
@@ -318,7 +284,7 @@ async fn an_empty_directory_in_a_running_cluster() {
 /// Otherwise the member would run with the name and peer URL of another.
 #[tokio::test]
 async fn the_directory_of_another_member() {
-    let mut cluster = Cluster::start("refused-exchanged", 3, &[]).await;
+    let mut cluster = Cluster::start("refused-exchanged", 3, &ELECTIONS).await;
     let ids = [cluster.id(0).await, cluster.id(1).await];
     cluster.members[1].kill();
     cluster.members[0].kill();
@@ -327,8 +293,7 @@ async fn the_directory_of_another_member() {
     let mut exchanged = first.arguments.clone();
     exchanged.extend(["--data-dir".to_owned(), other.clone()]);
     let before = listing(&cluster.members[1].data);
-    let (code, stderr) = refused(&exchanged).await;
-    assert_ne!(code, 0);
+    let stderr = refused(&exchanged);
     assert_eq!(stderr.len(), 1, "{stderr:#?}");
     let holds = format!("--data-dir {other} holds member {:x} (m2)", ids[1]);
     let there =
@@ -342,7 +307,7 @@ async fn the_directory_of_another_member() {
 /// After a power cut, all members start at once, so none can be asked. The flags still say `new`.
 #[tokio::test]
 async fn an_empty_directory_when_all_start_at_once() {
-    let mut cluster = Cluster::start("refused-all-at-once", 3, &[]).await;
+    let mut cluster = Cluster::start("refused-all-at-once", 3, &ELECTIONS).await;
     let lost = cluster.others(cluster.leader().await)[0];
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(50).await;
@@ -360,6 +325,7 @@ async fn an_empty_directory_when_all_start_at_once() {
     let aside = data.with_extension("aside");
     std::fs::rename(&data, &aside).unwrap();
     let refusals = |member: &Member| member.output().lines().filter(|line| line.starts_with("etcd: ")).count();
+    cluster.members[lost].flags(&SHORT);
     // With no other member to ask, it bootstraps. The same holds for its next start.
     for refused in 1..=2 {
         let offset = cluster.members[lost].output().len();
@@ -390,54 +356,42 @@ async fn an_empty_directory_when_all_start_at_once() {
     cluster.wait_until_consistent().await;
 }
 
-/// It rejoins under a new id. An etcd member removes and adds it.
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn a_member_that_lost_its_data_rejoins_after_remove_and_add() {
-    let programs = vec![testkit::etcd_3_5("etcd"), testkit::our_program(), testkit::our_program()];
-    let mut cluster = Cluster::plan_of("refused-replaced", programs, &[]);
-    cluster.start_all();
-    cluster.leader().await;
-    let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
-    cluster.client().put(put).await.expect("a put");
-    let lost = cluster.id(2).await;
-    // The others must know that the member has run.
-    cluster.wait_for_membership().await;
-    cluster.members[2].kill();
-    std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
-    cluster.members[2].flags(&["--initial-cluster-state", "existing"]);
-    let (_, stderr) = refused(&cluster.members[2].arguments).await;
-    assert!(stderr[0].contains("has already been bootstrapped"), "{stderr:#?}");
+mod with_etcd {
+    use super::*;
+    use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberRemoveResponse};
+    use proto::methods::path;
 
-    // It may have been the leader. etcd silently drops membership changes while there is no leader.
-    cluster.leader().await;
-    let voter = grpc::channel(&cluster.members[0]);
-    let remove = MemberRemoveRequest { id: lost };
-    let _: MemberRemoveResponse = grpc::unary(&voter, path::MEMBER_REMOVE, remove).await.expect("it is removed");
-    let add = MemberAddRequest { peer_urls: vec![cluster.members[2].peer_url()], is_learner: false };
-    // etcd refuses until its voters have been connected for five seconds.
-    let _: MemberAddResponse =
-        testkit::until("it is added", async || grpc::unary(&voter, path::MEMBER_ADD, add.clone()).await.ok()).await;
-    cluster.wait_for_membership().await;
-    cluster.members[2].start();
-    cluster.leader().await;
-    assert_ne!(cluster.id(2).await, lost);
-    cluster.wait_until_consistent().await;
-}
+    /// It rejoins under a new id. An etcd member removes and adds it.
+    #[tokio::test]
+    async fn a_member_that_lost_its_data_rejoins_after_remove_and_add() {
+        let programs = vec![testkit::etcd_3_5("etcd"), testkit::our_program(), testkit::our_program()];
+        let mut cluster = Cluster::plan_of("refused-replaced", programs, &[]);
+        cluster.start_all();
+        cluster.make_leader(0).await;
+        let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
+        cluster.client().put(put).await.expect("a put");
+        let lost = cluster.id(2).await;
+        // The others must know that the member has run.
+        cluster.wait_for_membership().await;
+        cluster.members[2].kill();
+        std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
+        cluster.members[2].flags(&["--initial-cluster-state", "existing"]);
+        let stderr = refused(&cluster.members[2].arguments);
+        assert!(stderr[0].contains("has already been bootstrapped"), "{stderr:#?}");
 
-/// A failed write to stdout is reported, except for a closed pipe.
-#[tokio::test]
-async fn a_failed_write_to_stdout_is_reported() {
-    let version = async |out: Stdio| {
-        let mut command = Command::new(testkit::our_program());
-        command.arg("--version").stdin(Stdio::null()).stdout(out).stderr(Stdio::piped()).kill_on_drop(true);
-        let child = command.spawn().expect("the program starts");
-        let output = tokio::time::timeout(TIMEOUT, child.wait_with_output()).await.expect("the process exits");
-        let output = output.expect("the process has exited");
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
-    };
-    let full = std::fs::File::options().write(true).open("/dev/full").expect("it exists");
-    let stderr = "etcd: the output could not be written: No space left on device (os error 28)\n".to_owned();
-    assert_eq!(version(full.into()).await, (Some(1), stderr));
-    assert_eq!(version(testkit::closed_pipe().into()).await, (Some(128 + 13), String::new()));
+        let voter = grpc::channel(&cluster.members[0]);
+        let remove = MemberRemoveRequest { id: lost };
+        // etcd refuses until it has noticed that the member is down.
+        let _: MemberRemoveResponse =
+            testkit::until("it is removed", async || grpc::unary(&voter, path::MEMBER_REMOVE, remove).await.ok()).await;
+        let add = MemberAddRequest { peer_urls: vec![cluster.members[2].peer_url()], is_learner: false };
+        // etcd refuses until its voters have been connected for five seconds.
+        let _: MemberAddResponse =
+            testkit::until("it is added", async || grpc::unary(&voter, path::MEMBER_ADD, add.clone()).await.ok()).await;
+        cluster.wait_for_membership().await;
+        cluster.members[2].start();
+        cluster.leader().await;
+        assert_ne!(cluster.id(2).await, lost);
+        cluster.wait_until_consistent().await;
+    }
 }

@@ -1,12 +1,10 @@
-//! An invalid request gets etcd's code and message, and changes nothing. With the feature `real-etcd`, the same
-//! requests are sent to etcd.
+//! An invalid request gets etcd's code and message, and changes nothing. The same requests are sent to etcd.
 
-use testkit::{Cluster, Member};
-use testkit::grpc;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
+use testkit::{Cluster, Member, grpc};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -270,14 +268,17 @@ async fn refused_by_a_follower_too() {
     }
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_returns_the_same_errors() {
-    let mut cluster = Cluster::plan_of("requests-real", vec![testkit::etcd_3_5("etcd")], &[]);
-    cluster.start_all();
-    cluster.leader().await;
-    let actual = answers(&cluster.members[0]).await;
-    for (answer, (title, _, code, message)) in actual.into_iter().zip(bad_requests()) {
-        assert_eq!(answer, (title, code, message.to_owned()));
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_returns_the_same_errors() {
+        let mut cluster = Cluster::plan_of("requests-real", vec![testkit::etcd_3_5("etcd")], &[]);
+        cluster.start_all();
+        cluster.leader().await;
+        let actual = answers(&cluster.members[0]).await;
+        for (answer, (title, _, code, message)) in actual.into_iter().zip(bad_requests()) {
+            assert_eq!(answer, (title, code, message.to_owned()));
+        }
     }
 }

@@ -1,12 +1,11 @@
 //! Calls and streams that require a leader (`hasleader`) are refused immediately if there is none.
 
-use testkit::{Cluster, TIMEOUT};
-use testkit::grpc;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
+use testkit::{Cluster, ELECTIONS, grpc};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::MetadataValue;
@@ -26,15 +25,16 @@ fn watch() -> WatchCreateRequest {
     WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() }
 }
 
-#[tokio::test]
-async fn calls_that_require_a_leader_fail_immediately_without_one() {
-    let mut cluster = Cluster::start("require-leader", 3, &[]).await;
+/// Sends five calls to a member without a leader. Returns their duration.
+async fn refuse_without_a_leader() -> Duration {
+    let mut cluster = Cluster::start("require-leader", 3, &ELECTIONS).await;
     let (client, channel) = (cluster.members[0].client(), grpc::channel(&cluster.members[0]));
     client.put(put("before")).await.expect("a put");
-    let found: RangeResponse = grpc::requiring_leader(&channel, path::RANGE, get()).await.expect("there is a leader");
+    let served = async || grpc::requiring_leader(&channel, path::RANGE, get()).await.ok();
+    let found: RangeResponse = testkit::until("a call is served while there is a leader", served).await;
     assert_eq!(found.count, 1);
     let mut watched = client.watch_stream(watch()).await.expect("a stream");
-    let created = tokio::time::timeout(TIMEOUT, watched.next()).await.expect("in time");
+    let created = testkit::in_time("a response", watched.next()).await;
     assert!(created.expect("the stream is open").expect("the stream is open").created);
 
     cluster.members[1].kill();
@@ -62,7 +62,7 @@ async fn calls_that_require_a_leader_fail_immediately_without_one() {
         let status = status.unwrap_or_else(|| panic!("call {number} was answered"));
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"), "call {number}");
     }
-    testkit::assert_in_time("the refusals", begun.elapsed(), Duration::from_secs(3));
+    let took = begun.elapsed();
 
     // Other clients still get serializable reads, and keep their streams.
     let found: RangeResponse = grpc::unary(&channel, path::RANGE, get()).await.expect("it may be stale");
@@ -70,9 +70,15 @@ async fn calls_that_require_a_leader_fail_immediately_without_one() {
     cluster.members[1].start();
     cluster.leader().await;
     client.put(put("after")).await.expect("a put");
-    let response = tokio::time::timeout(TIMEOUT, watched.next()).await.expect("in time");
+    let response = testkit::in_time("a response", watched.next()).await;
     let response = response.expect("the stream is open").expect("the stream is open");
     assert_eq!(&response.events[0].kv.as_ref().expect("a key").value[..], b"after");
+    took
+}
+
+#[tokio::test]
+async fn calls_that_require_a_leader_fail_immediately_without_one() {
+    refuse_without_a_leader().await;
 }
 
 /// Opens a watch that requires a leader.
@@ -97,16 +103,25 @@ async fn shutdown_does_not_end_watches_with_no_leader() {
         let mut watches = Vec::new();
         for _ in 0..20 {
             let mut watching = watch_requiring_leader(&channel).await;
-            let created = tokio::time::timeout(TIMEOUT, watching.message()).await.expect("in time");
+            let created = testkit::in_time("a response", watching.message()).await;
             assert!(created.expect("the stream is open").expect("the stream is open").created);
             watches.push(watching);
         }
         cluster.members[chosen].signal(Signal::TERM);
         for mut watching in watches {
-            let ended = tokio::time::timeout(TIMEOUT, watching.message()).await.expect("in time");
+            let ended = testkit::in_time("a response", watching.message()).await;
             let status = ended.expect_err("a watch ends with an error");
             assert_ne!(status.message(), "etcdserver: no leader");
         }
         cluster.members[chosen].ended().await;
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn refusals_do_not_wait_for_a_leader() {
+        testkit::assert_in_time("the refusals", refuse_without_a_leader().await, Duration::from_secs(3));
     }
 }

@@ -1,9 +1,9 @@
 //! All members are killed at once, a hundred times in a row, while clients write. Every acknowledged write survives
 //! every restart.
 
-use testkit::{Cluster};
-use testkit::load::{self, Load};
 use std::time::Instant;
+use testkit::Cluster;
+use testkit::load::{self, Load};
 
 const ROUNDS: usize = 100;
 /// Acknowledged writes between two kills.

@@ -1,8 +1,5 @@
 //! Space management: automatic compaction, the quota and its alarm, defragmentation, and snapshots for backups.
 
-use testkit::{Cluster, TIMEOUT};
-use testkit::load::Load;
-use testkit::grpc;
 use client::Client;
 use proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DefragmentRequest, DefragmentResponse, DeleteRangeRequest, DowngradeRequest,
@@ -10,9 +7,12 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 use sha2::{Digest, Sha256};
+use testkit::load::Load;
+use testkit::{Cluster, grpc};
 use tonic::Code;
 
 const VALUE_BYTES: usize = 100_000;
+const RAISED: &str = "raised the NOSPACE alarm";
 
 async fn put(client: &Client, key: &str) -> Result<i64, client::Error> {
     let put = PutRequest { key: key.to_owned().into(), value: vec![7; VALUE_BYTES].into(), ..PutRequest::default() };
@@ -52,6 +52,7 @@ async fn the_quota_blocks_writes_until_space_is_free() {
     let client = cluster.client();
     fill(&client).await;
     assert!(alarms(&client).await > 0);
+    assert!(cluster.members.iter().any(|member| member.output().contains(RAISED)));
     empty(&client).await;
     testkit::until("the alarms are disarmed", async || (alarms(&client).await == 0).then_some(())).await;
     // A member's usage may still include the compacted data.
@@ -69,14 +70,13 @@ async fn the_alarm_stays_without_auto_disarm() {
         (cluster.members[0].status().await?.db_size_in_use < 1_000_000).then_some(())
     })
     .await;
-    put(&client, "refused").await.expect_err("the alarm is active");
+    let refused = put(&client, "refused").await.expect_err("the alarm is active");
+    assert!(refused.says("etcdserver: mvcc: database space exceeded"), "{refused}");
     let alarm = client.alarm_list().await.expect("a list").alarms.remove(0);
     let disarm = AlarmRequest { action: 2, member_id: alarm.member_id, alarm: alarm.alarm };
     client.alarm(disarm).await.expect("disarming passes");
     put(&client, "after").await.expect("there is space");
 }
-
-const RAISED: &str = "raised the NOSPACE alarm";
 
 /// The alarm may be disarmed just after it has blocked a write. That does not mean that the quota is reached.
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn the_alarm_of_a_removed_member_is_disarmed() {
     let mut cluster = Cluster::plan("quota-removed", 3, &[]);
     cluster.members[2].flags(&["--quota-backend-bytes", "2000000"]);
     cluster.start_all();
-    cluster.leader().await;
+    cluster.make_leader(0).await;
     fill(&cluster.members[2].client()).await;
     let client = cluster.client_of(&[0, 1]);
     let id = cluster.id(2).await;
@@ -136,9 +136,10 @@ async fn defragmentation_succeeds_after_a_compaction() {
         put(&client, &format!("big/{number}")).await.expect("a put");
     }
     empty(&client).await;
-    let _: DefragmentResponse = grpc::unary(&grpc::channel(&cluster.members[0]), path::DEFRAGMENT, DefragmentRequest {})
-        .await
-        .expect("a response");
+    let _: DefragmentResponse =
+        grpc::unary(&grpc::channel(&cluster.members[0]), path::DEFRAGMENT, DefragmentRequest {})
+            .await
+            .expect("a response");
     assert!(cluster.members[0].output().contains("finished defragment"));
     put(&client, "after").await.expect("a put");
 }
@@ -189,9 +190,7 @@ async fn a_snapshot_is_streamed_with_its_hash() {
     let mut stream =
         grpc::stream::<_, SnapshotResponse>(&channel, path::SNAPSHOT, SnapshotRequest {}).await.expect("a stream");
     let (mut bytes, mut remaining) = (Vec::new(), None);
-    while let Some(piece) =
-        tokio::time::timeout(TIMEOUT, stream.message()).await.expect("the stream is open").expect("a piece")
-    {
+    while let Some(piece) = testkit::in_time("a response", stream.message()).await.expect("a piece") {
         assert!(remaining.is_none_or(|remaining| piece.remaining_bytes <= remaining), "it never grows");
         remaining = Some(piece.remaining_bytes);
         bytes.extend_from_slice(&piece.blob);
@@ -221,7 +220,7 @@ async fn the_ninth_snapshot_at_once_is_refused() {
     let begin = async || {
         let channel = grpc::channel(&cluster.members[0]);
         let mut stream = grpc::stream::<_, SnapshotResponse>(&channel, path::SNAPSHOT, SnapshotRequest {}).await?;
-        let first = tokio::time::timeout(TIMEOUT, stream.message()).await.expect("the stream starts or is refused")?;
+        let first = testkit::in_time("a response", stream.message()).await?;
         Ok::<_, tonic::Status>((first.expect("a piece"), stream))
     };
     let mut unread = Vec::new();

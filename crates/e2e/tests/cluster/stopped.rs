@@ -1,10 +1,10 @@
 //! The kernel accepts connections for a paused process, which never responds. Clients with other endpoints skip it.
 
-use testkit::{Cluster, TIMEOUT};
 use client::{Client, Config};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use rustix::process::Signal;
 use std::time::Duration;
+use testkit::Cluster;
 
 /// Longer than any test runs.
 const FOR_EVER: Duration = Duration::from_secs(100_000);
@@ -17,7 +17,7 @@ async fn clients_skip_a_paused_member() {
     cluster.members[stopped].pause();
     // With one or both other members, and at different positions in the list.
     for which in [vec![stopped, other], vec![other, stopped], vec![stopped, leader, other]] {
-        let endpoints = which.iter().map(|&number| format!("127.0.0.1:{}", cluster.members[number].client_port));
+        let endpoints = which.iter().map(|&number| cluster.members[number].endpoint());
         let mut config = Config::to(endpoints);
         config.connect_timeout = FOR_EVER;
         let client = Client::new(config).expect("the endpoints are well-formed");
@@ -34,8 +34,7 @@ async fn clients_skip_a_paused_member() {
             client.lease_keep_alive(lease).next().await?.expect("the lease is there");
             Ok::<_, client::Error>(())
         };
-        let asked = tokio::time::timeout(TIMEOUT, asked).await;
-        asked.unwrap_or_else(|_| panic!("{which:?}: blocked by the member {stopped}")).expect("answers");
+        testkit::in_time(&format!("members {which:?}, of which {stopped} is paused"), asked).await.expect("answers");
     }
     cluster.members[stopped].signal(Signal::CONT);
 }

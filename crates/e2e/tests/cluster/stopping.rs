@@ -1,20 +1,16 @@
 //! Graceful shutdown: leadership is transferred, nothing is lost, and the exit status shows the signal.
 
-use testkit::{Cluster, ELECTION};
-use testkit::load::{self, Acknowledged, Load};
-use client::Client;
-use proto::etcdserverpb::PutRequest;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use testkit::load::{self, Load};
+use testkit::{Cluster, ELECTIONS};
 
-#[tokio::test]
-async fn a_leader_transfers_leadership_on_shutdown() {
-    let _guard = testkit::exclusive_lock().await;
+/// Stops three leaders in turn. Returns the longest time from a signal to the next leader.
+async fn stop_leaders() -> Duration {
     let mut cluster = Cluster::start("hand-over", 3, &[]).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
+    let mut slowest = Duration::ZERO;
     for _ in 0..3 {
         load.wait_for_writes(50).await;
         let leader = cluster.leader().await;
@@ -26,22 +22,27 @@ async fn a_leader_transfers_leadership_on_shutdown() {
             (status.leader != 0 && status.leader != id).then_some(())
         })
         .await;
-        let took = asked.elapsed();
-        // No election timeout was needed.
-        testkit::assert_in_time("another leader", took, ELECTION);
+        slowest = slowest.max(asked.elapsed());
         let status = cluster.members[leader].ended().await;
         assert_eq!(status.signal(), Some(15), "{status}");
+        assert!(!cluster.members[leader].output().contains("failed to transfer leadership"));
         cluster.members[leader].start();
         cluster.leader().await;
     }
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
+    slowest
+}
+
+#[tokio::test]
+async fn a_leader_transfers_leadership_on_shutdown() {
+    stop_leaders().await;
 }
 
 #[tokio::test]
 async fn a_shutdown_of_all_members_loses_nothing() {
-    let mut cluster = Cluster::start("stop-all", 3, &[]).await;
+    let mut cluster = Cluster::start("stop-all", 3, &ELECTIONS).await;
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2]);
     load.wait_for_writes(200).await;
     for member in &cluster.members {
@@ -57,56 +58,70 @@ async fn a_shutdown_of_all_members_loses_nothing() {
     cluster.wait_until_consistent().await;
 }
 
-/// Sends puts sequentially until `stop` is set. None may fail.
-async fn put_all(client: Client, prefix: String, count: Arc<AtomicUsize>, stop: Arc<AtomicBool>) -> Acknowledged {
-    let mut acknowledged = Acknowledged::new();
-    while !stop.load(Ordering::Relaxed) {
-        let key = format!("{prefix}/{:08}", acknowledged.len());
-        let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
-        let put = client.put(put).await.unwrap_or_else(|error| panic!("{key}: {error}"));
-        acknowledged.insert(key, put.header.expect("a put has a header").revision);
-        count.fetch_add(1, Ordering::Relaxed);
-    }
-    acknowledged
-}
+mod timed {
+    use super::*;
+    use client::Client;
+    use proto::etcdserverpb::PutRequest;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+    use testkit::load::Acknowledged;
 
-/// A stopping member finishes the requests that it has started and rejects the rest, which clients retry. A put that
-/// was applied twice would have a later revision than its response.
-///
-/// Only followers are stopped: proposals forwarded to a stopping leader are a separate case. Syncs are off, so that no
-/// put outlasts the shutdown timeout.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn graceful_shutdown_neither_fails_nor_duplicates_puts() {
-    const CLIENTS: usize = 3;
-    const WRITERS: usize = 8;
-    const STOPS: usize = 6;
-    let _guard = testkit::exclusive_lock().await;
-    let mut cluster = Cluster::start("no-put-fails", 3, &["--unsafe-no-fsync"]).await;
-    let (count, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
-    let mut writers = Vec::new();
-    for client in 0..CLIENTS {
-        // Writers of one client share its connections.
-        let shared = cluster.client();
-        for writer in 0..WRITERS {
-            let prefix = format!("load/{client}-{writer}");
-            writers.push(tokio::spawn(put_all(shared.clone(), prefix, count.clone(), stop.clone())));
+    #[tokio::test]
+    async fn the_transfer_needs_no_election_timeout() {
+        testkit::assert_in_time("another leader", stop_leaders().await, Duration::from_millis(500));
+    }
+
+    /// Sends puts sequentially until `stop` is set. None may fail.
+    async fn put_all(client: Client, prefix: String, count: Arc<AtomicUsize>, stop: Arc<AtomicBool>) -> Acknowledged {
+        let mut acknowledged = Acknowledged::new();
+        while !stop.load(Ordering::Relaxed) {
+            let key = format!("{prefix}/{:08}", acknowledged.len());
+            let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
+            let put = client.put(put).await.unwrap_or_else(|error| panic!("{key}: {error}"));
+            acknowledged.insert(key, put.header.expect("a put has a header").revision);
+            count.fetch_add(1, Ordering::Relaxed);
         }
+        acknowledged
     }
-    for round in 0..STOPS {
-        let seen = count.load(Ordering::Relaxed);
-        testkit::until("more puts succeed", async || (count.load(Ordering::Relaxed) > seen + 500).then_some(())).await;
-        let leader = cluster.leader().await;
-        let chosen = cluster.others(leader)[round % 2];
-        cluster.members[chosen].signal(Signal::TERM);
-        assert_eq!(cluster.members[chosen].ended().await.signal(), Some(15));
-        cluster.members[chosen].start();
-        cluster.leader().await;
+
+    /// A stopping member finishes the requests that it has started and rejects the rest, which clients retry. A put
+    /// that was applied twice would have a later revision than its response.
+    ///
+    /// Only followers are stopped: proposals forwarded to a stopping leader are a separate case. No put may outlast
+    /// the shutdown timeout of half a second.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn graceful_shutdown_neither_fails_nor_duplicates_puts() {
+        const CLIENTS: usize = 3;
+        const WRITERS: usize = 8;
+        const STOPS: usize = 6;
+        let mut cluster = Cluster::start("no-put-fails", 3, &[]).await;
+        let (count, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+        let mut writers = Vec::new();
+        for client in 0..CLIENTS {
+            // Writers of one client share its connections.
+            let shared = cluster.client();
+            for writer in 0..WRITERS {
+                let prefix = format!("load/{client}-{writer}");
+                writers.push(tokio::spawn(put_all(shared.clone(), prefix, count.clone(), stop.clone())));
+            }
+        }
+        for round in 0..STOPS {
+            let seen = count.load(Ordering::Relaxed);
+            testkit::until("more puts succeed", async || (count.load(Ordering::Relaxed) > seen + 500).then_some(()))
+                .await;
+            let leader = cluster.leader().await;
+            let chosen = cluster.others(leader)[round % 2];
+            cluster.members[chosen].signal(Signal::TERM);
+            assert_eq!(cluster.members[chosen].ended().await.signal(), Some(15));
+            cluster.members[chosen].start();
+            cluster.leader().await;
+        }
+        stop.store(true, Ordering::Relaxed);
+        let mut acknowledged = Acknowledged::new();
+        for writer in writers {
+            acknowledged.append(&mut writer.await.expect("no put fails"));
+        }
+        load::expect_all(&cluster.client(), "load", &acknowledged).await;
+        cluster.wait_until_consistent().await;
     }
-    stop.store(true, Ordering::Relaxed);
-    let mut acknowledged = Acknowledged::new();
-    for writer in writers {
-        acknowledged.append(&mut writer.await.expect("no put fails"));
-    }
-    load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.wait_until_consistent().await;
 }

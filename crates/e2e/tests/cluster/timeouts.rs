@@ -1,15 +1,13 @@
 //! Requests whose leader is lost, and the errors for a failed leader transfer and a stopped member.
 
-use testkit::{Cluster, ELECTION};
-use testkit::grpc;
-use proto::etcdserverpb::{
-    MoveLeaderRequest, MoveLeaderResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
-};
+use crate::{SHORT, SHORT_ELECTION};
+use proto::etcdserverpb::{MoveLeaderRequest, MoveLeaderResponse, PutRequest, PutResponse, RangeRequest};
 use proto::methods::path;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
-use std::time::Instant;
+use testkit::{Cluster, ELECTIONS, grpc, http1};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -26,8 +24,7 @@ fn put(channel: &Channel) -> Waiting {
 async fn is_pending(cluster: &Cluster, number: usize) {
     let port = cluster.members[number].client_port;
     testkit::until("a proposal is pending", async || {
-        let page = etcd::ask::get(&format!("127.0.0.1:{port}"), "/metrics", testkit::TIMEOUT).await.ok()?;
-        String::from_utf8_lossy(&page.body).contains("\netcd_server_proposals_pending 1\n").then_some(())
+        http1::get(port, "/metrics").await.text().contains("\netcd_server_proposals_pending 1\n").then_some(())
     })
     .await;
 }
@@ -40,8 +37,8 @@ async fn outcome(waiting: Waiting) -> (Code, String) {
 }
 
 /// Pauses the leader and sends a put through a follower. Returns the cluster, both indexes and the pending put.
-async fn lose(title: &str, count: u16) -> (Cluster, [usize; 2], Waiting) {
-    let cluster = Cluster::start(title, count, &[]).await;
+async fn lose(title: &str, count: u16, timing: &[&str]) -> (Cluster, [usize; 2], Waiting) {
+    let cluster = Cluster::start(title, count, timing).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(leader)[0];
     let channel = grpc::channel(&cluster.members[follower]);
@@ -54,7 +51,7 @@ async fn lose(title: &str, count: u16) -> (Cluster, [usize; 2], Waiting) {
 /// The member that received the request proposes it again to the next leader.
 #[tokio::test]
 async fn a_proposal_lost_with_the_leader_is_applied_once() {
-    let (cluster, [leader, follower], waiting) = lose("timeout-leader", 3).await;
+    let (cluster, [leader, follower], waiting) = lose("timeout-leader", 3, &ELECTIONS).await;
     assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
     // The old leader's copy has no effect when it resumes.
     cluster.members[leader].signal(Signal::CONT);
@@ -65,12 +62,11 @@ async fn a_proposal_lost_with_the_leader_is_applied_once() {
 /// A proposal is also applied once if the majority returns only after a while.
 #[tokio::test]
 async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
-    let (mut cluster, [leader, follower], waiting) = lose("timeout-links", 2).await;
+    let (mut cluster, [leader, follower], waiting) = lose("timeout-links", 2, &SHORT).await;
     let begun = Instant::now();
     is_pending(&cluster, follower).await;
     cluster.members[leader].kill();
-    testkit::until("three election timeouts have passed", async || (begun.elapsed() > 3 * ELECTION).then_some(()))
-        .await;
+    tokio::time::sleep_until(begun + 3 * SHORT_ELECTION).await;
     cluster.members[leader].start();
     assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
     assert_eq!(versions(&cluster, follower).await, 2, "two puts were sent");
@@ -78,31 +74,37 @@ async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
 
 /// The key's version, as read through this member.
 async fn versions(cluster: &Cluster, number: usize) -> i64 {
-    let channel = grpc::channel(&cluster.members[number]);
     let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
-    let read = grpc::unary::<_, RangeResponse>(&channel, path::RANGE, range).await.expect("the cluster serves");
+    let read = cluster.members[number].client().range(range).await.expect("the cluster serves");
     read.kvs.first().map_or(0, |kv| kv.version)
 }
 
 #[tokio::test]
 async fn a_transfer_to_a_paused_member_times_out() {
-    let cluster = Cluster::start("timeout-transfer", 3, &[]).await;
-    let leader = cluster.leader().await;
-    let target = cluster.others(leader)[0];
-    let target_id = cluster.id(target).await;
+    let cluster = Cluster::start("timeout-transfer", 3, &ELECTIONS).await;
+    let target = cluster.others(cluster.leader().await)[0];
+    let request = MoveLeaderRequest { target_id: cluster.id(target).await };
     cluster.members[target].pause();
-    let channel = grpc::channel(&cluster.members[leader]);
-    let moved = grpc::unary::<_, MoveLeaderResponse>(&channel, path::MOVE_LEADER, MoveLeaderRequest { target_id }).await;
-    let status = moved.expect_err("the transfer fails");
+    let status = testkit::until("the leader has tried the transfer", async || {
+        for other in cluster.others(target) {
+            let channel = grpc::channel(&cluster.members[other]);
+            let moved = grpc::unary::<_, MoveLeaderResponse>(&channel, path::MOVE_LEADER, request).await;
+            let status = moved.expect_err("the transfer fails");
+            if status.message() != "etcdserver: not leader" {
+                return Some(status);
+            }
+        }
+        None
+    })
+    .await;
     let message = "etcdserver: request timed out, leader transfer took too long";
     assert_eq!((status.code(), status.message()), (Code::Unknown, message));
     cluster.members[target].signal(Signal::CONT);
 }
 
-/// A request that is pending at shutdown gets an error. Its outcome is unknown.
-#[tokio::test]
-async fn pending_requests_fail_at_shutdown() {
-    let mut cluster = Cluster::start("timeout-stopped", 3, &[]).await;
+/// Stops a member with a pending put. Returns the error of the put.
+async fn stop_with_a_pending_put() -> Status {
+    let mut cluster = Cluster::start("timeout-stopped", 3, &ELECTIONS).await;
     cluster.members[1].kill();
     cluster.members[2].kill();
     let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
@@ -110,6 +112,28 @@ async fn pending_requests_fail_at_shutdown() {
     let waiting = put(&grpc::channel(&cluster.members[0]));
     is_pending(&cluster, 0).await;
     cluster.members[0].signal(Signal::TERM);
-    assert_eq!(outcome(waiting).await, (Code::Unavailable, "etcdserver: server stopped".to_owned()));
+    let status = waiting.await.expect("no panic").expect_err("there is no majority");
     assert_eq!(cluster.members[0].ended().await.signal(), Some(15));
+    status
+}
+
+const STOPPED: (Code, &str) = (Code::Unavailable, "etcdserver: server stopped");
+
+/// A request that is pending at shutdown gets an error. Its outcome is unknown.
+#[tokio::test]
+async fn pending_requests_fail_at_shutdown() {
+    let status = stop_with_a_pending_put().await;
+    // The member waits only 100 ms for its last responses. On a busy machine, the connection may close first.
+    let is_closed = std::error::Error::source(&status).is_some();
+    assert!(is_closed || (status.code(), status.message()) == STOPPED, "{status:?}");
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn pending_requests_are_answered_before_the_exit() {
+        let status = stop_with_a_pending_put().await;
+        assert_eq!((status.code(), status.message()), STOPPED);
+    }
 }

@@ -1,11 +1,11 @@
 //! The write-ahead log on a separate disk: from the first start, moved later, missing, or owned by another member.
 
-use testkit::{Cluster, Member, TIMEOUT};
 use client::Client;
 use offline::Restore;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use testkit::{Cluster, Member, TIMEOUT, command};
 
 async fn put(client: &Client, key: &str) {
     let put = PutRequest { key: key.to_owned().into(), ..PutRequest::default() };
@@ -40,8 +40,8 @@ fn unset_wal_dir(member: &mut Member) -> PathBuf {
 }
 
 /// Whether a shell command succeeds.
-fn run(command: &str) -> bool {
-    Command::new("sh").args(["-ec", command]).output().expect("a shell").status.success()
+fn run(script: &str) -> bool {
+    command::run(Command::new("sh").args(["-ec", script]), b"").status.success()
 }
 
 fn files(dir: &Path) -> usize {
@@ -59,12 +59,9 @@ async fn from_the_first_start() {
 
     // A copy of the data directory refers to the same log.
     let copy = cluster.directory.join("copy");
-    let copied = Command::new("cp").arg("-a").arg(&cluster.members[0].data).arg(&copy).status();
-    assert!(copied.expect("cp starts").success());
+    command::copy(&cluster.members[0].data, &copy);
     let mut other = Cluster::plan("wal-dir-copy", 1, &[]);
-    let own = other.members[0].data.display().to_string();
-    let place = other.members[0].arguments.iter_mut().find(|argument| **argument == own).expect("the flag is set");
-    *place = copy.display().to_string();
+    other.members[0].flags(&["--data-dir", &copy.display().to_string()]);
     let output = refuses(&mut other.members[0]).await;
     assert!(output.contains("cannot use the write-ahead log in") && output.contains("already in use"), "{output}");
 
@@ -180,8 +177,7 @@ async fn restored_with_the_same_flag() {
     cluster.members[0].kill();
     unset_wal_dir(&mut cluster.members[0]);
     let (data, copy) = (cluster.members[0].data.clone(), cluster.directory.join("copy"));
-    let copied = Command::new("cp").arg("-aL").arg(&data).arg(&copy).status();
-    assert!(copied.expect("cp starts").success());
+    command::succeed(Command::new("cp").arg("-aL").arg(&data).arg(&copy), b"");
     std::fs::remove_dir_all(&wal).expect("it can be removed");
     std::fs::remove_dir_all(&data).expect("it can be removed");
     std::fs::rename(&copy, &data).expect("the rename succeeds");

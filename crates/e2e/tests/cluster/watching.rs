@@ -1,12 +1,12 @@
 //! Every watcher receives all matching events once and in order, whichever members serve the watch and the writes.
 
-use testkit::{Cluster, TIMEOUT};
 use client::range::prefix_end;
 use client::{Client, WatchStream, Watcher};
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use testkit::{Cluster, ELECTIONS};
 
 fn prefix(text: &str) -> WatchCreateRequest {
     WatchCreateRequest {
@@ -28,7 +28,7 @@ async fn delete(client: &Client, key: &str) -> i64 {
 
 /// The next response, with a timeout.
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = tokio::time::timeout(TIMEOUT, stream.next()).await.expect("a response in time");
+    let response = testkit::in_time("a response", stream.next()).await;
     response.expect("the stream is open").expect("the stream is open")
 }
 
@@ -163,18 +163,17 @@ async fn progress_is_sent_on_request_and_periodically() {
     let watch_id = next(&mut stream).await.watch_id;
     let revision = put(&other, "elsewhere", "").await;
     // Periodic notifications carry the watch's own id.
-    loop {
+    testkit::until("a notification has the revision of the put", async || {
         let notice = next(&mut stream).await;
         assert!(notice.events.is_empty());
         assert_eq!(notice.watch_id, watch_id);
-        if notice.header.expect("a header").revision >= revision {
-            break;
-        }
-    }
+        (notice.header.expect("a header").revision >= revision).then_some(())
+    })
+    .await;
     // Requested progress covers the whole stream, and never overtakes an event.
     let revision = put(&other, "w/key", "").await;
     let mut seen = 0;
-    let asked = loop {
+    let asked = testkit::until("the requested progress has the revision of the put", async || {
         stream.request_progress().await;
         let response = next(&mut stream).await;
         seen += response.events.len();
@@ -182,10 +181,9 @@ async fn progress_is_sent_on_request_and_periodically() {
         if response.events.is_empty() && at >= revision {
             assert_eq!(seen, 1, "progress {at} arrived before the event of {revision}");
         }
-        if response.watch_id == -1 && at >= revision {
-            break response;
-        }
-    };
+        (response.watch_id == -1 && at >= revision).then_some(response)
+    })
+    .await;
     assert!(asked.events.is_empty() && !asked.created && !asked.canceled);
 }
 
@@ -244,7 +242,7 @@ async fn many_watches_on_one_stream() {
 /// The member that serves the watch is killed. The watch resumes on another, without missing or duplicate events.
 #[tokio::test]
 async fn a_watch_outlives_its_member() {
-    let mut cluster = Cluster::start("watch-outlives", 3, &[]).await;
+    let mut cluster = Cluster::start("watch-outlives", 3, &ELECTIONS).await;
     let mut watcher = cluster.client().watch(WatchCreateRequest { start_revision: 1, ..prefix("load/") });
     let load = testkit::load::Load::start(&cluster, "load", 4, &[0, 1, 2]);
     let watched = tokio::spawn(async move {
@@ -273,21 +271,42 @@ async fn a_watch_outlives_its_member() {
     }
     let acknowledged = load.stop().await;
     put(&cluster.client(), "load/end", "").await;
-    let seen = tokio::time::timeout(TIMEOUT, watched).await.expect("the end is seen").expect("nothing twice");
+    let seen = testkit::in_time("a response", watched).await.expect("nothing twice");
     for (key, revision) in acknowledged {
         assert_eq!(seen.get(&key), Some(&revision), "{key}");
     }
 }
 
+/// Kills two members while a watch at the third requires a leader. Returns the time until the stream ends.
+async fn watch_until_there_is_no_leader() -> Duration {
+    let mut cluster = Cluster::start("watch-leader", 3, &ELECTIONS).await;
+    let client = cluster.members[0].client().with_require_leader();
+    let mut stream = testkit::until("the watch is created", async || {
+        let mut stream = client.watch_stream(prefix("w/")).await.ok()?;
+        assert!(stream.next().await.ok()?.expect("the stream is open").created);
+        Some(stream)
+    })
+    .await;
+    cluster.members[1].kill();
+    cluster.members[2].kill();
+    let killed = Instant::now();
+    let ended = testkit::in_time("the end of the stream", stream.next()).await;
+    assert_eq!(ended.expect_err("no leader").to_string(), "etcdserver: no leader");
+    killed.elapsed()
+}
+
 /// With `hasleader`, a stream ends when its member has lost the leader.
 #[tokio::test]
 async fn a_watch_that_requires_a_leader() {
-    let mut cluster = Cluster::start("watch-leader", 3, &[]).await;
-    let client = cluster.members[0].client().with_require_leader();
-    let mut stream = client.watch_stream(prefix("w/")).await.expect("a stream");
-    assert!(next(&mut stream).await.created);
-    cluster.members[1].kill();
-    cluster.members[2].kill();
-    let ended = tokio::time::timeout(Duration::from_secs(10), stream.next()).await.expect("ended in time");
-    assert_eq!(ended.expect_err("no leader").to_string(), "etcdserver: no leader");
+    watch_until_there_is_no_leader().await;
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_watch_ends_soon_after_the_loss_of_the_leader() {
+        let took = watch_until_there_is_no_leader().await;
+        testkit::assert_in_time("the end of the stream", took, Duration::from_secs(10));
+    }
 }

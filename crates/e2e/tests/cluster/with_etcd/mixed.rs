@@ -2,9 +2,6 @@
 //! goes through every member. All watchers receive the same events, and all members have the same hash at every checked
 //! revision.
 
-use testkit::{Cluster, Member, TIMEOUT};
-use testkit::load::{Load, expect_all};
-use testkit::grpc;
 use client::{Client, Watcher};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
@@ -17,6 +14,8 @@ use proto::methods::path;
 use proto::mvccpb::Event;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use testkit::load::{Load, expect_all};
+use testkit::{Cluster, Member, grpc, http1};
 
 fn put(key: String, value: String, lease: i64) -> PutRequest {
     PutRequest { key: key.into(), value: value.into(), lease, ..PutRequest::default() }
@@ -96,7 +95,7 @@ impl Watchers {
         let last = |seen: &[Event]| seen.last().and_then(|event| event.kv.as_ref()).map_or(1, |kv| kv.mod_revision);
         for (watcher, seen) in &mut self.0 {
             while last(seen) < revision {
-                let response = tokio::time::timeout(TIMEOUT, watcher.next()).await.expect("a response in time");
+                let response = testkit::in_time("a response", watcher.next()).await;
                 seen.extend(response.expect("the watch is open").expect("the watch is open").events);
             }
         }
@@ -206,9 +205,8 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
         member.flags(&["--snapshot-catchup-entries", "5"]);
     }
     cluster.start_all();
-    cluster.leader().await;
+    cluster.make_leader(from).await;
     cluster.members[to].kill();
-    cluster.leader().await;
     let client = cluster.members[from].client();
     for number in 0..300 {
         client.put(put(format!("key{}", number % 40), format!("value{number}"), 0)).await.expect("a put");
@@ -227,7 +225,9 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     one_of_each(&cluster.members[to].client(), "after", 34).await;
     // The snapshot includes the membership.
     let members = cluster.members[to].client().member_list(MemberListRequest { linearizable: false }).await;
-    for member in members.expect("a list").members {
+    let members = members.expect("a list").members;
+    assert_eq!(members.len(), 3);
+    for member in members {
         let named = cluster.members.iter().find(|one| one.name == member.name);
         let named = named.unwrap_or_else(|| panic!("no member is called {:?}", member.name));
         assert_eq!(member.peer_urls, [named.peer_url()]);
@@ -250,8 +250,7 @@ async fn a_snapshot_from_ours_to_etcd() {
 
 /// The current cluster version on this member.
 async fn cluster_version(member: &Member) -> String {
-    let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/version", TIMEOUT).await;
-    let page: serde_json::Value = serde_json::from_slice(&page.expect("a response").body).expect("JSON");
+    let page = http1::get(member.client_port, "/version").await.json();
     page["etcdcluster"].as_str().expect("a version").to_owned()
 }
 
@@ -273,11 +272,7 @@ async fn downgrade(title: &str, real: PathBuf) {
     };
     wait_for_version(&present).await;
 
-    let enabled = async || {
-        let address = format!("127.0.0.1:{}", cluster.members[0].peer_port);
-        let page = etcd::ask::get(&address, "/downgrade/enabled", TIMEOUT).await.expect("a response");
-        String::from_utf8_lossy(&page.body).into_owned()
-    };
+    let enabled = async || http1::get(cluster.members[0].peer_port, "/downgrade/enabled").await.text();
     assert_eq!(enabled().await, "false");
     let follower = grpc::channel(&cluster.members[1]);
     let ask = async |action: DowngradeAction| {
@@ -309,7 +304,5 @@ async fn a_downgrade_beside_etcd_3_5_is_refused_while_ours_leads() {
 
 #[tokio::test]
 async fn a_downgrade_beside_etcd_3_7_is_carried_out_while_ours_leads() {
-    if let Some(newest) = testkit::newest_program() {
-        downgrade("mixed-downgrade-3.7", newest).await;
-    }
+    downgrade("mixed-downgrade-3.7", testkit::etcd_3_7("etcd")).await;
 }

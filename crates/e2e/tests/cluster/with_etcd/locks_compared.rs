@@ -1,7 +1,5 @@
 //! Sends the same Lock and Election requests to etcd and Quorate, and compares headers, keys, codes and messages.
 
-use testkit::{Cluster, Member};
-use testkit::grpc;
 use bytes::Bytes;
 use client::Client;
 use proto::etcdserverpb::*;
@@ -10,9 +8,10 @@ use proto::mvccpb::KeyValue;
 use proto::v3electionpb::*;
 use proto::v3lockpb::*;
 use std::time::Duration;
+use testkit::{Cluster, Member, grpc};
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
 /// The deadline of a waiter that times out. Its key must be written before, or later revisions differ.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -162,6 +161,12 @@ fn describe(status: &Status) -> String {
     format!("{:?} {}", status.code(), status.message())
 }
 
+/// Client and server have the same deadline; either may report it first.
+fn expect_deadline(status: &Status) {
+    let by_server = ["context deadline exceeded", "context canceled"].contains(&status.message());
+    assert!(by_server || matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded), "{status:?}");
+}
+
 fn lock(name: &'static str, lease: i64) -> LockRequest {
     LockRequest { name: name.into(), lease }
 }
@@ -249,8 +254,7 @@ async fn locks(member: &Member) -> Vec<String> {
     let mut late = tonic::Request::new(lock("a", 0x7000));
     late.set_timeout(DEADLINE);
     let answer: Result<LockResponse, _> = grpc::request(&side.channel, path::LOCK, late).await;
-    // Client and server have the same deadline; either may report it first.
-    side.note("too late", format!("refused: {}", answer.is_err()));
+    expect_deadline(&answer.expect_err("the holder stays"));
     side.disappears("a/7000").await;
 
     // Without a lease.
@@ -369,8 +373,7 @@ async fn elections(member: &Member) -> Vec<String> {
     let mut late = tonic::Request::new(campaign("e", 0x5000, "late"));
     late.set_timeout(DEADLINE);
     let answer: Result<CampaignResponse, _> = grpc::request(&side.channel, path::ELECTION_CAMPAIGN, late).await;
-    // Client and server have the same deadline; either may report it first.
-    side.note("too late", format!("refused: {}", answer.is_err()));
+    expect_deadline(&answer.expect_err("the holder stays"));
     side.disappears("e/5000").await;
 
     let answer: CampaignResponse = side.ask(path::ELECTION_CAMPAIGN, campaign("f", 0, "x")).await.expect("a leader");
@@ -394,7 +397,7 @@ async fn observers(member: &Member) -> Vec<String> {
     let campaign = |lease, value: &'static str| CampaignRequest { name: "o".into(), lease, value: value.into() };
     let observe = || LeaderRequest { name: "o".into() };
     let next = async |side: &mut Side, title: &str, seen: &mut Streaming<LeaderResponse>| {
-        let received = tokio::time::timeout(testkit::TIMEOUT, seen.message()).await.expect("a response in time");
+        let received = testkit::in_time("a response", seen.message()).await;
         side.leader(title, received.map(|received| received.expect("the stream is open")));
     };
     for id in 1..=3 {

@@ -1,13 +1,12 @@
 //! With authentication disabled, clients that send credentials get the same responses as from etcd.
 
-use testkit::{Cluster};
-use testkit::grpc;
 use client::{Client, Config, Credentials};
 use proto::etcdserverpb::{
     AuthStatusRequest, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, PutRequest, PutResponse,
     ResponseHeader,
 };
 use proto::methods::path;
+use testkit::{Cluster, grpc};
 
 #[tokio::test]
 async fn authentication_is_reported_as_disabled() {
@@ -33,7 +32,7 @@ async fn authentication_is_reported_as_disabled() {
             let put = PutRequest { key: "k".into(), ..PutRequest::default() };
             let _: PutResponse = grpc::unary(&channel, path::PUT, put).await.expect("a put");
         }
-        let mut config = Config::to([format!("127.0.0.1:{}", cluster.members[0].client_port)]);
+        let mut config = Config::to([cluster.members[0].endpoint()]);
         config.credentials = Some(Credentials::User { name: "root".to_owned(), password: "x".to_owned() });
         let client = Client::new(config).expect("a client");
         client.log_in().await.expect("login succeeds without a token");

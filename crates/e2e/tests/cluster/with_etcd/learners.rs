@@ -1,12 +1,11 @@
 //! A learner serves few RPCs and refuses the rest as etcd does. An etcd member adds the learners.
 
-use testkit::{Cluster, Member, TIMEOUT};
-use testkit::grpc;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use proto::methods::path;
 use std::path::PathBuf;
+use testkit::{Cluster, Member, grpc, http1};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -22,15 +21,7 @@ async fn with_learner(title: &str, program: PathBuf) -> Cluster {
 /// Starts a cluster of all these programs except the last, which is configured to join it.
 async fn without_last(title: &str, programs: Vec<PathBuf>) -> Cluster {
     let mut cluster = Cluster::plan_of(title, programs, &[]);
-    let (last, first) = cluster.members.split_last_mut().expect("there are members");
-    let pairs = first.iter().map(Member::pair).collect::<Vec<_>>().join(",");
-    for member in first {
-        let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").expect("the flag is set");
-        pairs.clone_into(&mut member.arguments[at + 1]);
-        member.start();
-    }
-    last.flags(&["--initial-cluster-state", "existing"]);
-    cluster.leader().await;
+    cluster.start_first(cluster.members.len() - 1).await;
     cluster
 }
 
@@ -45,6 +36,12 @@ async fn add_last(cluster: &mut Cluster, through: usize) {
     cluster.wait_for_membership().await;
     cluster.members[last].start();
     cluster.leader().await;
+}
+
+/// Requests a promotion on the peer port. Returns the status code and the body.
+async fn promote(member: &Member, id: &str) -> (u16, String) {
+    let answer = http1::post(member.peer_port, &format!("/members/promote/{id}"), "").await;
+    (answer.status.as_u16(), answer.text())
 }
 
 fn outcome<R>(answer: Result<R, Status>) -> (i32, String) {
@@ -135,10 +132,10 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
         let (voter, learner) = (cluster.id(0).await.to_string(), cluster.id(2).await);
         let not_found = "membership: ID not found\n".to_owned();
         for member in &cluster.members[..2] {
-            assert_eq!(grpc::promote(member, "x").await, (404, "member x not found in cluster\n".to_owned()));
-            assert_eq!(grpc::promote(member, "12345").await, (404, not_found.clone()));
+            assert_eq!(promote(member, "x").await, (404, "member x not found in cluster\n".to_owned()));
+            assert_eq!(promote(member, "12345").await, (404, not_found.clone()));
             let votes = "membership: can only promote a learner member\n".to_owned();
-            assert_eq!(grpc::promote(member, &voter).await, (412, votes));
+            assert_eq!(promote(member, &voter).await, (412, votes));
         }
         if leader == 0 {
             // The request of `etcdctl member promote`.
@@ -156,7 +153,7 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
             let members = testkit::until("the learner is promoted", promoted).await;
             assert_eq!(members.iter().filter(|member| !member.is_learner).count(), 3);
         } else {
-            let promoted = async || match grpc::promote(&cluster.members[0], &learner.to_string()).await {
+            let promoted = async || match promote(&cluster.members[0], &learner.to_string()).await {
                 (200, members) => Some(members),
                 (status, message) => {
                     assert!(status == 412 && message.contains("in sync with leader"), "{status} {message}");
@@ -172,9 +169,7 @@ async fn a_learner_is_promoted_through_a_follower_of_the_other_kind() {
             (!status.is_learner).then_some(())
         })
         .await;
-        let address = format!("127.0.0.1:{}", cluster.members[leader].client_port);
-        let page = etcd::ask::get(&address, "/metrics", TIMEOUT).await.expect("a response").body;
-        let page = String::from_utf8_lossy(&page);
+        let page = http1::get(cluster.members[leader].client_port, "/metrics").await.text();
         assert!(page.contains("\netcd_server_learner_promote_successes 1\n"), "the leader counts them");
         for reason in ["membership: ID not found", "membership: can only promote a learner member"] {
             assert!(page.contains(&format!("etcd_server_learner_promote_failures{{Reason=\"{reason}\"}}")), "{reason}");

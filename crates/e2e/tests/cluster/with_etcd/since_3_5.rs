@@ -1,13 +1,12 @@
 //! Differences between etcd releases and Quorate. Each row of the table "What is not compared" in COMPAT.md has a test
 //! of the same name, which runs against etcd 3.5.1, etcd 3.7.4 and Quorate.
 
-use testkit::{Cluster, TIMEOUT};
-use testkit::grpc;
 use client::{Client, WatchStream};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
+use testkit::{Cluster, grpc};
 
 /// The implementation that a cluster runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,14 +19,10 @@ use Side::{Ours, V3_5, V3_7};
 
 /// A cluster of each kind, with `count` members.
 async fn sides(title: &str, count: usize, flags: fn(Side) -> &'static [&'static str]) -> Vec<(Side, Cluster)> {
-    let programs = [
-        (V3_5, Some(testkit::etcd_3_5("etcd"))),
-        (V3_7, testkit::newest_program()),
-        (Ours, Some(testkit::our_program())),
-    ];
+    let programs =
+        [(V3_5, testkit::etcd_3_5("etcd")), (V3_7, testkit::etcd_3_7("etcd")), (Ours, testkit::our_program())];
     let mut clusters = Vec::new();
     for (side, program) in programs {
-        let Some(program) = program else { continue };
         let mut cluster = Cluster::plan_of(&format!("{title}-{side:?}"), vec![program; count], flags(side));
         cluster.start_all();
         clusters.push((side, cluster));
@@ -61,7 +56,7 @@ fn all_keys() -> RangeRequest {
 }
 
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = tokio::time::timeout(TIMEOUT, stream.next()).await.expect("a response in time");
+    let response = testkit::in_time("a response", stream.next()).await;
     response.expect("the stream is open").expect("the stream is open")
 }
 
@@ -119,10 +114,10 @@ async fn hash_at_compacted() {
 /// are not deleted yet.
 #[tokio::test]
 async fn hash_while_compacting() {
-    // Slows the compaction down to about two seconds.
+    // Slows the compaction down to about five seconds.
     let slow: fn(Side) -> &'static [&'static str] = |side| match side {
-        V3_5 => &["--experimental-compaction-batch-limit", "50"],
-        V3_7 => &["--compaction-batch-limit", "50"],
+        V3_5 => &["--experimental-compaction-batch-limit", "20"],
+        V3_7 => &["--compaction-batch-limit", "20"],
         Ours => &[],
     };
     let (mut clusters, mut first) = (sides("hash-compacting", 1, slow).await, Vec::new());
@@ -420,6 +415,7 @@ async fn alarm_kind() {
         cluster.kill_all();
         cluster.start_all();
         cluster.leader().await;
+        let channel = grpc::channel(&cluster.members[0]);
         for (request, expected) in [(alarm(0, 0), &raised[..]), (alarm(2, 9), &raised), (alarm(0, 0), &[])] {
             let answer: AlarmResponse = grpc::unary(&channel, path::ALARM, request).await.expect("a response");
             assert_eq!(answer.alarms, expected, "{side:?}: {request:?}");

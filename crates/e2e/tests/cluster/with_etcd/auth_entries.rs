@@ -1,12 +1,11 @@
 //! Members append Auth entries to the log even without users: reads, and changes that every member refuses. Quorate and
 //! etcd 3.5 apply each other's entries, as leader or follower.
 
-use testkit::{Cluster};
-use testkit::grpc;
 use prost::Message;
 use proto::authpb::Permission;
 use proto::etcdserverpb::*;
 use proto::methods::path;
+use testkit::{Cluster, grpc};
 use tonic::Code;
 use tonic::transport::Channel;
 

@@ -1,8 +1,6 @@
 //! Runs the example in `docs/locks.md` with etcd's own etcdctl. Each block of commands must print the block below it.
 
-use testkit::{Cluster};
-use std::path::Path;
-use tokio::process::Command;
+use testkit::{Cluster, command};
 
 /// The command blocks and their expected output.
 fn blocks(text: &str) -> Vec<(String, String)> {
@@ -22,19 +20,16 @@ fn blocks(text: &str) -> Vec<(String, String)> {
 #[tokio::test]
 async fn the_example_of_the_docs_runs() {
     let cluster = Cluster::start("fenced", 3, &[]).await;
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/locks.md");
+    let docs = testkit::project_root().join("docs/locks.md");
     let blocks = blocks(&std::fs::read_to_string(docs).expect("the page"));
     assert_eq!(blocks.len(), 3);
-    let tools = testkit::etcd_3_5("etcd");
+    let tools = testkit::etcd_3_5("etcdctl");
     let tools = tools.parent().expect("a directory").display();
     let path = format!("{tools}:{}", std::env::var("PATH").unwrap_or_default());
     for (commands, printed) in blocks {
-        let ran = Command::new("sh")
-            .args(["-c", &commands])
-            .env("PATH", &path)
-            .env("ETCDCTL_ENDPOINTS", format!("127.0.0.1:{}", cluster.members[0].client_port))
-            .output();
-        let ran = tokio::time::timeout(testkit::TIMEOUT, ran).await.expect("in time").expect("there is a shell");
+        let mut shell = command::new("sh");
+        shell.args(["-c", &commands]).env("PATH", &path).env("ETCDCTL_ENDPOINTS", cluster.members[0].endpoint());
+        let ran = command::run(&mut shell, b"");
         let output = String::from_utf8_lossy(&ran.stderr);
         assert_eq!(String::from_utf8_lossy(&ran.stdout), printed, "{commands}{output}");
         assert!(ran.status.success(), "{commands}{output}");

@@ -1,0 +1,9 @@
+//! Tests that run the real etcd, beside Quorate or in one cluster with it.
+
+mod auth_entries;
+mod auth_off;
+mod fenced;
+mod learners;
+mod locks_compared;
+mod mixed;
+mod since_3_5;
