@@ -6,7 +6,6 @@
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -136,11 +135,11 @@ fn download(address: &str, out: &mut dyn Write) -> Result<u64> {
 /// Restores with the `etcdutl` next to this program. Returns the time in microseconds and the peak resident bytes.
 fn restore(program: &Path, file: &Path, directory: &Path) -> Result<(f64, u64)> {
     let tool = program.with_file_name("etcdutl");
-    let data = directory.join("restored");
+    let (data, log) = (directory.join("restored"), directory.join("restore.log"));
     let began = Instant::now();
-    let mut command = Command::new(&tool);
+    let mut command = testkit::command::new(&tool);
     command.args(["snapshot", "restore"]).arg(file).arg("--data-dir").arg(&data);
-    let pid = started::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()))?;
+    let pid = started::spawn(&mut command, &log)?;
     let mut resident = 0;
     let status = loop {
         resident = resident.max(machine::resident_bytes(pid).unwrap_or(0));
@@ -150,6 +149,11 @@ fn restore(program: &Path, file: &Path, directory: &Path) -> Result<(f64, u64)> 
         thread::sleep(SAMPLE_INTERVAL);
     };
     let took = began.elapsed().as_secs_f64() * 1e6;
-    ensure!(status.success(), "{} could not restore the snapshot: {status}", tool.display());
+    ensure!(
+        status.success(),
+        "{} could not restore the snapshot: {status}\n{}",
+        tool.display(),
+        testkit::log::read(&log)
+    );
     Ok((took, resident))
 }

@@ -2,16 +2,14 @@
 //!
 //! Quorate and etcd are started with identical flags. Only the path of the program differs.
 
-use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use proto::etcdserverpb::{RangeResponse, StatusRequest, StatusResponse};
 use proto::methods::path;
+use testkit::Ports;
 
 use crate::load::{self, endpoint::Endpoint};
 use crate::request::revision_request;
@@ -22,8 +20,11 @@ use crate::{auth, machine, started};
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
-/// How much of a failed member's log is shown.
-const LOG_TAIL_BYTES: usize = 2000;
+/// Lines of a failed member's log that are shown.
+const LOG_LINES_SHOWN: usize = 10;
+
+/// A member has a port for gRPC, one for HTTP and one for peers.
+const PORTS_PER_MEMBER: usize = 3;
 
 /// The polling interval for a restarted member.
 const RESTART_POLL: Duration = Duration::from_millis(1);
@@ -33,23 +34,8 @@ struct Member {
     pid: u32,
     /// The client endpoint.
     endpoint: Endpoint,
-    log: PathBuf,
-    program: PathBuf,
-    arguments: Vec<String>,
-}
-
-impl Member {
-    /// Starts a member process and returns its pid.
-    fn spawn(program: &Path, arguments: &[String], log: &Path) -> Result<u32> {
-        let output = File::options().create(true).append(true).open(log).context("creating a log file")?;
-        let mut command = Command::new(program);
-        command.args(arguments).stdin(Stdio::null());
-        command.stdout(output.try_clone().context("sharing a log file")?).stderr(output);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
-            command.env_remove(name);
-        }
-        started::spawn(&mut command)
-    }
+    /// Its command line and log. The process is in [`started`], where a signal handler can kill it.
+    planned: testkit::Member,
 }
 
 /// The size and security of a cluster.
@@ -63,6 +49,7 @@ pub struct Shape {
 pub struct Cluster {
     members: Vec<Member>,
     directory: PathBuf,
+    ports: Ports,
     /// The command line of each member.
     pub commands: Vec<String>,
 }
@@ -72,20 +59,16 @@ impl Cluster {
     /// exist, and waits until every one of them answers a linearizable range.
     pub fn start(program: &Path, shape: &Shape, directory: &Path, extra: &[String]) -> Result<Self> {
         ensure!(!directory.exists(), "{} already exists", directory.display());
+        let ports =
+            Ports::reserve_at_least(u16::try_from(shape.members * PORTS_PER_MEMBER).context("too many members")?);
         started::make_directory(directory)?;
-        let mut cluster = Self { members: Vec::new(), directory: directory.to_owned(), commands: Vec::new() };
+        let mut cluster = Self { members: Vec::new(), directory: directory.to_owned(), ports, commands: Vec::new() };
         let security = if shape.is_secured { Some(Security::new(directory)?) } else { None };
         let tls = security.as_ref().map(Security::client).transpose()?;
-        let ports = free_ports(shape.members * 3)?;
-        let (clients, others) = ports.split_at(shape.members);
-        let (pages, peers) = others.split_at(shape.members);
-        for (index, client) in clients.iter().enumerate() {
-            let arguments = arguments(index, *client, pages[index], peers, directory, security.as_ref(), extra);
-            let log = directory.join(format!("m{index}.log"));
-            let pid = Member::spawn(program, &arguments, &log)?;
-            cluster.commands.push(format!("{} {}", program.display(), arguments.join(" ")));
-            let endpoint = Endpoint::new(format!("127.0.0.1:{client}"), tls.clone());
-            cluster.members.push(Member { pid, endpoint, log, program: program.to_owned(), arguments });
+        for planned in plan(program, shape.members, directory, &cluster.ports, security.as_ref(), extra) {
+            let pid = started::spawn(&mut planned.command(), &planned.log)?;
+            cluster.commands.push(format!("{} {}", program.display(), planned.arguments.join(" ")));
+            cluster.members.push(Member { pid, endpoint: Endpoint::new(planned.endpoint(), tls.clone()), planned });
         }
         cluster.wait_until_ready()?;
         Ok(cluster)
@@ -120,7 +103,7 @@ impl Cluster {
         started::end(self.members[index].pid);
         let began = Instant::now();
         let member = &mut self.members[index];
-        member.pid = Member::spawn(&member.program, &member.arguments, &member.log)?;
+        member.pid = started::spawn(&mut member.planned.command(), &member.planned.log)?;
         loop {
             match probe(&self.members[index].endpoint) {
                 Ok(answer) => return Ok((began.elapsed(), answer)),
@@ -139,15 +122,14 @@ impl Cluster {
     pub fn check_alive(&self) -> Result<()> {
         for (index, member) in self.members.iter().enumerate() {
             if let Some(status) = started::ended(member.pid) {
-                bail!("member m{index} exited ({status})\n{}", self.log_tail(index));
+                bail!("member {} exited ({status})\n{}", member.planned.name, self.log_tail(index));
             }
         }
         Ok(())
     }
 
     fn log_tail(&self, index: usize) -> String {
-        let text = fs::read(&self.members[index].log).unwrap_or_default();
-        String::from_utf8_lossy(&text[text.len().saturating_sub(LOG_TAIL_BYTES)..]).into_owned()
+        self.members[index].planned.log_tail(LOG_LINES_SHOWN)
     }
 
     /// The index of the leader. Fails unless all members agree.
@@ -207,42 +189,32 @@ pub fn version(endpoint: &Endpoint) -> Result<String> {
     Ok(status.version)
 }
 
-/// Distinct unused ports.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
-    // Keep all listeners open until the end, or the kernel might return a port twice.
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>();
-    let listeners = listeners.context("binding a loopback port")?;
-    listeners.iter().map(|listener| Ok(listener.local_addr().context("reading the bound port")?.port())).collect()
-}
-
-fn arguments(
-    index: usize,
-    client: u16,
-    http: u16,
-    peers: &[u16],
+/// The members of a new cluster. They have the default timing and sync their writes.
+fn plan(
+    program: &Path,
+    count: usize,
     directory: &Path,
+    ports: &Ports,
     security: Option<&Security>,
     extra: &[String],
-) -> Vec<String> {
-    let scheme = if security.is_some() { "https" } else { "http" };
-    let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
-    let initial_cluster: Vec<_> =
-        peers.iter().enumerate().map(|(index, port)| format!("m{index}={}", url(*port))).collect();
-    let flags = [
-        ("--name", format!("m{index}")),
-        ("--data-dir", directory.join(format!("m{index}.data")).display().to_string()),
-        ("--listen-client-urls", url(client)),
-        ("--advertise-client-urls", url(client)),
+) -> Vec<testkit::Member> {
+    let tls = security.map(|Security { authority, pair }| client::Tls {
+        authorities: Some(authority.clone()),
+        pair: Some(pair.clone()),
+        ..client::Tls::default()
+    });
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let mut members = testkit::Member::founders(vec![program.to_owned(); count], directory, ports, tls.as_ref());
+    for (member, number) in members.iter_mut().zip(2 * count as u16..) {
         // etcd recommends a port of its own for HTTP. On a shared TLS port, it serves gRPC through a slower HTTP server.
-        ("--listen-client-http-urls", url(http)),
-        ("--listen-peer-urls", url(peers[index])),
-        ("--initial-advertise-peer-urls", url(peers[index])),
-        ("--initial-cluster", initial_cluster.join(",")),
-        ("--initial-cluster-token", "bench".to_owned()),
-        ("--initial-cluster-state", "new".to_owned()),
-    ];
-    let flags = flags.into_iter().flat_map(|(name, value)| [name.to_owned(), value]);
-    flags.chain(security.into_iter().flat_map(Security::flags)).chain(extra.iter().cloned()).collect()
+        member.flags(&["--listen-client-http-urls", &format!("{scheme}://127.0.0.1:{}", ports.port(number))]);
+        member.flags(&["--initial-cluster-token", "bench", "--initial-cluster-state", "new"]);
+        if let Some(security) = security {
+            member.add_mutual_tls_flags(&security.authority, &security.pair);
+        }
+        member.arguments.extend_from_slice(extra);
+    }
+    members
 }
 
 #[cfg(test)]
@@ -251,42 +223,68 @@ mod tests {
 
     use super::*;
 
+    /// The command line of each member.
+    fn lines(count: usize, ports: &Ports, security: Option<&Security>, extra: &[String]) -> Vec<String> {
+        let members = plan(Path::new("etcd"), count, Path::new("d"), ports, security, extra);
+        members.iter().map(|member| member.arguments.join(" ")).collect()
+    }
+
     #[test]
     fn ports_differ() {
-        let ports: BTreeSet<u16> = free_ports(8).unwrap().into_iter().collect();
-        assert_eq!(ports.len(), 8);
+        // Nine members need more than one block.
+        let lines = lines(9, &Ports::reserve_at_least(27), None, &[]).join(" ");
+        let urls: BTreeSet<&str> = lines.split(' ').filter(|word| word.starts_with("http://")).collect();
+        assert_eq!(urls.len(), 9 * PORTS_PER_MEMBER);
     }
 
     #[test]
     fn the_initial_cluster_lists_all_members() {
-        let extra = ["--log-level=warn".to_owned()];
-        let line = arguments(1, 10, 11, &[21, 22], Path::new("d"), None, &extra).join(" ");
+        let ports = Ports::reserve();
+        let [other, client, peer, http] = [1, 2, 3, 5].map(|number| format!("http://127.0.0.1:{}", ports.port(number)));
         assert_eq!(
-            line,
-            "--name m1 --data-dir d/m1.data --listen-client-urls http://127.0.0.1:10 --advertise-client-urls \
-             http://127.0.0.1:10 --listen-client-http-urls http://127.0.0.1:11 \
-             --listen-peer-urls http://127.0.0.1:22 --initial-advertise-peer-urls http://127.0.0.1:22 \
-             --initial-cluster m0=http://127.0.0.1:21,m1=http://127.0.0.1:22 \
-             --initial-cluster-token bench --initial-cluster-state new --log-level=warn"
+            lines(2, &ports, None, &["--log-level=warn".to_owned()])[1],
+            format!(
+                "--name m2 --data-dir d/m2 --listen-client-urls {client} --advertise-client-urls {client} \
+                 --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} \
+                 --initial-cluster m1={other},m2={peer} --listen-client-http-urls {http} \
+                 --initial-cluster-token bench --initial-cluster-state new --log-level=warn"
+            )
         );
     }
 
     #[test]
     fn a_tls_member_has_https_urls_and_tls_flags() {
+        let (directory, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
+        let security = Security::new(directory.path()).unwrap();
+        let [plain, secured] = [None, Some(&security)].map(|security| lines(1, &ports, security, &[]).remove(0));
+        let added = secured.strip_prefix(&plain.replace("http:", "https:"));
+        assert!(added.is_some_and(|flags| flags.starts_with(" --cert-file=")), "{plain}\n{secured}");
+    }
+
+    #[test]
+    fn certificates_are_required_on_both_sides() {
         let directory = tempfile::tempdir().unwrap();
         let security = Security::new(directory.path()).unwrap();
-        let [plain, secured] = [None, Some(&security)]
-            .map(|security| arguments(0, 10, 11, &[21], Path::new("d"), security, &[]).join(" "));
-        assert_eq!(secured, format!("{} {}", plain.replace("http:", "https:"), security.flags().join(" ")));
+        let path = directory.path().display();
+        let wanted = ["", "peer-"].map(|prefix| {
+            format!(
+                "--{prefix}cert-file={path}/member.pem --{prefix}key-file={path}/member-key.pem \
+                 --{prefix}trusted-ca-file={path}/ca.pem --{prefix}client-cert-auth"
+            )
+        });
+        let line = lines(1, &Ports::reserve(), Some(&security), &[]).remove(0);
+        assert!(line.ends_with(&format!("--initial-cluster-state new {}", wanted.join(" "))), "{line}");
+        assert!(security.client().is_ok());
     }
 
     #[test]
     fn a_program_that_exits_at_once_is_reported() {
-        let directory = std::env::temp_dir().join(format!("bench-cluster-{}", std::process::id()));
+        let parent = tempfile::tempdir().unwrap();
+        let directory = parent.path().join("cluster");
         for is_secured in [false, true] {
             let shape = Shape { members: 1, is_secured };
             let error = Cluster::start(Path::new("false"), &shape, &directory, &[]).err().unwrap();
-            assert!(error.to_string().contains("member m0 exited"), "{error:#}");
+            assert!(error.to_string().contains("member m1 exited"), "{error:#}");
             assert!(!directory.exists());
         }
     }

@@ -1,30 +1,26 @@
 //! Tracks the child processes and directories that must be cleaned up.
 //!
 //! The list is global, because the signal handler and the panic hook need it. In a release build a panic aborts without
-//! running destructors. Processes are killed only through their `Child` handles.
+//! running destructors. Processes are killed only through their handles.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 
 use anyhow::{Context, Result};
+use testkit::Process;
 
 static STARTED: Mutex<Started> = Mutex::new(Started { children: BTreeMap::new(), directories: Vec::new() });
 
 struct Started {
-    children: BTreeMap<u32, Child>,
+    children: BTreeMap<u32, Process>,
     directories: Vec<PathBuf>,
 }
 
 impl Started {
     fn end(&mut self) {
-        for child in self.children.values_mut() {
-            // These calls fail only if the child has already exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
         self.children.clear();
         for directory in self.directories.drain(..) {
             let _ = fs::remove_dir_all(directory);
@@ -36,28 +32,26 @@ fn started() -> MutexGuard<'static, Started> {
     STARTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Starts a process and returns its pid.
-pub fn spawn(command: &mut Command) -> Result<u32> {
+/// Starts a process with its output in `log`, and returns its pid.
+pub fn spawn(command: &mut Command, log: &Path) -> Result<u32> {
     // Lock first, so that the signal handler cannot run between spawning and registering.
     let mut started = started();
-    let child = command.spawn().with_context(|| format!("starting {}", command.get_program().display()))?;
-    let pid = child.id();
+    let child = Process::spawn_logged(command, log)?;
+    let pid = child.pid();
     started.children.insert(pid, child);
     Ok(pid)
 }
 
 /// The exit status of a process, or `None` while it runs.
 pub fn ended(pid: u32) -> Option<ExitStatus> {
-    started().children.get_mut(&pid).and_then(|child| child.try_wait().ok().flatten())
+    started().children.get_mut(&pid).and_then(Process::exit_status)
 }
 
 /// Kills one process and waits for it.
 pub fn end(pid: u32) {
     let child = started().children.remove(&pid);
-    if let Some(mut child) = child {
-        let _ = child.kill();
-        let _ = child.wait();
-    }
+    // The lock is released first, because a large process takes time to exit.
+    drop(child);
 }
 
 /// Creates a directory and registers it for removal.
@@ -116,17 +110,20 @@ mod tests {
 
     #[test]
     fn processes_and_directories_are_cleaned_up() {
-        let pid = spawn(Command::new("sleep").arg("60")).unwrap();
+        let scratch = testkit::Scratch::new("bench-started");
+        let log = scratch.join("log");
+        let pid = spawn(Command::new("sleep").arg("600"), &log).unwrap();
         assert!(ended(pid).is_none());
         end(pid);
         assert!(!Path::new(&format!("/proc/{pid}")).exists());
         end(pid);
 
-        let directory = std::env::temp_dir().join(format!("bench-started-{pid}"));
+        let directory = scratch.join("data");
         make_directory(&directory).unwrap();
         assert!(directory.is_dir());
         remove_directory(&directory);
         assert!(!directory.exists());
-        assert!(spawn(&mut Command::new("/nowhere/at/all")).is_err());
+        let error = spawn(&mut Command::new("/nowhere/at/all"), &log).unwrap_err().to_string();
+        assert!(error.contains("cannot start /nowhere/at/all"), "{error}");
     }
 }

@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn the_last_fault_resets_the_offset() {
-        let file = std::env::temp_dir().join(format!("chaos-clock-{}", std::process::id()));
+        let directory = testkit::Scratch::new("chaos-clock");
+        let file = directory.join("offset");
         let mut clock = Clock::new(file.clone(), Path::new("libfaketime")).unwrap();
         let offset = || fs::read_to_string(&file).unwrap();
         assert_eq!(offset(), "+0\n");
@@ -87,6 +88,5 @@ mod tests {
         assert_eq!(offset(), "-3600\n", "another fault is in progress");
         clock.jump_back().unwrap();
         assert_eq!(offset(), "+0\n");
-        fs::remove_file(file).unwrap();
     }
 }

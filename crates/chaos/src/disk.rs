@@ -1,5 +1,4 @@
-//! A small file system for one member: an ext4 image in memory behind a loop
-//! device, or a tmpfs where there are no loop devices.
+//! A small file system for one member: an ext4 image in memory behind a loop device. The spare member has a tmpfs.
 //!
 //! It can be filled. With ext4 it can also lose power: the file system is shut down without further writes and mounted
 //! again. Synced data survives, and data that was only in the page cache is lost.

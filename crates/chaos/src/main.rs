@@ -16,7 +16,6 @@
 
 mod arguments;
 mod backup;
-mod capabilities;
 mod check;
 mod clock;
 mod disk;
@@ -32,6 +31,7 @@ mod member;
 mod membership;
 mod netns;
 mod network;
+mod prerequisites;
 mod quiesce;
 mod recorder;
 mod run;

@@ -3,12 +3,12 @@
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::netns::Netns;
-use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
-use std::fs::{self, File};
+use anyhow::Result;
+use rustix::process::Signal;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+use testkit::{Process, log};
 
 /// Delay before a process that exited is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -17,11 +17,13 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 pub struct Member {
     /// Its index, starting at 0.
     pub number: usize,
+    /// Declared before the namespace and the disk, so that it is dropped first.
+    process: Option<Process>,
     /// Its network namespace.
     pub netns: Netns,
     /// The disk with its data.
     pub disk: Disk,
-    /// Its wall clock, if this machine supports moving clocks.
+    /// Its wall clock, which faults can move. The spare member has none.
     pub clock: Option<Clock>,
     /// The program, then its arguments.
     pub command: Vec<String>,
@@ -29,7 +31,6 @@ pub struct Member {
     pub preload: Vec<PathBuf>,
     /// The file for its stdout and stderr.
     pub log: PathBuf,
-    child: Option<Child>,
     /// The number of active faults that keep it down.
     down: u32,
     /// The number of active faults that have stopped this process.
@@ -64,7 +65,7 @@ impl Member {
             command,
             preload: Vec::new(),
             log,
-            child: None,
+            process: None,
             down: 0,
             frozen: 0,
             full: 0,
@@ -77,13 +78,12 @@ impl Member {
 
     /// Whether the process is running.
     pub fn is_running(&self) -> bool {
-        self.child.is_some()
+        self.process.is_some()
     }
 
     /// Starts the process.
     pub fn start(&mut self) -> Result<()> {
-        assert!(self.child.is_none(), "m{} is already running", self.number + 1);
-        let log = File::options().create(true).append(true).open(&self.log)?;
+        assert!(self.process.is_none(), "m{} is already running", self.number + 1);
         // `env` also execs the program, so the pid stays the same.
         let mut command = self.netns.enter("env");
         let mut variables = self.clock.as_ref().map_or_else(Vec::new, Clock::environment);
@@ -94,22 +94,15 @@ impl Member {
             }
         }
         command.args(variables).args(&self.command);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
-            command.env_remove(name);
-        }
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.starts.push(Instant::now());
-        self.child = Some(command.spawn().context("cannot start nsenter")?);
+        self.process = Some(Process::spawn_logged(&mut command, &self.log)?);
         Ok(())
     }
 
     /// Sends SIGKILL and waits for the exit. Returns whether a process was running.
     pub fn kill(&mut self) -> bool {
         self.frozen = 0;
-        let Some(mut child) = self.child.take() else { return false };
-        let _ = child.kill();
-        let _ = child.wait();
-        true
+        self.process.take().is_some()
     }
 
     /// Kills the process and keeps it down until [`Member::release`]. Returns whether it was running.
@@ -173,7 +166,7 @@ impl Member {
 
     /// Sends SIGSTOP. Returns the generation of the process, if one is running.
     pub fn freeze(&mut self) -> Option<usize> {
-        self.signal(Signal::STOP)?;
+        self.process.as_ref()?.signal(Signal::STOP);
         self.frozen += 1;
         Some(self.starts.len())
     }
@@ -182,15 +175,12 @@ impl Member {
     pub fn thaw(&mut self, generation: usize) {
         if self.starts.len() == generation && self.frozen > 0 {
             self.frozen -= 1;
-            if self.frozen == 0 {
-                self.signal(Signal::CONT);
+            if self.frozen == 0
+                && let Some(process) = &self.process
+            {
+                process.signal(Signal::CONT);
             }
         }
-    }
-
-    fn signal(&self, signal: Signal) -> Option<()> {
-        let pid = Pid::from_child(self.child.as_ref()?);
-        kill_process(pid, signal).ok()
     }
 
     /// Starts a disk-full fault, during which the process may exit for lack of space.
@@ -207,10 +197,10 @@ impl Member {
     /// If the process has exited, returns a description with the end of its log: `Ok` for an expected exit, otherwise
     /// `Err`. The member can then be restarted.
     pub fn exited(&mut self) -> Option<Result<String, String>> {
-        let status = self.child.as_mut()?.try_wait().ok()??;
+        let status = self.process.as_mut()?.exit_status()?;
         self.kill();
         self.exited = Some(Instant::now());
-        let log_text = self.log_tail(6);
+        let log_text = log::tail(&self.log, 6);
         let is_expected =
             (self.full > 0 && exited_for_no_space(&log_text)) || (self.is_joining && cannot_join(&log_text));
         let why = match (is_expected, self.full) {
@@ -240,32 +230,8 @@ impl Member {
 
     /// Whether the log after offset `bytes` reports a write failure for lack of space.
     pub fn logged_no_space_since(&self, bytes: usize) -> bool {
-        let log_text = self.log_text();
-        reports_no_space(log_text.get(bytes..).unwrap_or_default())
-    }
-
-    /// The whole log. Non-ASCII bytes become `?`, which preserves offsets.
-    fn log_text(&self) -> String {
-        let bytes = fs::read(&self.log).unwrap_or_default();
-        bytes.into_iter().map(|byte| if byte.is_ascii() { char::from(byte) } else { '?' }).collect()
-    }
-
-    /// The last lines of its log.
-    pub fn log_tail(&self, count: usize) -> String {
-        let log_text = self.log_text();
-        let lines: Vec<&str> = log_text.lines().collect();
-        lines[lines.len().saturating_sub(count)..].join("\n")
-    }
-
-    /// The log lines that report a panic.
-    pub fn panics(&self) -> Vec<String> {
-        self.log_text().lines().filter(|line| line.contains("panicked at")).map(str::to_owned).collect()
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.kill();
+        let whole = fs::read(&self.log).unwrap_or_default();
+        reports_no_space(&String::from_utf8_lossy(whole.get(bytes..).unwrap_or_default()))
     }
 }
 

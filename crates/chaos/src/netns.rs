@@ -4,11 +4,12 @@
 use crate::network;
 use anyhow::{Context, Result, bail};
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+use testkit::{Process, command};
 
 /// A namespace, held by an idle process. Without a holder it is this process's namespace, which the clients use.
 pub struct Netns {
-    holder: Option<Child>,
+    holder: Option<Process>,
 }
 
 impl Netns {
@@ -16,12 +17,11 @@ impl Netns {
     pub fn new(node: usize, members: usize) -> Result<Netns> {
         let mut command = Command::new("unshare");
         command.args(["--net", "sh", "-c", "echo ready && exec cat"]);
-        let mut holder =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().context("cannot start unshare")?;
+        let mut holder = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
         let mut line = String::new();
-        let out = holder.stdout.take().context("it is a pipe")?;
+        let out = holder.child.stdout.take().context("it is a pipe")?;
         BufReader::new(out).read_line(&mut line)?;
-        let pid = holder.id().to_string();
+        let pid = holder.pid().to_string();
         let netns = Netns { holder: Some(holder) };
         if line != "ready\n" {
             bail!("unshare --net cannot create a network namespace");
@@ -39,19 +39,10 @@ impl Netns {
 
     /// A command that runs in the namespace. `nsenter` execs the program, so the child's pid is the program's.
     pub fn enter(&self, program: &str) -> Command {
-        let Some(holder) = &self.holder else { return Command::new(program) };
-        let mut command = Command::new("nsenter");
-        command.args(["--target", &holder.id().to_string(), "--net", "--", program]);
+        let Some(holder) = &self.holder else { return command::new(program) };
+        let mut command = command::new("nsenter");
+        command.args(["--target", &holder.pid().to_string(), "--net", "--", program]);
         command
-    }
-}
-
-impl Drop for Netns {
-    fn drop(&mut self) {
-        if let Some(holder) = &mut self.holder {
-            let _ = holder.kill();
-            let _ = holder.wait();
-        }
     }
 }
 

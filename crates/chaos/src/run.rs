@@ -4,14 +4,14 @@ mod leaders;
 
 use crate::arguments::Arguments;
 use crate::backup;
-use crate::capabilities::{Capabilities, capabilities};
 use crate::check::{self, Verdict};
-use crate::faults::{KINDS, Kind};
+use crate::faults::Kind;
 use crate::findings::{Findings, TimedOut};
 use crate::history::{History, Outcome};
 use crate::injector::{self, Injected};
 use crate::load::Load;
 use crate::member::Member;
+use crate::prerequisites;
 use crate::quiesce::{self, Checkers};
 use crate::schedule;
 use crate::setup::Setup;
@@ -23,6 +23,7 @@ use std::io::{BufWriter, Read, Write};
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
+use testkit::log;
 
 /// How often a required fault without an effect is retried alone.
 const RETRIES: u64 = 2;
@@ -85,22 +86,21 @@ struct Round<'a> {
     /// Whether to take backups regardless of the seed.
     backups: bool,
     setup: Setup,
-    capabilities: Capabilities,
+    same_members: bool,
     history: History,
 }
 
 impl<'a> Round<'a> {
     fn new(arguments: &'a Arguments, seed: u64, members: usize) -> Result<Round<'a>> {
-        let (capabilities, _) = capabilities(!arguments.same_members);
-        let mut setup = Setup::new(members, seed, &arguments.etcd, &arguments.directory, &capabilities)?;
+        let mut setup = Setup::new(members, seed, &arguments.etcd, &arguments.directory)?;
         if arguments.guard {
-            let library = capabilities.no_sync.clone().context("libeatmydata.so is missing")?;
+            let library = prerequisites::no_sync_library()?;
             setup.members.iter_mut().for_each(|member| member.preload.push(library.clone()));
         }
         setup.start()?;
         let Arguments { etcd: program, directory, demand, tell, backups, .. } = arguments;
         let (tell, backups, history) = (*tell, *backups, History::default());
-        Ok(Round { program, directory, demand, tell, backups, setup, capabilities, history })
+        Ok(Round { program, directory, demand, tell, backups, setup, same_members: arguments.same_members, history })
     }
 
     /// Runs faults, load, quiescence and checks.
@@ -171,7 +171,9 @@ impl<'a> Round<'a> {
         findings: &mut Findings,
     ) -> Model {
         findings.violations.append(&mut self.setup.violations);
-        findings.violations.extend(self.setup.members.iter().chain([&self.setup.spare]).flat_map(Member::panics));
+        findings
+            .violations
+            .extend(self.setup.members.iter().chain([&self.setup.spare]).flat_map(|member| log::panics(&member.log)));
         self.history = load.recorder.take();
         let starts = |member: &Member| member.starts.iter().map(|&start| load.recorder.at(start)).collect();
         self.history.starts = self.setup.members.iter().map(starts).collect();
@@ -196,7 +198,7 @@ impl<'a> Round<'a> {
         injector::execute(
             &mut self.setup,
             began,
-            schedule::draw(seed, length, &self.capabilities),
+            schedule::draw(seed, length, self.same_members),
             &mut injected,
             &mut report,
         )?;
@@ -256,11 +258,10 @@ impl<'a> Round<'a> {
         Ok(findings)
     }
 
-    /// Required kinds that this machine supports and that had no effect.
+    /// Required kinds that are enabled and that had no effect.
     fn missed(&self, injected: &Injected) -> Vec<&'static Kind> {
         let missed = injected.missed(self.demand);
-        let kinds = KINDS.iter().filter(|kind| schedule::is_supported(kind.needs, &self.capabilities));
-        kinds.filter(|kind| missed.contains(&kind.name)).collect()
+        schedule::enabled(self.same_members).filter(|kind| missed.contains(&kind.name)).collect()
     }
 
     fn summary(&self, injected: &Injected, healthy_after: Duration, verdict: &Verdict, checking: Duration) {
@@ -361,7 +362,7 @@ async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
         while client.range(proto::etcdserverpb::RangeRequest { key: "r".into(), ..Default::default() }).await.is_err() {
             setup.supervise()?;
             let message = || {
-                let (violations, last) = (setup.violations.join("\n"), setup.members[number].log_tail(10));
+                let (violations, last) = (setup.violations.join("\n"), log::tail(&setup.members[number].log, 10));
                 format!("m{} is not serving: {violations}\n{last}", number + 1)
             };
             anyhow::ensure!(setup.violations.is_empty(), message());

@@ -6,13 +6,14 @@
 //! that process is gone.
 
 use crate::arguments::Arguments;
-use crate::capabilities::{capabilities, is_installed};
 use crate::findings::INCONCLUSIVE;
-use anyhow::{Context, Result, bail};
+use crate::{netns, prerequisites};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::SystemTime;
+use testkit::Process;
 
 /// Limits a round, because its history must fit into memory.
 const ROUND_MAX_MINUTES: u64 = 5;
@@ -21,37 +22,11 @@ const ROUND_MAX_MINUTES: u64 = 5;
 const SUCCESS: u8 = 0;
 const FAILURE: u8 = 1;
 
-/// The tools that every round needs.
-const TOOLS: [(&str, &str); 5] = [
-    ("unshare", "util-linux"),
-    ("nsenter", "util-linux"),
-    ("mount", "util-linux"),
-    ("ip", "iproute2"),
-    ("env", "coreutils"),
-];
-
 /// Runs rounds until one fails, and returns its exit code.
 pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
-    let strict = std::env::var("CI").is_ok_and(|value| value == "true");
-    let (capabilities, mut skipped) = capabilities(!arguments.same_members);
-    if arguments.guard && (!capabilities.power || capabilities.no_sync.is_none()) {
-        skipped.push(
-            "the guard: libeatmydata.so (package libeatmydata1) or a disk that can lose power is missing".to_owned(),
-        );
-    }
-    for reason in &skipped {
-        println!("skipped: {reason}");
-    }
-    let impossible = unsupported_reason();
-    if let Some(why) = &impossible {
-        println!("skipped all rounds: {why}");
-    }
-    if strict && (impossible.is_some() || !skipped.is_empty()) {
-        bail!("with CI=true nothing may be skipped");
-    }
-    if impossible.is_some() || (arguments.guard && !skipped.is_empty()) {
-        return Ok(ExitCode::SUCCESS);
-    }
+    prerequisites::check()?;
+    netns::run(unshare().args(["ip", "tuntap", "add", "dev", "tried", "mode", "tun"]))
+        .context("cannot create namespaces with a TUN device, which needs CAP_SYS_ADMIN and CAP_NET_ADMIN")?;
     remove_leftovers(&arguments.directory)?;
     let own = arguments.directory.join(std::process::id().to_string());
     fs::create_dir_all(&own).with_context(|| format!("cannot create {}", own.display()))?;
@@ -100,35 +75,10 @@ fn seed() -> u64 {
     now.as_millis() as u64 % 1_000_000_000
 }
 
-/// The reason why this machine cannot run rounds, if any.
-fn unsupported_reason() -> Option<String> {
-    if let Some((tool, package)) = TOOLS.iter().find(|(tool, _)| !is_installed(tool)) {
-        return Some(format!("{tool} (package {package}) is missing"));
-    }
-    if !Path::new("/dev/net/tun").exists() {
-        return Some("the kernel has no /dev/net/tun".to_owned());
-    }
-    let tried = unshare().args(["ip", "tuntap", "add", "dev", "tried", "mode", "tun"]).output();
-    match tried {
-        Ok(output) if output.status.success() => None,
-        Ok(output) => {
-            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            Some(format!(
-                "cannot create namespaces with a TUN device (needs root, or CAP_SYS_ADMIN and CAP_NET_ADMIN): {stderr}"
-            ))
-        }
-        Err(error) => Some(format!("cannot start unshare: {error}")),
-    }
-}
-
-/// A command in new namespaces. An unprivileged user is mapped to root in them.
+/// A command in new namespaces.
 fn unshare() -> Command {
     let mut command = Command::new("unshare");
-    command.args(["--fork", "--pid", "--kill-child", "--mount", "--mount-proc", "--net"]);
-    if !rustix::process::geteuid().is_root() {
-        command.arg("--map-root-user");
-    }
-    command.arg("--");
+    command.args(["--fork", "--pid", "--kill-child", "--mount", "--mount-proc", "--net", "--"]);
     command
 }
 
@@ -157,9 +107,9 @@ fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, secon
         command.args(["--demand", kind]);
     }
     // The pipe stays open until this process exits.
-    let mut child = command.stdin(Stdio::piped()).spawn().context("cannot start unshare")?;
-    let stdin = child.stdin.take();
-    let status = child.wait()?;
+    let mut process = Process::spawn(command.stdin(Stdio::piped()))?;
+    let stdin = process.child.stdin.take();
+    let status = process.child.wait()?;
     drop(stdin);
     Ok(match status.code() {
         Some(0) => SUCCESS,
@@ -212,7 +162,7 @@ mod tests {
 
     #[test]
     fn only_directories_of_dead_processes_are_removed() {
-        let directory = std::env::temp_dir().join(format!("chaos-leftovers-{}", std::process::id()));
+        let directory = testkit::Scratch::new("chaos-leftovers");
         let own = directory.join(std::process::id().to_string());
         // No process id is as large as that.
         let dead = directory.join("4294967295");
@@ -220,6 +170,5 @@ mod tests {
         [&own, &dead, &kept].into_iter().for_each(|path| fs::create_dir_all(path).unwrap());
         remove_leftovers(&directory).unwrap();
         assert!(own.is_dir() && kept.is_dir() && !dead.exists());
-        fs::remove_dir_all(directory).unwrap();
     }
 }

@@ -1,10 +1,9 @@
 //! Derives the kinds, times, durations and targets of faults from one seed.
 //!
-//! The schedule depends only on the seed, the length and the machine's capabilities. The reaction of real processes is
+//! The schedule depends only on the seed, the length and `--same-members`. The reaction of real processes is
 //! not reproducible.
 
-use crate::capabilities::Capabilities;
-use crate::faults::{KINDS, Kind, Needs};
+use crate::faults::{KINDS, Kind};
 use fastrand::Rng;
 use std::time::Duration;
 
@@ -40,10 +39,10 @@ pub struct Planned {
     pub seed: u64,
 }
 
-/// Draws the faults of a run. Every supported kind occurs once before any is repeated.
-pub fn draw(seed: u64, length: Duration, capabilities: &Capabilities) -> Vec<Planned> {
+/// Draws the faults of a run. Every enabled kind occurs once before any is repeated.
+pub fn draw(seed: u64, length: Duration, same_members: bool) -> Vec<Planned> {
     let mut rng = Rng::with_seed(seed);
-    let possible: Vec<&'static Kind> = KINDS.iter().filter(|kind| is_supported(kind.needs, capabilities)).collect();
+    let possible: Vec<&'static Kind> = enabled(same_members).collect();
     let (mut deck, mut plan, mut at, mut long_until) = (Vec::new(), Vec::new(), FIRST, FIRST);
     while at + QUIET_PERIOD < length {
         if deck.is_empty() {
@@ -79,24 +78,15 @@ pub fn leader_isolations(length: Duration, after: Duration) -> Vec<Planned> {
     times.zip(kinds).map(|(at, kind)| Planned { at, kind, duration: SOLO_DURATION, seed: 0 }).collect()
 }
 
-/// Whether the machine supports a kind with these needs.
-pub fn is_supported(needs: Needs, capabilities: &Capabilities) -> bool {
-    match needs {
-        Needs::Nothing => true,
-        Needs::Power => capabilities.power,
-        Needs::Clock => capabilities.clock.is_some(),
-        Needs::Operators => capabilities.operators,
-    }
+/// The kinds that a run may inject.
+pub fn enabled(same_members: bool) -> impl Iterator<Item = &'static Kind> {
+    KINDS.iter().filter(move |kind| !(same_members && kind.changes_members))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
-
-    fn all() -> Capabilities {
-        Capabilities { power: true, clock: Some("libfaketime".into()), no_sync: None, operators: true }
-    }
 
     fn summary(plan: &[Planned]) -> Vec<(Duration, &'static str, Duration, u64)> {
         plan.iter().map(|planned| (planned.at, planned.kind.name, planned.duration, planned.seed)).collect()
@@ -105,17 +95,18 @@ mod tests {
     #[test]
     fn the_same_seed_gives_the_same_schedule() {
         let length = Duration::from_secs(60);
-        let plan = draw(7, length, &all());
-        assert_eq!(summary(&plan), summary(&draw(7, length, &all())));
-        assert_ne!(summary(&plan), summary(&draw(8, length, &all())));
+        let plan = draw(7, length, false);
+        assert_eq!(summary(&plan), summary(&draw(7, length, false)));
+        assert_ne!(summary(&plan), summary(&draw(8, length, false)));
     }
 
     #[test]
     fn a_minute_has_every_kind_and_ends_without_faults() {
         for seed in 0..50 {
             let length = Duration::from_secs(60);
-            let plan = draw(seed, length, &all());
+            let plan = draw(seed, length, false);
             let names: BTreeSet<&str> = plan.iter().map(|planned| planned.kind.name).collect();
+            assert!(plan.len() >= 20, "seed {seed}: {names:?}");
             assert!(names.len() >= KINDS.len().min(plan.len()), "seed {seed}: {names:?}");
             assert!(plan.iter().all(|planned| planned.at + planned.duration + QUIET_PERIOD <= length), "seed {seed}");
         }
@@ -150,7 +141,7 @@ mod tests {
     fn long_faults_do_not_overlap() {
         let mut long = 0;
         for seed in 0..50 {
-            let plan = draw(seed, Duration::from_secs(300), &all());
+            let plan = draw(seed, Duration::from_secs(300), false);
             let mut until = Duration::ZERO;
             for planned in plan.iter().filter(|planned| planned.duration > Duration::from_secs(6)) {
                 assert!(planned.at >= until, "seed {seed}: {:?}", summary(&plan));
@@ -162,9 +153,9 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_kinds_are_skipped() {
-        let plan = draw(1, Duration::from_secs(600), &Capabilities::default());
-        assert!(plan.iter().all(|planned| matches!(planned.kind.needs, Needs::Nothing)));
+    fn membership_changes_can_be_disabled() {
+        let plan = draw(1, Duration::from_secs(600), true);
+        assert!(plan.iter().all(|planned| !planned.kind.changes_members));
         assert!(plan.len() > KINDS.len());
         assert!(plan.iter().any(|planned| planned.duration > Duration::from_secs(10)), "some pauses are long");
     }

@@ -1,6 +1,5 @@
 //! The test setup that faults act on: the members and the network between them.
 
-use crate::capabilities::Capabilities;
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::endpoints::{PEER_PORTS, endpoint, peer_url};
@@ -9,6 +8,7 @@ use crate::member::Member;
 use crate::membership::{Action, Membership};
 use crate::netns::{self, Netns};
 use crate::network::Network;
+use crate::prerequisites;
 use anyhow::{Context, Result};
 use fastrand::Rng;
 use std::path::Path;
@@ -51,13 +51,7 @@ pub struct Setup {
 
 impl Setup {
     /// Creates the namespaces, disks and command lines of all members, under `directory`.
-    pub fn new(
-        members: usize,
-        seed: u64,
-        program: &Path,
-        directory: &Path,
-        capabilities: &Capabilities,
-    ) -> Result<Setup> {
+    pub fn new(members: usize, seed: u64, program: &Path, directory: &Path) -> Result<Setup> {
         let network = Network::new(members, seed)?;
         let images = directory.join("images");
         std::fs::create_dir_all(&images)?;
@@ -74,7 +68,7 @@ impl Setup {
             let is_spare = number == members;
             let name = format!("m{}", number + 1);
             let netns = if is_spare { Netns::of_clients() } else { Netns::new(number, members)? };
-            let disk = Disk::new(&images, &directory.join(&name), capabilities.power && !is_spare)?;
+            let disk = Disk::new(&images, &directory.join(&name), !is_spare)?;
             let client = format!("http://{}", endpoint(number, members));
             let peers = PEER_PORTS.map(|port| peer_url(number, members, port));
             let mut command = vec![program.display().to_string()];
@@ -90,12 +84,7 @@ impl Setup {
             flags(&["--snapshot-count", "500", "--experimental-snapshot-catchup-entries", "250"]);
             flags(&["--experimental-watch-progress-notify-interval", "500ms"]);
             let offset = images.join(format!("{name}.clock"));
-            let clock = capabilities
-                .clock
-                .as_ref()
-                .filter(|_| !is_spare)
-                .map(|library| Clock::new(offset, library))
-                .transpose()?;
+            let clock = if is_spare { None } else { Some(Clock::new(offset, &prerequisites::clock_library()?)?) };
             all.push(Member::new(number, netns, disk, clock, command, directory.join(format!("{name}.log"))));
         }
         netns::clients(members)?;

@@ -12,6 +12,7 @@ pub mod http2;
 pub mod http2_frames;
 mod keys;
 pub mod load;
+pub mod log;
 pub mod manual;
 mod member;
 mod paths;

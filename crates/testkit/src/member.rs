@@ -1,16 +1,19 @@
 //! The launcher: one member of Quorate or etcd, with its flags and its process.
 
-use crate::command;
 use crate::ports::Ports;
 use crate::process::Process;
 use crate::wait::TIMEOUT;
-use client::{Client, Config, Tls};
+use crate::{command, log};
+use client::{Client, Config, Pair, Tls};
 use proto::etcdserverpb::StatusResponse;
 use rustix::process::Signal;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
+
+/// Lines of the log in [`Member::describe_exit`].
+const EXIT_LINES: usize = 10;
 
 /// One member. Dropping it kills its process.
 pub struct Member {
@@ -109,6 +112,18 @@ impl Member {
         self.disable_syncs();
     }
 
+    /// Adds the flags for TLS on the client and peer ports, which then require a certificate from `authority`.
+    pub fn add_mutual_tls_flags(&mut self, authority: &Path, pair: &Pair) {
+        for side in ["", "peer-"] {
+            self.arguments.extend([
+                format!("--{side}cert-file={}", pair.certificate.display()),
+                format!("--{side}key-file={}", pair.key.display()),
+                format!("--{side}trusted-ca-file={}", authority.display()),
+                format!("--{side}client-cert-auth"),
+            ]);
+        }
+    }
+
     /// On a busy disk, a sync can exceed the request timeout. `cargo x chaos` runs with syncs.
     pub fn disable_syncs(&mut self) {
         self.flags(&["--unsafe-no-fsync"]);
@@ -152,6 +167,15 @@ impl Member {
     /// The status of a process that has exited by itself.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.process.as_mut()?.exit_status()
+    }
+
+    /// If the process has exited by itself: its status, the first line about a panic, and the end of its log.
+    pub fn describe_exit(&mut self) -> Option<String> {
+        let (status, output) = (self.exit_status()?, self.output());
+        // Go prints many lines after the reason.
+        let panic = output.lines().find(|line| line.contains("panic")).unwrap_or_default();
+        let (name, program) = (&self.name, self.program.display());
+        Some(format!("{name} ({program}) exited with {status}: {panic}\n{}", self.log_tail(EXIT_LINES)))
     }
 
     fn process(&self) -> &Process {
@@ -202,14 +226,12 @@ impl Member {
 
     /// Its stdout and stderr so far, across restarts.
     pub fn output(&self) -> String {
-        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+        log::read(&self.log)
     }
 
     /// The last lines of [`Member::output`].
     pub fn log_tail(&self, count: usize) -> String {
-        let output = self.output();
-        let lines: Vec<&str> = output.lines().collect();
-        lines[lines.len().saturating_sub(count)..].join("\n")
+        log::tail(&self.log, count)
     }
 
     /// A client of this member alone.

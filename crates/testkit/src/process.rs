@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
+use std::time::Duration;
 
 /// A running process. Dropping it sends SIGKILL and waits for the exit.
 #[derive(Debug)]
@@ -60,7 +61,12 @@ impl Process {
     }
 
     /// Waits for the exit. After [`TIMEOUT`], kills the process and returns `None`.
-    pub fn wait(mut self) -> Option<ExitStatus> {
+    pub fn wait(self) -> Option<ExitStatus> {
+        self.wait_for(TIMEOUT)
+    }
+
+    /// Like [`Process::wait`], with a custom timeout.
+    pub fn wait_for(mut self, timeout: Duration) -> Option<ExitStatus> {
         if let Some(status) = self.exit_status() {
             return Some(status);
         }
@@ -71,7 +77,7 @@ impl Process {
             let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
             sender.send(rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options)).is_ok())
         });
-        exited.recv_timeout(TIMEOUT).ok()?;
+        exited.recv_timeout(timeout).ok()?;
         self.exit_status()
     }
 }

@@ -26,16 +26,25 @@ fn puts_and_ranges_succeed() {
     });
 }
 
+/// Runs a load with a warm-up, which is extended if a stall of the machine has used up all its time.
+fn run_timed(endpoints: &[Endpoint], kind: Kind, measured: Duration) -> Outcome {
+    let keyspace = Rc::new(Keyspace::new(50, 256));
+    let extents = [100, 1000, 10_000].map(|millis| Extent::Time { warm_up: Duration::from_millis(millis), measured });
+    let mut outcomes = extents.into_iter().map(|extent| run(endpoints, &keyspace, &Load { extent, ..load(kind, 0) }));
+    outcomes
+        .find(|outcome| !matches!(outcome, Ok(Outcome { answered: 0, .. })))
+        .expect("a request is answered")
+        .unwrap()
+}
+
 #[test]
 fn a_timed_load_ends_and_excludes_the_warm_up() {
     with_server(Fault::None, |endpoints| {
-        let keyspace = Rc::new(Keyspace::new(50, 256));
-        let time = Duration::from_millis(100);
-        let extent = Extent::Time { warm_up: time, measured: time };
-        let outcome = run(endpoints, &keyspace, &Load { extent, ..load(Kind::Put, 0) }).unwrap();
+        let outcome = run_timed(endpoints, Kind::Put, Duration::from_millis(100));
         assert_eq!(outcome.failures, BTreeMap::new());
         assert!((outcome.seconds - 0.1).abs() < 1e-9);
         assert!(outcome.latencies.count() < outcome.answered);
+        assert_eq!(run_timed(endpoints, Kind::Put, Duration::ZERO).latencies.count(), 0);
     });
 }
 
@@ -57,9 +66,13 @@ fn wrong_replies_are_counted_by_reason() {
 fn a_lost_connection_ends_the_load() {
     with_server(Fault::Closes, |endpoints| {
         let keyspace = Rc::new(Keyspace::new(50, 256));
-        assert!(run(endpoints, &keyspace, &load(Kind::Put, 2000)).is_err());
-        let closed_port = [Endpoint::new("127.0.0.1:1".to_owned(), None)];
-        assert!(run(&closed_port, &keyspace, &load(Kind::Put, 1)).is_err());
+        let error = format!("{:#}", run(endpoints, &keyspace, &load(Kind::Put, 2000)).err().unwrap());
+        // The next read or write finds the connection closed.
+        assert!(["closed the connection", "reset", "Broken pipe"].iter().any(|end| error.contains(end)), "{error}");
+        let ports = testkit::Ports::reserve();
+        let closed_port = [Endpoint::new(format!("127.0.0.1:{}", ports.port(0)), None)];
+        let error = format!("{:#}", run(&closed_port, &keyspace, &load(Kind::Put, 1)).err().unwrap());
+        assert!(error.contains("refused"), "{error}");
     });
 }
 
@@ -138,10 +151,8 @@ fn one_wrong_event_ends_the_load() {
 #[test]
 fn a_timed_watch_load_ends() {
     with_server(Fault::None, |endpoints| {
-        let keyspace = Rc::new(Keyspace::new(50, 256));
-        let time = Duration::from_millis(100);
-        let extent = Extent::Time { warm_up: time, measured: time };
-        let outcome = run(endpoints, &keyspace, &Load { extent, ..load(Kind::Watch, 0) }).unwrap();
+        assert_eq!(run_timed(endpoints, Kind::Watch, Duration::ZERO).latencies.count(), 0);
+        let outcome = run_timed(endpoints, Kind::Watch, Duration::from_millis(100));
         assert!((outcome.seconds - 0.1).abs() < 1e-9);
         assert!(outcome.latencies.count() < outcome.answered);
         assert_eq!(outcome.answered % 300, 0, "all watchers received the same number of events");

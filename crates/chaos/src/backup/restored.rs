@@ -117,7 +117,7 @@ fn run(setup: &mut Setup, program: &Path, trials: &[Trial], model: &Model, findi
             Some(Err(error)) => record_error(&error, &format!("a request to {}", trial.name()), findings),
             None => {}
         }
-        findings.violations.extend(member.panics());
+        findings.violations.extend(testkit::log::panics(&member.log));
         member.kill();
         fs::remove_dir_all(&trial.data_dir)?;
     }

@@ -11,25 +11,12 @@ pub use fault::{Fault, FollowUps};
 
 use crate::setup::Setup;
 
-/// What a kind needs beyond namespaces.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Needs {
-    /// Only namespaces.
-    Nothing,
-    /// A disk that can lose power.
-    Power,
-    /// A wall clock that can be moved.
-    Clock,
-    /// Membership changes are enabled.
-    Operators,
-}
-
 /// One kind of fault.
 pub struct Kind {
     /// The name in the summary and on the command line.
     pub name: &'static str,
-    /// What it needs.
-    pub needs: Needs,
+    /// Whether it changes the membership. `--same-members` disables such kinds.
+    pub changes_members: bool,
     /// Whether the fault may last up to a minute.
     pub may_be_long: bool,
     /// Chooses the targets and starts the fault.
@@ -37,15 +24,15 @@ pub struct Kind {
 }
 
 const fn kind(name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
-    Kind { name, needs: Needs::Nothing, may_be_long: false, begin }
+    Kind { name, changes_members: false, may_be_long: false, begin }
 }
 
 const fn long(name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
-    Kind { name, needs: Needs::Nothing, may_be_long: true, begin }
+    Kind { name, changes_members: false, may_be_long: true, begin }
 }
 
-const fn needing(needs: Needs, name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
-    Kind { name, needs, may_be_long: false, begin }
+const fn membership(name: &'static str, begin: fn(&mut Setup, &mut Fault) -> FollowUps) -> Kind {
+    Kind { name, changes_members: true, may_be_long: false, begin }
 }
 
 /// All kinds.
@@ -76,13 +63,13 @@ pub const KINDS: [Kind; 35] = [
     long("one disk full", disk::full_one),
     kind("leader's disk full", disk::full_leader),
     kind("all disks full", disk::full_all),
-    needing(Needs::Power, "power of one lost", disk::power_of_one),
-    needing(Needs::Power, "power of all lost", disk::power_of_all),
-    needing(Needs::Clock, "wall clock jumps forward", disk::clock_forward),
-    needing(Needs::Clock, "wall clock jumps back", disk::clock_back),
+    kind("power of one lost", disk::power_of_one),
+    kind("power of all lost", disk::power_of_all),
+    kind("wall clock jumps forward", disk::clock_forward),
+    kind("wall clock jumps back", disk::clock_back),
     kind("leadership moved", operator::move_leader),
-    needing(Needs::Operators, "one replaced by a new member", members::replace),
-    needing(Needs::Operators, "one member more for a while", members::grow),
-    needing(Needs::Operators, "peer URL updated", members::move_port),
-    needing(Needs::Operators, "two members updated at once", members::two_at_once),
+    membership("one replaced by a new member", members::replace),
+    membership("one member more for a while", members::grow),
+    membership("peer URL updated", members::move_port),
+    membership("two members updated at once", members::two_at_once),
 ];
