@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn every_exclusion_is_documented_and_tested() {
         let table = include_str!("../../../COMPAT.md");
-        let tests = include_str!("../../etcd/tests/cluster/since_3_5.rs");
+        let tests = include_str!("../../e2e/tests/cluster/with_etcd/since_3_5.rs");
         for Excluded { name, releases, .. } in EXCLUDED {
             let test = name.replace('-', "_");
             assert!(tests.contains(&format!("async fn {test}()")), "no test {test}");

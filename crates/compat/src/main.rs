@@ -33,11 +33,9 @@ use std::time::{Duration, Instant};
 const SEEDS: u64 = 20;
 /// A default run fails if it compares fewer requests.
 const REQUESTS_MIN: u64 = 200_000;
-/// Attempts for a lane that is interrupted, for example by a leader change.
-const ATTEMPTS: usize = 4;
-/// The exit code when nothing differs, but some lanes timed out or were interrupted in every attempt: EX_TEMPFAIL of
-/// sysexits.h. The caller reruns each such seed alone, where the same result is a failure.
-const INCONCLUSIVE: u8 = 75;
+/// Attempts for a mixed lane. Its election timeout is short, so a stall of the machine can change the leader and leave
+/// the outcome of a write unknown. Other lanes have a stable leader and one attempt. A difference is never retried.
+const MIXED_ATTEMPTS: usize = 4;
 
 #[derive(Parser)]
 #[command(
@@ -85,8 +83,6 @@ struct Totals {
     lanes: AtomicU64,
     interrupted: AtomicU64,
     differences: Mutex<Vec<String>>,
-    /// Seeds of lanes that are to be run alone, and why.
-    inconclusive: Mutex<Vec<(u64, String)>>,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -102,15 +98,13 @@ async fn main() -> Result<ExitCode> {
         lanes: AtomicU64::new(0),
         interrupted: AtomicU64::new(0),
         differences: Mutex::default(),
-        inconclusive: Mutex::default(),
     };
     let runners = if arguments.seed.is_some() { 1 } else { arguments.lanes };
     let ends = join_all((0..runners).map(|_| runner(&arguments, &programs, started, &totals))).await;
     ends.into_iter().collect::<Result<()>>()?;
     let load = |number: &AtomicU64| number.load(Ordering::Relaxed);
     let requests = load(&totals.requests);
-    let differences = take(&totals.differences);
-    let inconclusive = take(&totals.inconclusive);
+    let differences = totals.differences.into_inner().unwrap_or_else(PoisonError::into_inner);
     println!("not compared with etcd {release}:");
     for excluded in excluded::EXCLUDED.iter().filter(|excluded| excluded.applies_to(release)) {
         println!("  {}: {}", excluded.name, excluded.why);
@@ -127,25 +121,12 @@ async fn main() -> Result<ExitCode> {
         println!("etcd and Quorate differ:\n{}", differences.join("\n"));
         return Ok(ExitCode::FAILURE);
     }
-    if !inconclusive.is_empty() {
-        // `cargo x` reads these lines.
-        inconclusive.iter().for_each(|(seed, why)| println!("to be run alone: seed {seed}: {why}"));
-        return Ok(ExitCode::from(INCONCLUSIVE));
-    }
     let all = arguments.seed.is_none() && arguments.minutes.is_none() && arguments.steps.is_none();
     if all && arguments.seeds >= SEEDS && requests < REQUESTS_MIN {
         println!("only {requests} requests were compared, at least {REQUESTS_MIN} should be");
         return Ok(ExitCode::FAILURE);
     }
     Ok(ExitCode::SUCCESS)
-}
-
-fn take<T>(list: &Mutex<Vec<T>>) -> Vec<T> {
-    std::mem::take(&mut *list.lock().unwrap_or_else(PoisonError::into_inner))
-}
-
-fn push<T>(list: &Mutex<Vec<T>>, item: T) {
-    list.lock().unwrap_or_else(PoisonError::into_inner).push(item);
 }
 
 /// Runs lanes one after another.
@@ -163,15 +144,15 @@ async fn runner(arguments: &Arguments, programs: &Programs, started: Instant, to
         }
         let mut lane = Lane::of(seed, programs.release);
         lane.steps = arguments.steps.map_or(lane.steps, |steps| steps.min(lane.steps));
-        run_lane(programs, lane, arguments.seed.is_some(), totals).await?;
+        run_lane(programs, lane, totals).await?;
         if arguments.seed.is_some() {
             return Ok(());
         }
     }
 }
 
-/// Runs one lane. With `alone`, a timeout counts as a difference.
-async fn run_lane(programs: &Programs, lane: Lane, alone: bool, totals: &Totals) -> Result<()> {
+/// Runs one lane. A timeout counts as a difference.
+async fn run_lane(programs: &Programs, lane: Lane, totals: &Totals) -> Result<()> {
     let steps = grammar::sequence(lane);
     let (started, scratch) = (Instant::now(), scratch());
     let mut attempt = 1;
@@ -179,10 +160,10 @@ async fn run_lane(programs: &Programs, lane: Lane, alone: bool, totals: &Totals)
         let outcome = run::run(programs, &scratch, lane, &steps).await?;
         let Some(why) = &outcome.interrupted else { break outcome };
         println!("seed {} was interrupted after {} requests: {why}", lane.seed, outcome.requests);
-        totals.interrupted.fetch_add(1, Ordering::Relaxed);
-        if attempt == ATTEMPTS {
+        if !lane.is_mixed() || attempt == MIXED_ATTEMPTS {
             break outcome;
         }
+        totals.interrupted.fetch_add(1, Ordering::Relaxed);
         attempt += 1;
     };
     totals.requests.fetch_add(outcome.requests, Ordering::Relaxed);
@@ -199,18 +180,6 @@ async fn run_lane(programs: &Programs, lane: Lane, alone: bool, totals: &Totals)
     );
     let repeat = format!("`cargo x compat --release {} --seed {}`", lane.release, lane.seed);
     let message = match (outcome.mismatch, outcome.interrupted) {
-        (Some(mismatch), _) if !alone && mismatch.timed_out => {
-            println!("seed {} took too long at step {}:\n{}", lane.seed, mismatch.at, mismatch.message);
-            push(&totals.inconclusive, (lane.seed, format!("a timeout at step {}", mismatch.at)));
-            return Ok(());
-        }
-        (None, Some(why)) if !alone => {
-            push(
-                &totals.inconclusive,
-                (lane.seed, format!("interrupted {ATTEMPTS} times, by {}", diff::truncate(&why, 200))),
-            );
-            return Ok(());
-        }
         (Some(mismatch), _) => {
             println!(
                 "seed {} differs at step {}:\n{}\nlooking for the shortest sequence …",
@@ -221,10 +190,10 @@ async fn run_lane(programs: &Programs, lane: Lane, alone: bool, totals: &Totals)
             let count = lines.len();
             format!("{repeat}, {count} steps:\n{}\n{}", lines.join("\n"), mismatch.message)
         }
-        (None, Some(why)) => format!("{repeat} was interrupted {ATTEMPTS} times: {why}"),
+        (None, Some(why)) => format!("{repeat} was interrupted in attempt {attempt}: {why}"),
         (None, None) => return Ok(()),
     };
     println!("{message}");
-    push(&totals.differences, message);
+    totals.differences.lock().unwrap_or_else(PoisonError::into_inner).push(message);
     Ok(())
 }

@@ -3,7 +3,6 @@
 use anyhow::{Context, Result, bail};
 use std::fmt;
 use std::path::Path;
-use std::process::Command;
 
 /// A release of the real etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +16,7 @@ pub enum Release {
 impl Release {
     /// Asks a program for its version.
     pub fn of(program: &Path) -> Result<Release> {
-        let output = Command::new(program).arg("--version").output();
+        let output = testkit::command::new(program).arg("--version").output();
         let output = output.with_context(|| format!("cannot start {}", program.display()))?;
         Release::parse(&String::from_utf8_lossy(&output.stdout))
     }

@@ -6,9 +6,9 @@ use crate::lane::{Kind, Lane};
 use crate::request::{Request, Step};
 use crate::response::Response;
 use crate::side::Side;
-use crate::timeout::TIMED_OUT;
 use anyhow::Result;
 use futures_util::future::{join, join_all};
+use proto::etcdserverpb::WatchResponse;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,9 @@ const COMPACTED_WITHIN: Duration = Duration::from_secs(20);
 /// The end of a compaction can only be polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// How often etcd repeats a replay whose batches differ from Quorate's.
+const REPLAYS_MAX: usize = 3;
+
 /// Where the two sides differ.
 #[derive(Debug)]
 pub struct Mismatch {
@@ -27,8 +30,6 @@ pub struct Mismatch {
     pub at: usize,
     /// A description of both responses.
     pub message: String,
-    /// Whether the only difference is a timeout on one side.
-    pub timed_out: bool,
 }
 
 /// How a run ended.
@@ -66,31 +67,21 @@ pub async fn run(programs: &Programs, scratch: &Path, lane: Lane, steps: &[Step]
         Kind::MixedTwo => (&[false], &[true, false, true]),
     };
     let (real, ours) = {
-        let start = |members| Side::start(programs, scratch, members, lane.limits);
+        let start = |members| Side::start(programs, scratch, members, lane);
         join(start(real), start(ours)).await
     };
-    let (real, ours) = match (real, ours) {
-        (Ok(real), Ok(ours)) => (real, ours),
-        (Err(error), _) | (_, Err(error)) if format!("{error:#}").contains(TIMED_OUT) => {
-            return Ok(Outcome { requests: 0, events: 0, mismatch: None, interrupted: Some(format!("{error:#}")) });
-        }
-        (Err(error), _) | (_, Err(error)) => return Err(error),
-    };
-    let mut pair = Pair { real, ours, requests: 0, events: 0, lane };
+    let mut pair = Pair { real: real?, ours: ours?, requests: 0, events: 0, lane };
     let ended = pair.run_steps(steps).await;
     let died = pair.real.cluster.ended().into_iter().chain(pair.ours.cluster.ended()).next();
     let (mut mismatch, mut interrupted) = (None, None);
     match ended {
         Ok(()) => {}
-        Err(Stop::Mismatch(at, message)) => {
-            let timed_out = message.contains(TIMED_OUT);
-            mismatch = Some(Mismatch { at, message, timed_out });
-        }
+        Err(Stop::Mismatch(at, message)) => mismatch = Some(Mismatch { at, message }),
         Err(Stop::Interrupted(why)) => interrupted = Some(why),
     }
     if let Some(died) = died {
         let at = mismatch.map_or(steps.len(), |mismatch| mismatch.at + 1);
-        mismatch = Some(Mismatch { at: at.saturating_sub(1), message: died, timed_out: false });
+        mismatch = Some(Mismatch { at: at.saturating_sub(1), message: died });
         // A crash is reported, not retried.
         interrupted = None;
     }
@@ -153,7 +144,7 @@ impl Pair {
                     self.real.streams.close(number);
                 }
                 self.ours.streams.leave(leader);
-                self.ours.cluster.kill(leader);
+                self.ours.cluster.members[leader].kill();
                 self.ours.ready().await.map(|_| ()).map_err(|error| Stop::Mismatch(at, format!("{error:#}")))
             }
             Step::Restart => {
@@ -173,6 +164,13 @@ impl Pair {
         while hashes_differ(&real, &ours) && !self.lane.assigned_leases && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             (real, ours) = send().await;
+        }
+        // etcd ignores `fragment` and `prev_kv` for events that it finds before it has finished creating the watcher.
+        // Only etcd is asked again.
+        for _ in 0..REPLAYS_MAX {
+            if batches_differ(&real, &ours) {
+                real = self.real.call(*member, &for_real).await;
+            }
         }
         let (mut left, mut right) = (real.clone(), ours.clone());
         // A newly assigned lease id is not in the symbol tables yet.
@@ -281,7 +279,16 @@ fn hashes_differ(real: &Response, ours: &Response) -> bool {
     (real.hash, real.compact_revision) != (ours.hash, ours.compact_revision)
 }
 
-type Watched = Result<Vec<proto::etcdserverpb::WatchResponse>, String>;
+/// Whether two replays differ in their numbers of events or previous values per response.
+fn batches_differ(real: &Response, ours: &Response) -> bool {
+    let (Response::Watch(real), Response::Watch(ours)) = (real, ours) else { return false };
+    let counts = |WatchResponse { events, .. }: &WatchResponse| {
+        (events.len(), events.iter().filter(|event| event.prev_kv.is_some()).count())
+    };
+    !real.iter().map(counts).eq(ours.iter().map(counts))
+}
+
+type Watched = Result<Vec<WatchResponse>, String>;
 
 async fn watch(side: &mut Side, through: usize, request: &Request) -> Watched {
     if side.cluster.len() > 1 {

@@ -1,7 +1,7 @@
 //! One side of the comparison: its processes, connections, watch streams and symbol values.
 
 use crate::cluster::{Cluster, Programs};
-use crate::lane::Limits;
+use crate::lane::Lane;
 use crate::request::{Request, Symbols};
 use crate::response::Response;
 use crate::timeout::{TIMED_OUT, TIMEOUT, with_timeout};
@@ -10,15 +10,15 @@ use anyhow::{Context, Result, bail};
 use futures_util::stream;
 use proto::etcdserverpb::{HashKvRequest, LeaseLeasesRequest, LeaseRevokeRequest, RangeRequest, StatusRequest};
 use proto::etcdserverpb::{HashKvResponse, MoveLeaderRequest, MoveLeaderResponse, StatusResponse};
-use proto::etcdserverpb::{RangeResponse, RangeStreamResponse};
+use proto::etcdserverpb::{
+    LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeResponse, RangeResponse, RangeStreamResponse,
+};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One side.
 pub struct Side {
@@ -31,7 +31,7 @@ pub struct Side {
     pub streams: Streams,
 }
 
-/// One unary call.
+/// One unary call. Unlike those of `testkit::grpc`, it accepts a response of any size and does not panic on a timeout.
 pub async fn unary<M, R>(channel: &Channel, path: &'static str, message: M) -> Result<R, tonic::Status>
 where
     M: prost::Message + 'static,
@@ -85,13 +85,23 @@ async fn keep_alive(channel: &Channel, ids: Vec<i64>) -> Result<Response, tonic:
     .await
 }
 
+async fn grant_and_revoke(channel: &Channel, request: LeaseGrantRequest) -> Result<Response, tonic::Status> {
+    let (revoke, began) = (LeaseRevokeRequest { id: request.id }, Instant::now());
+    let granted: LeaseGrantResponse = unary(channel, "/etcdserverpb.Lease/LeaseGrant", request).await?;
+    let revoked = unary::<_, LeaseRevokeResponse>(channel, "/etcdserverpb.Lease/LeaseRevoke", revoke).await;
+    // The lease expires if the machine stalls. It has no keys, so its expiry creates no revision.
+    let may_have_expired = began.elapsed().as_secs() >= granted.ttl.unsigned_abs();
+    match revoked {
+        Err(status) if status.code() != tonic::Code::NotFound || !may_have_expired => Err(status),
+        _ => Ok(Response::Grant(granted)),
+    }
+}
+
 impl Side {
     /// A fresh cluster that has a leader.
-    pub async fn start(programs: &Programs, scratch: &Path, ours: &[bool], limits: Limits) -> Result<Side> {
-        let cluster = Cluster::start(programs, scratch, ours, limits)?;
-        let channels =
-            (0..cluster.len()).map(|at| Ok(Endpoint::from_shared(cluster.url(at).to_owned())?.connect_lazy()));
-        let channels = channels.collect::<Result<Vec<_>>>()?;
+    pub async fn start(programs: &Programs, scratch: &Path, ours: &[bool], lane: Lane) -> Result<Side> {
+        let cluster = Cluster::start(programs, scratch, ours, lane)?;
+        let channels = cluster.members.iter().map(testkit::grpc::channel).collect();
         let symbols = Symbols::new(programs.release);
         let mut side = Side { cluster, channels, symbols, streams: Streams::default() };
         side.ready().await?;
@@ -111,7 +121,7 @@ impl Side {
             if Instant::now() > deadline {
                 bail!("{TIMED_OUT} for all members to agree on a leader");
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(testkit::POLL).await;
         }
     }
 
@@ -181,14 +191,7 @@ impl Side {
             Request::Txn(request) => Response::Txn(unary(to, "/etcdserverpb.KV/Txn", request).await?),
             Request::Compact(request) => Response::Compact(unary(to, "/etcdserverpb.KV/Compact", request).await?),
             Request::Grant(request) => Response::Grant(unary(to, "/etcdserverpb.Lease/LeaseGrant", request).await?),
-            Request::GrantAndRevoke(request) => {
-                let id = request.id;
-                let granted = unary(to, "/etcdserverpb.Lease/LeaseGrant", request).await?;
-                let revoke = LeaseRevokeRequest { id };
-                let _: proto::etcdserverpb::LeaseRevokeResponse =
-                    unary(to, "/etcdserverpb.Lease/LeaseRevoke", revoke).await?;
-                Response::Grant(granted)
-            }
+            Request::GrantAndRevoke(request) => grant_and_revoke(to, request).await?,
             Request::Revoke(request) => Response::Revoke(unary(to, "/etcdserverpb.Lease/LeaseRevoke", request).await?),
             Request::KeepAlive(ids) => keep_alive(to, ids).await?,
             Request::TimeToLive(request) => {

@@ -1,11 +1,11 @@
-//! The timeout of calls, and the marker that distinguishes timeouts from mismatches.
+//! The timeout of calls.
 
 use std::time::{Duration, Instant};
 
 /// Timeout of every call and wait.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Marks the messages of all timeouts.
+/// Begins the messages of all timeouts.
 pub const TIMED_OUT: &str = "gave up waiting";
 
 /// Limits a call, even if the server ignores its deadline.

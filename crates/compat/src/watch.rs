@@ -166,7 +166,7 @@ impl Stream {
         Ok(true)
     }
 
-    /// Processes the next response. A timeout here is inconclusive, because the machine may be busy.
+    /// Processes the next response, which must arrive before the deadline.
     async fn expect_next(&mut self, deadline: Instant) -> Result<(), String> {
         if self.next(deadline).await? { Ok(()) } else { Err(format!("{TIMED_OUT} for a response")) }
     }

@@ -53,7 +53,7 @@ pub fn python(cache: &Path, name: &str) -> Result<Command> {
     once(&folder, &from, || {
         let mut environment = Command::new("python3");
         environment.args(["-m", "venv"]).arg(&folder);
-        shell::run(environment)?;
+        shell::run(environment).context("if venv is missing: apt-get install python3-venv")?;
         let install = |option: &str, list: &Path| {
             let mut pip = Command::new(&python);
             pip.args(["-m", "pip", "install", "--quiet", "--no-deps", option, "--requirement"]).arg(list);
