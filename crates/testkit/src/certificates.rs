@@ -1,4 +1,4 @@
-//! Certificates with one defect each.
+//! Valid certificates, and a set of certificates with one defect each.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
@@ -6,14 +6,31 @@ use rcgen::{
 };
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use tls::Pair;
+use tls::{Authority, Pair};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The serial number of the certificate that is revoked.
 const REVOKED: u64 = 4711;
 
-/// All certificates that these tests present or trust.
+/// A certificate authority whose files are in this directory.
+pub fn authority(directory: &Path) -> Authority {
+    Authority::new(directory, "test").expect("the directory can be written")
+}
+
+/// A certificate for these hosts, given as names or addresses.
+pub fn sign(authority: &Authority, name: &str, hosts: &[&str]) -> Pair {
+    let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
+    authority.sign(name, &hosts).expect("the directory can be written")
+}
+
+/// The flags that configure a certificate. `prefix` is empty or `peer-`.
+pub fn flags(prefix: &str, pair: &Pair) -> [String; 2] {
+    let flag = |name: &str, file: &Path| format!("--{prefix}{name}={}", file.display());
+    [flag("cert-file", &pair.certificate), flag("key-file", &pair.key)]
+}
+
+/// Certificates that a member accepts or refuses, and their authorities.
 pub struct Certificates {
     /// The authority that the members trust.
     pub authority: PathBuf,

@@ -57,7 +57,7 @@ pub fn request(method: &str, path: &str, headers: &[(&str, &str)], body: impl As
     request.body(Bytes::copy_from_slice(body.as_ref())).expect("a well-formed request")
 }
 
-/// Sends a request and returns when the headers of the response have arrived.
+/// Sends a request and returns when the headers of the response have arrived. The connection can be upgraded.
 ///
 /// # Errors
 /// If the connection ends without a response.
@@ -68,7 +68,7 @@ where
     let stream: Box<dyn Connection> = Box::new(stream);
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
     let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
-    tokio::spawn(connection);
+    tokio::spawn(connection.with_upgrades());
     in_time("the headers of a response", sender.send_request(request)).await.map_err(io::Error::other)
 }
 

@@ -56,6 +56,11 @@ impl Client {
         Client::with(stream, &client::Builder::new()).await
     }
 
+    /// Connects to a loopback port without TLS.
+    pub async fn connect(port: u16) -> Client {
+        Client::new(crate::http1::connect(port).await.expect("the port is open")).await
+    }
+
     /// Like [`Client::new`], with custom settings.
     pub async fn with(stream: impl Connection, builder: &client::Builder) -> Client {
         let stream: Box<dyn Connection> = Box::new(stream);
@@ -86,6 +91,27 @@ impl Client {
         let mut call = self.begin(path, fields);
         call.send.send_data(Bytes::from(body), true).unwrap();
         call.answer().await
+    }
+
+    /// A call with one well-formed message.
+    pub async fn ask(&mut self, path: &str, request: impl Message) -> Answer {
+        self.call(path, &[], frame(&request.encode_to_vec())).await
+    }
+
+    /// A unary call that must succeed.
+    pub async fn unary<R: Message + Default>(&mut self, path: &str, request: impl Message) -> R {
+        let answer = self.ask(path, request).await;
+        assert_eq!(answer.grpc(), ("0".to_owned(), String::new()), "{path}");
+        answer.message()
+    }
+
+    /// A unary call that must fail. Returns the gRPC code and message.
+    pub async fn refused(&mut self, path: &str, request: impl Message) -> (String, String) {
+        let answer = self.ask(path, request).await;
+        // gRPC errors have HTTP status 200.
+        assert_eq!(answer.status, 200, "{path}");
+        assert!(answer.body.is_empty(), "{path} has a response");
+        answer.grpc()
     }
 }
 

@@ -1,4 +1,8 @@
-//! Encodes HTTP/2 frames and headers, including invalid ones that no library writes.
+//! Reads HTTP/2 frames, and encodes frames and headers, including invalid ones that no library writes.
+
+use crate::wait::in_time;
+use std::io;
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// The first bytes from a client.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -37,4 +41,48 @@ pub fn literal(name: &str, value: &str) -> Vec<u8> {
         [&[text.len() as u8], text.as_bytes()].concat()
     };
     [vec![0], text(name), text(value)].concat()
+}
+
+/// The preface and empty settings, with which a client starts a connection.
+pub fn greeting() -> Vec<u8> {
+    [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()
+}
+
+/// The header block of a valid gRPC call.
+pub fn grpc_head(path: &str) -> Vec<u8> {
+    let fields = [
+        (":method", "POST"),
+        (":scheme", "http"),
+        (":path", path),
+        (":authority", "localhost"),
+        ("content-type", "application/grpc"),
+        ("te", "trailers"),
+    ];
+    fields.into_iter().flat_map(|(name, value)| literal(name, value)).collect()
+}
+
+/// A frame that was received.
+#[derive(Debug)]
+pub struct Frame {
+    /// Its type, such as [`DATA`].
+    pub kind: u8,
+    /// Its flags.
+    pub flags: u8,
+    /// Its stream; 0 for the connection.
+    pub stream: u32,
+    /// The bytes after its header.
+    pub payload: Vec<u8>,
+}
+
+/// Reads the next frame.
+///
+/// # Errors
+/// If the connection ends first.
+pub async fn read(connection: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
+    let mut head = [0; 9];
+    in_time("a frame or the end of the connection", connection.read_exact(&mut head)).await?;
+    let [high, middle, low, kind, flags, stream @ ..] = head;
+    let mut payload = vec![0; u32::from_be_bytes([0, high, middle, low]) as usize];
+    in_time("the rest of a frame", connection.read_exact(&mut payload)).await?;
+    Ok(Frame { kind, flags, stream: u32::from_be_bytes(stream), payload })
 }

@@ -1,5 +1,8 @@
 //! One member as its clients and operators see it: RPCs, the JSON gateway, listeners, TLS, metrics, start and stop.
 
+mod caller;
+mod single;
+
 mod absurd;
 mod gateway;
 mod listeners;

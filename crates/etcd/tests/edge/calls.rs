@@ -5,13 +5,13 @@ use std::io::Write;
 use bytes::Bytes;
 use etcd::grpc::Limits;
 use http::Request;
+use testkit::http2::{Client, data, flagged, frame};
 
-use crate::client::{Client, data, flagged, frame};
 use crate::service::Server;
 
 async fn start() -> (Server, Client) {
-    let server = Server::new(Limits { message_bytes_max: 1000, ..Limits::default() }).await;
-    let client = Client::new(server.connect().await).await;
+    let server = Server::new(Limits { message_bytes_max: 1000, ..Limits::default() });
+    let client = Client::new(server.connect()).await;
     (server, client)
 }
 
@@ -19,7 +19,7 @@ fn status(code: &str, message: &str) -> (String, String) {
     (code.to_owned(), message.to_owned())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_unary_call() {
     let (_server, mut client) = start().await;
     let answer = client.call("/test.Echo/Unary", &[], frame(b"hello")).await;
@@ -32,7 +32,7 @@ async fn a_unary_call() {
     assert_eq!(answer.body, frame(b""));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failure_is_trailers_only() {
     let (_server, mut client) = start().await;
     let answer = client.call("/test.Echo/Fail", &[], frame(b"")).await;
@@ -43,7 +43,7 @@ async fn a_failure_is_trailers_only() {
     assert_eq!(answer.grpc(), status("12", "unknown service x"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn malformed_messages_are_refused() {
     let (_server, mut client) = start().await;
     let refusals = [
@@ -68,7 +68,7 @@ fn request(method: &str, content_type: &str) -> Request<()> {
     request.header("content-type", content_type).body(()).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn non_grpc_requests_get_an_http_status() {
     let (_server, mut client) = start().await;
     for (method, content_type) in [("POST", "application/json"), ("GET", "text/plain"), ("HEAD", "")] {
@@ -82,10 +82,10 @@ async fn non_grpc_requests_get_an_http_status() {
     assert_eq!(answer.grpc(), status("13", "Received a HEADERS frame with :method \"PUT\" which should be POST"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_content_type_selects_grpc_or_plain_http() {
-    let server = Server::new(Limits { serves_http: true, ..Limits::default() }).await;
-    let mut client = Client::new(server.connect().await).await;
+    let server = Server::new(Limits { serves_http: true, ..Limits::default() });
+    let mut client = Client::new(server.connect()).await;
     for method in ["GET", "POST"] {
         let answer = client.send(request(method, "text/plain"), true).answer().await;
         assert_eq!(answer.status, 200);
@@ -103,11 +103,11 @@ async fn the_content_type_selects_grpc_or_plain_http() {
     assert_eq!(answer.body, frame(b"still here"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plain_http_bodies_are_full_duplex() {
     const BYTES: usize = 100_000;
-    let server = Server::new(Limits { serves_http: true, ..Limits::default() }).await;
-    let mut client = Client::new(server.connect().await).await;
+    let server = Server::new(Limits { serves_http: true, ..Limits::default() });
+    let mut client = Client::new(server.connect()).await;
     let mut asked = client.send(request("PUT", "text/plain"), false);
     let mut body = asked.body().await;
     for round in 0..30 {
@@ -125,7 +125,7 @@ async fn plain_http_bodies_are_full_duplex() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn metadata_reaches_the_service() {
     let (_server, mut client) = start().await;
     let fields = [("hasleader", "true"), ("authorization", "Bearer abc.7")];
@@ -133,7 +133,7 @@ async fn metadata_reaches_the_service() {
     assert_eq!(answer.body, frame(b"abc.7"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn gzip_is_accepted_and_other_encodings_are_refused() {
     let (_server, mut client) = start().await;
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
@@ -147,7 +147,7 @@ async fn gzip_is_accepted_and_other_encodings_are_refused() {
     assert_eq!(answer.grpc(), status("12", message));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deadline_ends_a_call_and_its_handler() {
     let (mut server, mut client) = start().await;
     let fields = [("grpc-timeout", "20m")];
@@ -159,7 +159,7 @@ async fn a_deadline_ends_a_call_and_its_handler() {
     assert_eq!(answer.grpc(), status("13", "malformed grpc-timeout: \"1x\""));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reset_drops_the_handler() {
     let (mut server, mut client) = start().await;
     for path in ["/test.Echo/Hang", "/test.Echo/Bidi"] {
@@ -171,7 +171,7 @@ async fn a_reset_drops_the_handler() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_connection_drops_the_handler() {
     let (mut server, mut client) = start().await;
     let mut call = client.begin("/test.Echo/Hang", &[]);
@@ -182,7 +182,7 @@ async fn a_lost_connection_drops_the_handler() {
     assert!(!server.hangs().await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_bidirectional_stream() {
     let (_server, mut client) = start().await;
     let mut call = client.begin("/test.Echo/Bidi", &[]);

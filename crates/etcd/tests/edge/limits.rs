@@ -5,18 +5,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd::grpc::Limits;
+use testkit::http2::{Client, data, frame};
+use testkit::http2_frames::greeting;
+use testkit::in_time;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::Instant;
 
-use crate::client::{Client, data, frame, in_time};
 use crate::service::{FLOOD_BYTES, Server};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_calls_at_once_on_one_connection() {
-    let server = Server::new(Limits::default()).await;
+    let server = Server::new(Limits::default());
     // Responses are read out of order, so all must fit into the window.
     let mut builder = h2::client::Builder::new();
     builder.initial_connection_window_size(10_000_000);
-    let mut client = Client::with(server.connect().await, &builder).await;
+    let mut client = Client::with(server.connect(), &builder).await;
     let mut calls = Vec::new();
     for number in 0..2000_u32 {
         let mut call = client.begin("/test.Echo/Unary", &[]);
@@ -29,22 +32,22 @@ async fn many_calls_at_once_on_one_connection() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_message_larger_than_every_window_is_delivered() {
-    let server = Server::new(Limits::default()).await;
-    let mut client = Client::new(server.connect().await).await;
+    let server = Server::new(Limits::default());
+    let mut client = Client::new(server.connect()).await;
     let message = vec![b'm'; 2_000_000];
     let answer = client.call("/test.Echo/Unary", &[], frame(&message)).await;
     assert_eq!(answer.grpc().0, "0");
     assert_eq!(answer.body.len(), message.len() + 5);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stalled_reader_blocks_only_its_stream() {
-    let server = Server::new(Limits::default()).await;
+    let server = Server::new(Limits::default());
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
-    let mut client = Client::with(server.connect().await, &builder).await;
+    let mut client = Client::with(server.connect(), &builder).await;
     let mut call = client.begin("/test.Echo/Flood", &[]);
     call.send.send_data(Bytes::new(), true).unwrap();
     let mut body = call.body().await;
@@ -65,13 +68,13 @@ async fn a_stalled_reader_blocks_only_its_stream() {
     assert!(server.service.flooded.load(Ordering::SeqCst) > flooded);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unread_responses_delay_further_calls() {
     let limits = Limits { unsent_bytes_max: 50_000, ..Limits::default() };
-    let mut server = Server::new(limits).await;
+    let mut server = Server::new(limits);
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100);
-    let mut client = Client::with(server.connect().await, &builder).await;
+    let mut client = Client::with(server.connect(), &builder).await;
     let mut unread = Vec::new();
     for _ in 0..5 {
         let mut call = client.begin("/test.Echo/Unary", &[]);
@@ -89,17 +92,18 @@ async fn unread_responses_delay_further_calls() {
     assert!(server.hangs().await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn shutdown_lets_calls_finish_until_its_timeout() {
     let limits = Limits { stop_timeout: Duration::from_secs(1), ..Limits::default() };
-    let mut server = Server::new(limits).await;
-    let mut client = Client::new(server.connect().await).await;
+    let mut server = Server::new(limits);
+    let mut client = Client::new(server.connect()).await;
     let mut bidi = client.begin("/test.Echo/Bidi", &[]);
     bidi.send.send_data(Bytes::from(frame(b"a")), false).unwrap();
     let mut hang = client.begin("/test.Echo/Hang", &[]);
     hang.send.send_data(Bytes::from(frame(b"")), true).unwrap();
     assert!(server.hangs().await);
     assert!(server.hangs().await);
+    let stopped = Instant::now();
     server.stop.notify_one();
     // The stream finishes normally; the hanging call is aborted.
     bidi.send.send_data(Bytes::from(frame(b"b")), true).unwrap();
@@ -107,46 +111,51 @@ async fn shutdown_lets_calls_finish_until_its_timeout() {
     assert_eq!(answer.body, [frame(b"a"), frame(b"b")].concat());
     assert_eq!(answer.grpc().0, "10");
     assert!(in_time("a call that is cut off", hang.response).await.is_err());
+    assert_eq!(stopped.elapsed().as_secs(), 1);
     assert!(!server.hangs().await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_incomplete_handshake_times_out() {
-    let limits = Limits { handshake_timeout: Duration::from_millis(30), ..Limits::default() };
-    let server = Server::new(limits).await;
-    let mut stream = server.connect().await;
+    let limits = Limits { handshake_timeout: Duration::from_secs(3), ..Limits::default() };
+    let server = Server::new(limits);
+    let mut stream = server.connect();
+    let connected = Instant::now();
     stream.write_all(b"PRI * HT").await.unwrap();
     // The server sends its settings and then closes.
     let mut rest = Vec::new();
     in_time("the end of a connection", stream.read_to_end(&mut rest)).await.unwrap();
     assert!(rest.len() < 200);
+    assert_eq!(connected.elapsed().as_secs(), 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_that_ignores_pings_is_disconnected() {
     let limits = Limits {
         keepalive_interval: Duration::from_millis(20),
         keepalive_timeout: Duration::from_secs(1),
         ..Limits::default()
     };
-    let server = Server::new(limits).await;
+    let server = Server::new(limits);
     // This client acknowledges pings and stays connected.
-    let mut client = Client::new(server.connect().await).await;
+    let mut client = Client::new(server.connect()).await;
     // This client sends only the preface and its settings.
-    let mut silent = server.connect().await;
-    silent.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
+    let mut silent = server.connect();
+    silent.write_all(&greeting()).await.unwrap();
+    let connected = Instant::now();
     let mut rest = Vec::new();
     in_time("the end of a connection", silent.read_to_end(&mut rest)).await.unwrap();
+    assert_eq!(connected.elapsed().as_secs(), 1);
     let answer = client.call("/test.Echo/Unary", &[], frame(b"alive")).await;
     assert_eq!(answer.body, frame(b"alive"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_response_is_produced_as_the_client_reads() {
-    let server = Server::new(Limits::default()).await;
+    let server = Server::new(Limits::default());
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
-    let mut client = Client::with(server.connect().await, &builder).await;
+    let mut client = Client::with(server.connect(), &builder).await;
     let mut call = client.begin("/test.Echo/Long", &[]);
     call.send.send_data(Bytes::from(frame(&[0; 200])), true).unwrap();
     let mut body = call.body().await;
@@ -165,13 +174,13 @@ async fn a_long_response_is_produced_as_the_client_reads() {
     assert!(joined == frame(&expected), "one message");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stalled_long_response_is_reset_without_affecting_others() {
     let limits = Limits { stall_timeout: Duration::from_millis(50), ..Limits::default() };
-    let server = Server::new(limits).await;
+    let server = Server::new(limits);
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(1_000).initial_connection_window_size(10_000_000);
-    let mut client = Client::with(server.connect().await, &builder).await;
+    let mut client = Client::with(server.connect(), &builder).await;
     let mut call = client.begin("/test.Echo/Long", &[]);
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     let mut stalled = call.body().await;
@@ -191,16 +200,18 @@ async fn a_stalled_long_response_is_reset_without_affecting_others() {
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     drop(call.body().await);
     drop(call);
+    let cancelled = Instant::now();
     in_time("a long response to be dropped", server.service.long_ended.notified()).await;
+    assert!(cancelled.elapsed() < limits.stall_timeout, "only the stall timeout has dropped it");
 }
 
 /// Trailers after a partial message would make the client report a truncated message instead of the deadline.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_response_whose_deadline_passes_is_reset() {
-    let server = Server::new(Limits::default()).await;
+    let server = Server::new(Limits::default());
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(100_000).initial_connection_window_size(10_000_000);
-    let mut client = Client::with(server.connect().await, &builder).await;
+    let mut client = Client::with(server.connect(), &builder).await;
     let mut call = client.begin("/test.Echo/Long", &[("grpc-timeout", "3S")]);
     call.send.send_data(Bytes::from(frame(&[0; 50])), true).unwrap();
     let mut body = call.body().await;
@@ -215,11 +226,11 @@ async fn a_long_response_whose_deadline_passes_is_reset() {
     assert_eq!(reset.reason(), Some(h2::Reason::CANCEL));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unfinished_messages_share_a_size_limit() {
     let limits = Limits { partial_bytes_max: 50_000, ..Limits::default() };
-    let server = Server::new(limits).await;
-    let mut client = Client::new(server.connect().await).await;
+    let server = Server::new(limits);
+    let mut client = Client::new(server.connect()).await;
     let mut begun = Vec::new();
     for _ in 0..4 {
         let mut call = client.begin("/test.Echo/Unary", &[]);
@@ -242,11 +253,11 @@ async fn unfinished_messages_share_a_size_limit() {
     assert_eq!(answer.body, frame(&[1; 30_000]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_above_the_number_of_streams_wait_for_one_to_end() {
     let limits = Limits { streams_max: 3, ..Limits::default() };
-    let mut server = Server::new(limits).await;
-    let mut client = Client::new(server.connect().await).await;
+    let mut server = Server::new(limits);
+    let mut client = Client::new(server.connect()).await;
     // After its first response, the client has the server's settings.
     assert_eq!(client.call("/test.Echo/Unary", &[], frame(b"a")).await.body, frame(b"a"));
     assert_eq!(client.h2.current_max_send_streams(), 3);

@@ -1,10 +1,8 @@
-//! The gRPC edge, tested with a raw HTTP/2 client over loopback.
-
-#[allow(dead_code, reason = "each test program uses its own part")]
-mod client;
-mod http2_frames;
-mod service;
+//! The gRPC edge, tested with a raw HTTP/2 client over connections in memory.
+//!
+//! Time is paused: a timer expires only when both ends are idle, so the load of the machine affects no result.
 
 mod calls;
 mod late;
 mod limits;
+mod service;

@@ -11,10 +11,9 @@ use etcd::grpc::{
     serve_connection,
 };
 use http_body_util::{BodyExt, Full};
-use tokio::net::{TcpListener, TcpStream};
+use testkit::in_time;
+use tokio::io::DuplexStream;
 use tokio::sync::{Notify, mpsc};
-
-use crate::client::in_time;
 
 /// Paths of the test service, by index.
 pub const PATHS: [&str; 7] = [
@@ -29,6 +28,9 @@ pub const PATHS: [&str; 7] = [
 
 /// The size of each message of the Flood method.
 pub const FLOOD_BYTES: usize = 16 * 1024;
+
+/// The bytes that a connection buffers in each direction.
+const BUFFER_BYTES: usize = 256 * 1024;
 
 pub struct Echo {
     /// Receives `true` when a hanging call begins, `false` when it is dropped.
@@ -163,13 +165,11 @@ pub struct Server {
     pub service: Arc<Echo>,
     pub hanging: mpsc::UnboundedReceiver<bool>,
     pub stop: Arc<Notify>,
-    listener: TcpListener,
     limits: Limits,
 }
 
 impl Server {
-    pub async fn new(limits: Limits) -> Server {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    pub fn new(limits: Limits) -> Server {
         let (events, hanging) = mpsc::unbounded_channel();
         let service = Echo {
             hanging: events,
@@ -179,7 +179,7 @@ impl Server {
             long_ended: Arc::default(),
         };
         let stop = Arc::new(Notify::new());
-        Server { service: Arc::new(service), hanging, stop, listener, limits }
+        Server { service: Arc::new(service), hanging, stop, limits }
     }
 
     /// Waits until a hanging call begins (`true`) or is dropped (`false`).
@@ -188,9 +188,8 @@ impl Server {
     }
 
     /// Serves a new connection and returns the client's end.
-    pub async fn connect(&self) -> TcpStream {
-        let near = TcpStream::connect(self.listener.local_addr().unwrap()).await.unwrap();
-        let (far, _) = self.listener.accept().await.unwrap();
+    pub fn connect(&self) -> DuplexStream {
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
         let stop = self.stop.clone();
         let service = self.service.clone();
         let limits = self.limits;

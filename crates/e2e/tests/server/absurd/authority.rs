@@ -6,13 +6,11 @@ use prost::Message;
 use proto::etcdserverpb::RangeRequest;
 use proto::methods::path;
 use tokio::io::AsyncWriteExt;
-use tokio::time::timeout;
 
-use testkit::http2;
-use testkit::{TIMEOUT};
 use super::heads::answered;
-use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, frame, literal};
-use super::member::TestServer;
+use super::member::start;
+use testkit::http2;
+use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, frame, greeting, literal};
 
 /// Values from the Go client 3.5.0 and from gRPC's C core with several addresses, and made-up ones.
 const AUTHORITIES: [&str; 10] = [
@@ -42,19 +40,18 @@ fn range(stream: u32, authority: &[u8]) -> Vec<u8> {
     fields.extend(literal("content-type", "application/grpc"));
     fields.extend(literal("te", "trailers"));
     let range = RangeRequest { key: "k".into(), ..Default::default() };
-    let message = client::frame(&range.encode_to_vec());
+    let message = http2::frame(&range.encode_to_vec());
     [frame(HEADERS, END_HEADERS, stream, &fields), frame(DATA, END_STREAM, stream, &message)].concat()
 }
 
-async fn every_request_is_answered(title: &str, program: PathBuf) {
-    let server = TestServer::start(title, program).await;
+async fn every_request_is_answered(program: PathBuf) {
+    let server = start(program).await;
     for authority in AUTHORITIES {
         let mut connection = server.connect().await;
-        let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-        connection.write_all(&begin).await.expect("the connection is open");
+        connection.write_all(&greeting()).await.expect("the connection is open");
         for (stream, field) in [(1, indexed(authority)), (3, LAST_INDEXED.to_vec()), (5, indexed(authority))] {
             connection.write_all(&range(stream, &field)).await.expect("the connection is open");
-            let answer = timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response in time");
+            let answer = answered(&mut connection, stream).await;
             let answer = answer.unwrap_or_else(|| panic!("{authority:?} is refused on stream {stream}"));
             assert_eq!((answer.header.is_some(), answer.count), (true, 1), "{authority:?}");
         }
@@ -62,41 +59,41 @@ async fn every_request_is_answered(title: &str, program: PathBuf) {
 }
 
 /// Alternates valid and invalid authorities on one connection, as a proxy might. Returns which requests succeed.
-async fn after_a_valid_host(title: &str, program: PathBuf) -> [bool; 3] {
-    let server = TestServer::start(title, program).await;
+async fn after_a_valid_host(program: PathBuf) -> [bool; 3] {
+    let server = start(program).await;
     let mut connection = server.connect().await;
-    let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-    connection.write_all(&begin).await.expect("the connection is open");
+    connection.write_all(&greeting()).await.expect("the connection is open");
     let mut all = [false; 3];
     for (at, authority) in [AUTHORITIES[0], AUTHORITIES[1], AUTHORITIES[0]].into_iter().enumerate() {
         let stream = 2 * at as u32 + 1;
         connection.write_all(&range(stream, &indexed(authority))).await.expect("the connection is open");
-        all[at] =
-            timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response or reset in time").is_some();
+        all[at] = answered(&mut connection, stream).await.is_some();
     }
     all
 }
 
 #[tokio::test]
 async fn an_invalid_authority_may_follow_a_valid_one() {
-    let answered = after_a_valid_host("absurd-authority-proxy", testkit::our_program()).await;
-    assert_eq!(answered, [true; 3]);
-}
-
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_accepts_an_invalid_authority_after_a_valid_one() {
-    let answered = after_a_valid_host("absurd-authority-proxy-real", testkit::etcd_3_5("etcd")).await;
+    let answered = after_a_valid_host(testkit::our_program()).await;
     assert_eq!(answered, [true; 3]);
 }
 
 #[tokio::test]
 async fn an_authority_may_be_anything() {
-    every_request_is_answered("absurd-authority", testkit::our_program()).await;
+    every_request_is_answered(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_accepts_any_authority() {
-    every_request_is_answered("absurd-authority-real", testkit::etcd_3_5("etcd")).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_accepts_an_invalid_authority_after_a_valid_one() {
+        let answered = after_a_valid_host(testkit::etcd_3_5("etcd")).await;
+        assert_eq!(answered, [true; 3]);
+    }
+
+    #[tokio::test]
+    async fn etcd_accepts_any_authority() {
+        every_request_is_answered(testkit::etcd_3_5("etcd")).await;
+    }
 }

@@ -15,11 +15,11 @@ use proto::methods::path;
 use proto::mvccpb::event::EventType;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
+use super::member::{BYSTANDERS_LEASE, IGNORED_PREFIX};
+use crate::single::Single;
 use testkit::http2::{Reader, frame};
-use testkit::TIMEOUT;
-use super::member::{BYSTANDERS_LEASE, IGNORED_PREFIX, TestServer, ask, call};
+use testkit::in_time;
 
 /// The codes that alarms cause. Alarms are meant to affect all clients.
 const ALARMED: [&str; 2] = ["8", "15"];
@@ -31,11 +31,11 @@ pub struct Bystander {
 }
 
 impl Bystander {
-    pub async fn start(server: &TestServer) -> Bystander {
+    pub async fn start(server: &Single) -> Bystander {
         let (rounds, again) = (Arc::new(AtomicU64::new(0)), Arc::new(Notify::new()));
-        let mut client = server.client().await;
+        let mut client = server.grpc().await;
         let grant = LeaseGrantRequest { id: BYSTANDERS_LEASE, ttl: 3600 };
-        let _: LeaseGrantResponse = call(&mut client, path::LEASE_GRANT, grant).await;
+        let _: LeaseGrantResponse = client.unary(path::LEASE_GRANT, grant).await;
         let (count, notify) = (rounds.clone(), again.clone());
         let working = tokio::spawn(async move {
             let key = Bytes::from(format!("{IGNORED_PREFIX}mine"));
@@ -48,13 +48,13 @@ impl Bystander {
             loop {
                 let value = Bytes::from(count.load(Ordering::Relaxed).to_string());
                 let put = PutRequest { key: key.clone(), value: value.clone(), ..Default::default() };
-                let (code, message) = ask(&mut client, path::PUT, &[], frame(&put.encode_to_vec())).await.grpc();
+                let (code, message) = client.ask(path::PUT, put).await.grpc();
                 if code == "0" {
                     // Skip deletions: another client may delete all keys.
                     let kv = loop {
-                        let mut response: WatchResponse = events.next().await.expect("the stream is open");
-                        let event = response.events.remove(0);
-                        if event.r#type() == EventType::Put {
+                        let response: WatchResponse = events.next().await.expect("the stream is open");
+                        if let Some(event) = response.events.into_iter().find(|event| event.r#type() == EventType::Put)
+                        {
                             break event.kv.expect("a key");
                         }
                     };
@@ -62,9 +62,9 @@ impl Bystander {
                 } else {
                     assert!(ALARMED.contains(&code.as_str()), "{code} {message}");
                 }
-                let keep = frame(&LeaseKeepAliveRequest { id: BYSTANDERS_LEASE }.encode_to_vec());
-                let kept = ask(&mut client, path::LEASE_KEEP_ALIVE, &[], keep).await;
-                assert_eq!(kept.message::<LeaseKeepAliveResponse>().ttl, 3600);
+                let keep = LeaseKeepAliveRequest { id: BYSTANDERS_LEASE };
+                let kept: LeaseKeepAliveResponse = client.unary(path::LEASE_KEEP_ALIVE, keep).await;
+                assert_eq!(kept.ttl, 3600);
                 count.fetch_add(1, Ordering::Relaxed);
                 notify.notify_waiters();
             }
@@ -85,7 +85,7 @@ impl Bystander {
                 again.await;
             }
         };
-        timeout(TIMEOUT, round).await.expect("the other client makes progress");
+        in_time("a round of the other client", round).await;
     }
 
     /// Stops it, and panics if it has failed.

@@ -14,12 +14,12 @@ use tokio::time::timeout;
 
 use super::bystander::Bystander;
 use super::cases::{Case, Form, cases, valid_message};
-use testkit::http2::{Client, Reader, frame};
-use testkit::{TIMEOUT};
-use super::member::{IGNORED_PREFIX, TestServer, ask, call, delete_users_and_roles, disarm, revoke, state};
+use super::member::{IGNORED_PREFIX, delete_users_and_roles, disarm, revoke, start, state};
 use super::refusals;
 use super::schema::{Method, Schema};
 use super::wire;
+use crate::single::Single;
+use testkit::http2::{Client, Reader, frame};
 
 /// The id of a watch whose creation proves that the previous request was processed.
 const MARKER: i64 = 4242;
@@ -37,11 +37,14 @@ const TOO_MANY: &str = "etcdserver: too many operations in txn request";
 type Outcome = (String, String);
 
 /// Sends a case. Returns the code, and the message or the cancel reason of a watch.
-async fn send(client: &mut Client, method: &Method, message: &[u8]) -> Outcome {
+async fn send(client: &mut Client, method: &Method, case: &Case) -> Outcome {
+    let message = &case.message;
     let (code, text) = match method.name.as_str() {
         "Watch" => watch(client, &method.path, message).await,
-        "Election/Observe" | "Health/Watch" => begin(client, &method.path, message).await,
-        _ => ask(client, &method.path, &[], frame(message)).await.grpc(),
+        "Election/Observe" | "Health/Watch" if case.form != Form::Malformed => {
+            begin(client, &method.path, message).await
+        }
+        _ => client.call(&method.path, &[], frame(message)).await.grpc(),
     };
     match UNREADABLE.iter().find(|unreadable| text.starts_with(**unreadable)) {
         Some(unreadable) => (code, (*unreadable).to_owned()),
@@ -54,11 +57,11 @@ fn unreadable(is_streaming: bool) -> Outcome {
     ("13".to_owned(), UNREADABLE[usize::from(is_streaming)].to_owned())
 }
 
-/// Starts a call that never ends unless it is refused. A refusal arrives before the response to the next call.
+/// Starts a call that never ends unless it is refused. It counts as accepted if the next call is answered first.
 async fn begin(client: &mut Client, path: &str, message: &[u8]) -> Outcome {
     let mut call = client.begin(path, &[]);
     call.send.send_data(Bytes::from(frame(message)), true).expect("the connection is open");
-    let status = ask(client, proto::methods::path::STATUS, &[], frame(b"")).await;
+    let status = client.call(proto::methods::path::STATUS, &[], frame(b"")).await;
     assert_eq!(status.grpc().0, "0");
     match timeout(Duration::ZERO, call.response).await {
         Ok(head) => {
@@ -95,7 +98,7 @@ async fn watch(client: &mut Client, path: &str, message: &[u8]) -> Outcome {
         }
         reader.end().await
     };
-    timeout(TIMEOUT, received).await.expect("a response in time")
+    testkit::in_time("the response to a watch", received).await
 }
 
 /// The result of one case.
@@ -107,19 +110,16 @@ struct Answer {
 }
 
 /// Runs the cases that `wanted` selects. Returns their results by title, and any failures.
-async fn attack(
-    server: &TestServer,
-    wanted: impl Fn(&Method, &Case) -> bool,
-) -> (BTreeMap<String, Answer>, Vec<String>) {
+async fn attack(server: &Single, wanted: impl Fn(&Method, &Case) -> bool) -> (BTreeMap<String, Answer>, Vec<String>) {
     let schema = Schema::read();
     // All cases share one connection, which none may break.
-    let mut client = server.client().await;
+    let mut client = server.grpc().await;
     let (mut answers, mut wrong) = (BTreeMap::new(), Vec::new());
     for method in &schema.methods {
         let whole = ["Cluster", "Maintenance"].iter().any(|service| method.path.contains(service));
         let mut before = state(&mut client, whole).await;
         for case in cases(&schema, method).into_iter().filter(|case| wanted(method, case)) {
-            let outcome = send(&mut client, method, &case.message).await;
+            let outcome = send(&mut client, method, &case).await;
             match method.name.as_str() {
                 "Lock/Lock" | "Election/Campaign" | "Election/Proclaim" => release_locks(&mut client).await,
                 // etcd grants an unused lease for this call.
@@ -145,17 +145,17 @@ async fn attack(
 /// Deletes the keys of all locks and elections, so that the next one need not wait.
 async fn release_locks(client: &mut Client) {
     let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), keys_only: true, ..Default::default() };
-    let all: RangeResponse = call(client, proto::methods::path::RANGE, all).await;
+    let all: RangeResponse = client.unary(proto::methods::path::RANGE, all).await;
     for kv in all.kvs.into_iter().filter(|kv| kv.key.contains(&b'/')) {
         let request = UnlockRequest { key: kv.key };
-        let _: UnlockResponse = call(client, proto::methods::path::UNLOCK, request).await;
+        let _: UnlockResponse = client.unary(proto::methods::path::UNLOCK, request).await;
     }
     revoke(client).await;
 }
 
 #[tokio::test]
 async fn every_field_with_every_absurd_value() {
-    let server = TestServer::start("absurd-fields", testkit::our_program()).await;
+    let server = start(testkit::our_program()).await;
     let bystander = Bystander::start(&server).await;
     let (answers, mut wrong) = attack(&server, |_, _| true).await;
     bystander.end().await;
@@ -178,65 +178,20 @@ async fn every_field_with_every_absurd_value() {
     assert!(wrong.is_empty(), "{} cases failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// etcd returns the same statuses for the same cases.
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_refuses_the_same_cases_with_the_same_messages() {
-    let wanted = |method: &Method, case: &Case| {
-        let absent = ["RangeStream", "Defragment", "Snapshot", "Downgrade", "MoveLeader", "Election/Observe"];
-        let served = !absent.contains(&method.name.as_str());
-        let other = ["Auth", "grpc."].iter().any(|service| method.path.contains(service));
-        let reads = !method.path.contains("Cluster") || method.name == "MemberList";
-        served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
-    };
-    assert!(compare_with("absurd-real", testkit::etcd_3_5("etcd"), wanted).await > 1000);
-}
-
-/// etcd 3.5.1 validates neither permissions nor the length of passwords, so these cases go to 3.7.
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_refuses_the_same_users_and_roles() {
-    let Some(real) = testkit::newest_program() else { return };
-    let wanted = |method: &Method, case: &Case| {
-        // etcd exits when it stores such a name.
-        let is_fatal = case.title.ends_with("Add.name = long");
-        method.path.contains("Auth") && case.form == Form::WellFormed && !is_fatal
-    };
-    assert!(compare_with("absurd-real-auth", real, wanted).await > 150);
-}
-
-/// Compares the statuses of a real etcd with the recorded ones. Returns the number of cases.
-#[cfg(feature = "real-etcd")]
-async fn compare_with(title: &str, program: PathBuf, wanted: impl Fn(&Method, &Case) -> bool) -> usize {
-    // Thousands of requests run sequentially, and none needs to be durable.
-    let server = TestServer::start_with(title, program, &["--unsafe-no-fsync"]).await;
-    let (answers, mut wrong) = attack(&server, wanted).await;
-    let expected = refusals::read();
-    for (title, Answer { form, outcome, unreadable }) in &answers {
-        let ok = ("0".to_owned(), String::new());
-        let expected = if *form == Form::Malformed { unreadable } else { expected.get(title).unwrap_or(&ok) };
-        if outcome != expected {
-            wrong.push(format!("{title}\n  written  {expected:?}\n  answered {outcome:?}"));
-        }
-    }
-    assert!(wrong.is_empty(), "{} cases failed:\n{}", wrong.len(), wrong.join("\n"));
-    answers.len()
-}
-
 /// A txn with `depth` levels of nested txns.
 fn nested(depth: usize) -> Vec<u8> {
     (0..depth).fold(valid_message(".etcdserverpb.TxnRequest"), |inner, _| wire::bytes(2, &wire::bytes(4, &inner)))
 }
 
 /// Sends read-only txns nested to these depths and returns their statuses.
-async fn send_nested(title: &str, program: PathBuf, depths: impl IntoIterator<Item = usize>) -> Vec<(usize, Outcome)> {
-    let server = TestServer::start(title, program).await;
+async fn send_nested(program: PathBuf, depths: impl IntoIterator<Item = usize>) -> Vec<(usize, Outcome)> {
+    let server = start(program).await;
     let bystander = Bystander::start(&server).await;
-    let mut client = server.client().await;
+    let mut client = server.grpc().await;
     let before = state(&mut client, true).await;
     let mut answers = Vec::new();
     for depth in depths {
-        let answer = ask(&mut client, proto::methods::path::TXN, &[], frame(&nested(depth))).await;
+        let answer = client.call(proto::methods::path::TXN, &[], frame(&nested(depth))).await;
         answers.push((depth, answer.grpc()));
     }
     assert_eq!(state(&mut client, true).await, before);
@@ -260,11 +215,54 @@ fn expect(answers: Vec<(usize, Outcome)>) {
 #[tokio::test]
 async fn txn_nesting_is_limited() {
     let depths = (0..140).chain([READ_MAX, READ_MAX + 1, 1_000, 20_000]);
-    expect(send_nested("absurd-depth", testkit::our_program(), depths).await);
+    expect(send_nested(testkit::our_program(), depths).await);
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_accepts_the_same_txn_nesting() {
-    expect(send_nested("absurd-depth-real", testkit::etcd_3_5("etcd"), (0..140).chain([READ_MAX])).await);
+mod with_etcd {
+    use super::*;
+
+    /// etcd returns the same statuses for the same cases.
+    #[tokio::test]
+    async fn etcd_refuses_the_same_cases_with_the_same_messages() {
+        let wanted = |method: &Method, case: &Case| {
+            let absent = ["RangeStream", "Defragment", "Snapshot", "Downgrade", "MoveLeader", "Election/Observe"];
+            let served = !absent.contains(&method.name.as_str());
+            let other = ["Auth", "grpc."].iter().any(|service| method.path.contains(service));
+            let reads = !method.path.contains("Cluster") || method.name == "MemberList";
+            served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
+        };
+        assert!(compare_with(testkit::etcd_3_5("etcd"), wanted).await > 1000);
+    }
+
+    /// etcd 3.5.1 validates neither permissions nor the length of passwords, so these cases go to 3.7.
+    #[tokio::test]
+    async fn etcd_refuses_the_same_users_and_roles() {
+        let wanted = |method: &Method, case: &Case| {
+            // etcd exits when it stores such a name.
+            let is_fatal = case.title.ends_with("Add.name = long");
+            method.path.contains("Auth") && case.form == Form::WellFormed && !is_fatal
+        };
+        assert!(compare_with(testkit::etcd_3_7("etcd"), wanted).await > 150);
+    }
+
+    /// Compares the statuses of a real etcd with the recorded ones. Returns the number of cases.
+    async fn compare_with(program: PathBuf, wanted: impl Fn(&Method, &Case) -> bool) -> usize {
+        let server = start(program).await;
+        let (answers, mut wrong) = attack(&server, wanted).await;
+        let expected = refusals::read();
+        for (title, Answer { form, outcome, unreadable }) in &answers {
+            let ok = ("0".to_owned(), String::new());
+            let expected = if *form == Form::Malformed { unreadable } else { expected.get(title).unwrap_or(&ok) };
+            if outcome != expected {
+                wrong.push(format!("{title}\n  written  {expected:?}\n  answered {outcome:?}"));
+            }
+        }
+        assert!(wrong.is_empty(), "{} cases failed:\n{}", wrong.len(), wrong.join("\n"));
+        answers.len()
+    }
+
+    #[tokio::test]
+    async fn etcd_accepts_the_same_txn_nesting() {
+        expect(send_nested(testkit::etcd_3_5("etcd"), (0..140).chain([READ_MAX])).await);
+    }
 }

@@ -1,5 +1,4 @@
-//! Malformed gRPC: truncated, oversized and wrongly compressed frames, wrong content types, and unknown paths. With the
-//! feature `real-etcd`, the same is sent to etcd.
+//! Malformed gRPC: truncated, oversized and wrongly compressed frames, wrong content types, and unknown paths.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -10,14 +9,12 @@ use http::Request;
 use prost::Message;
 use proto::etcdserverpb::PutRequest;
 use proto::methods::path;
-use tokio::time::timeout;
 
 use super::bystander::Bystander;
 use super::cases::valid_message;
-use testkit::http2::{Answer, Client, flagged, frame};
-use testkit::{TIMEOUT};
-use super::member::{TestServer, ask, state};
+use super::member::{start, state};
 use super::schema::Schema;
+use testkit::http2::{Answer, Client, flagged, frame};
 
 /// The message size limit: `--max-request-bytes` plus 512 KiB.
 const MESSAGE_BYTES_MAX: usize = 1_572_864 + (512 << 10);
@@ -161,24 +158,22 @@ async fn attempt(client: &mut Client, attempt: &Attempt) -> Answer {
         request = request.header("content-type", "application/grpc");
     }
     for (name, value) in &attempt.fields {
-        request = request.header(
-            *name,
-            http::HeaderValue::from_bytes(value.as_bytes()).unwrap_or(http::HeaderValue::from_static("?")),
-        );
+        request = request.header(*name, value);
     }
     let mut call = client.send(request.body(()).expect("a request"), false);
     // The response may end the stream before the whole request is sent.
     let _sent = call.send.send_data(Bytes::from(attempt.body.clone()), true);
-    timeout(TIMEOUT, call.answer()).await.unwrap_or_else(|_| panic!("{} is not answered", attempt.title))
+    call.answer().await
 }
 
-async fn try_all(program: PathBuf, title: &str, attempts: Vec<Attempt>) -> Vec<String> {
-    let server = TestServer::start(title, program).await;
+async fn try_all(program: PathBuf, attempts: Vec<Attempt>) -> Vec<String> {
+    let server = start(program).await;
     let bystander = Bystander::start(&server).await;
-    let mut client = server.client().await;
+    let mut client = server.grpc().await;
     let before = state(&mut client, true).await;
     let mut wrong = Vec::new();
     for one in attempts {
+        println!("{}", one.title);
         let answer = attempt(&mut client, &one).await;
         let ((code, message), (status, wanted, beginning)) = (answer.grpc(), one.expected);
         if (answer.status.as_u16(), code.as_str()) != (status, wanted) || !message.starts_with(beginning) {
@@ -192,20 +187,7 @@ async fn try_all(program: PathBuf, title: &str, attempts: Vec<Attempt>) -> Vec<S
 
 #[tokio::test]
 async fn malformed_frames() {
-    let wrong = try_all(testkit::our_program(), "absurd-frames", attempts()).await;
-    assert!(wrong.is_empty(), "{} attempts failed:\n{}", wrong.len(), wrong.join("\n"));
-}
-
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_treats_malformed_frames_alike() {
-    // Since etcd 3.5.1, grpc-go has changed these codes and messages, or responds instead of ending the stream.
-    let newer = ["type ", "verb ", "timeout ", "path /", "half of gzip", "64 MiB in"];
-    let is_newer = |attempt: &Attempt| {
-        attempt.title.contains(" of 19 bytes") || newer.iter().any(|kind| attempt.title.starts_with(kind))
-    };
-    let attempts = attempts().into_iter().filter(|attempt| !is_newer(attempt)).collect();
-    let wrong = try_all(testkit::etcd_3_5("etcd"), "absurd-frames-real", attempts).await;
+    let wrong = try_all(testkit::our_program(), attempts()).await;
     assert!(wrong.is_empty(), "{} attempts failed:\n{}", wrong.len(), wrong.join("\n"));
 }
 
@@ -213,18 +195,34 @@ async fn etcd_treats_malformed_frames_alike() {
 #[tokio::test]
 async fn every_method_accepts_gzip() {
     // Each form has its own server, because some requests succeed only once.
-    let reference = TestServer::start("absurd-uncompressed", testkit::our_program()).await;
-    let mut plain_client = reference.client().await;
-    let server = TestServer::start("absurd-gzip", testkit::our_program()).await;
-    let mut client = server.client().await;
+    let reference = start(testkit::our_program()).await;
+    let mut plain_client = reference.grpc().await;
+    let server = start(testkit::our_program()).await;
+    let mut client = server.grpc().await;
     let methods = Schema::read().methods;
     assert!(methods.len() >= 25);
     for method in methods.iter().filter(|method| !method.is_streaming) {
         let plain = valid_message(&method.input);
-        let expected = ask(&mut plain_client, &method.path, &[], frame(&plain)).await.grpc();
+        let expected = plain_client.call(&method.path, &[], frame(&plain)).await.grpc();
         let compressed = flagged(1, &gzip(&plain));
-        let answer = ask(&mut client, &method.path, &[("grpc-encoding", "gzip")], compressed).await.grpc();
+        let answer = client.call(&method.path, &[("grpc-encoding", "gzip")], compressed).await.grpc();
         assert_eq!(answer, expected, "{}", method.name);
         assert!(!answer.1.contains("decompress") && !answer.1.contains("unmarshal"), "{}: {answer:?}", method.name);
+    }
+}
+
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_treats_malformed_frames_alike() {
+        // Since etcd 3.5.1, grpc-go has changed these codes and messages, or responds instead of ending the stream.
+        let newer = ["type ", "verb ", "timeout ", "path /", "half of gzip", "64 MiB in"];
+        let is_newer = |attempt: &Attempt| {
+            attempt.title.contains(" of 19 bytes") || newer.iter().any(|kind| attempt.title.starts_with(kind))
+        };
+        let attempts = attempts().into_iter().filter(|attempt| !is_newer(attempt)).collect();
+        let wrong = try_all(testkit::etcd_3_5("etcd"), attempts).await;
+        assert!(wrong.is_empty(), "{} attempts failed:\n{}", wrong.len(), wrong.join("\n"));
     }
 }

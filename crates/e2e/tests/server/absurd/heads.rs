@@ -6,14 +6,12 @@ use std::path::PathBuf;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::methods::path;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
+use super::member::start;
 use testkit::http2;
-use testkit::{TIMEOUT};
-use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, frame};
-use super::member::TestServer;
+use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, frame, greeting, grpc_head, read};
 
 /// Fields before the regular ones, fields after them, and whether the call is served.
 type Odd = (&'static [(&'static str, &'static [u8])], &'static [(&'static str, &'static [u8])], bool);
@@ -53,55 +51,37 @@ fn indexed((name, value): &(&str, &[u8])) -> Vec<u8> {
 }
 
 fn range(stream: u32, front: &[u8], back: &[u8]) -> Vec<u8> {
-    let valid: [(&str, &[u8]); 6] = [
-        (":method", b"POST"),
-        (":scheme", b"http"),
-        (":path", path::RANGE.as_bytes()),
-        (":authority", b"localhost"),
-        ("content-type", b"application/grpc"),
-        ("te", b"trailers"),
-    ];
-    let valid: Vec<u8> = valid
-        .iter()
-        .flat_map(|(name, value)| [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value].concat())
-        .collect();
     let range = RangeRequest { key: "k".into(), ..Default::default() };
-    let message = client::frame(&range.encode_to_vec());
-    let head = frame(HEADERS, END_HEADERS, stream, &[front, &valid, back].concat());
+    let message = http2::frame(&range.encode_to_vec());
+    let head = frame(HEADERS, END_HEADERS, stream, &[front, &grpc_head(path::RANGE), back].concat());
     [head, frame(DATA, END_STREAM, stream, &message)].concat()
 }
 
 /// The response on this stream; `None` if the stream is reset or the connection closes.
 pub async fn answered(connection: &mut TcpStream, stream: u32) -> Option<RangeResponse> {
     loop {
-        let mut head = [0; 9];
-        connection.read_exact(&mut head).await.ok()?;
-        let [high, middle, low, kind, _, on @ ..] = head;
-        let mut payload = vec![0; u32::from_be_bytes([0, high, middle, low]) as usize];
-        connection.read_exact(&mut payload).await.ok()?;
-        match (kind, u32::from_be_bytes(on) == stream) {
-            (DATA, true) => return RangeResponse::decode(payload.get(5..)?).ok(),
+        let frame = read(connection).await.ok()?;
+        match (frame.kind, frame.stream == stream) {
+            (DATA, true) => return Some(http2::messages(&frame.payload).remove(0)),
             (HEADERS, true) | (_, false) => {}
             _ => return None,
         }
     }
 }
 
-async fn only_the_call_is_affected(title: &str, program: PathBuf) {
-    let server = TestServer::start(title, program).await;
+async fn only_the_call_is_affected(program: PathBuf) {
+    let server = start(program).await;
     let mut wrong = Vec::new();
     for (front, back, is_served) in ODD {
         let mut connection = server.connect().await;
-        let begin = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-        connection.write_all(&begin).await.expect("the connection is open");
+        connection.write_all(&greeting()).await.expect("the connection is open");
         let (mut first, mut last): (Vec<u8>, Vec<u8>) =
             (front.iter().flat_map(indexed).collect(), back.iter().flat_map(indexed).collect());
         let newest = 0x80 | 62;
         for (stream, is_served) in [(1, is_served), (3, true), (5, is_served), (7, true)] {
             let odd = if stream % 4 == 1 { range(stream, &first, &last) } else { range(stream, &[], &[]) };
             connection.write_all(&odd).await.expect("the connection is open");
-            let answer =
-                timeout(TIMEOUT, answered(&mut connection, stream)).await.expect("a response or reset in time");
+            let answer = answered(&mut connection, stream).await;
             if answer.is_some_and(|answer| answer.count == 1) != is_served {
                 wrong.push(format!("{front:?} {back:?} on stream {stream}"));
             }
@@ -115,11 +95,14 @@ async fn only_the_call_is_affected(title: &str, program: PathBuf) {
 
 #[tokio::test]
 async fn unusual_headers_affect_only_their_own_call() {
-    only_the_call_is_affected("absurd-heads", testkit::our_program()).await;
+    only_the_call_is_affected(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_serves_and_resets_the_same_calls() {
-    only_the_call_is_affected("absurd-heads-real", testkit::etcd_3_5("etcd")).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_serves_and_resets_the_same_calls() {
+        only_the_call_is_affected(testkit::etcd_3_5("etcd")).await;
+    }
 }

@@ -1,7 +1,8 @@
 //! Malformed HTTP/2, and floods of valid frames. They may close their connection, but must not affect the member or
 //! other connections.
 
-use std::time::Duration;
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
 
 use proto::methods::path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -9,11 +10,13 @@ use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::timeout;
 
 use super::bystander::Bystander;
-use testkit::{TIMEOUT};
+use super::member::{start, state};
+use crate::single::Single;
+use testkit::TIMEOUT;
 use testkit::http2_frames::{
-    ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, frame, literal,
+    ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, frame, greeting,
+    grpc_head, literal, read,
 };
-use super::member::{TestServer, ask, state};
 
 const PRIORITY: u8 = 2;
 const PUSH_PROMISE: u8 = 5;
@@ -27,15 +30,7 @@ const FLOOD: usize = 20_000;
 
 /// The headers of a range request.
 fn head() -> Vec<u8> {
-    let fields = [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", path::RANGE),
-        (":authority", "localhost"),
-        ("content-type", "application/grpc"),
-        ("te", "trailers"),
-    ];
-    fields.into_iter().flat_map(|(name, value)| literal(name, value)).collect()
+    grpc_head(path::RANGE)
 }
 
 fn without(name: &str) -> Vec<u8> {
@@ -146,7 +141,7 @@ fn attacks() -> Vec<(Outcome, &'static str, Vec<u8>)> {
 
 /// Sends the bytes, followed by a ping. The client's side stays open until the outcome is known, so only the member can
 /// close the connection.
-async fn send_and_probe(server: &TestServer, title: &str, bytes: &[u8]) -> Outcome {
+async fn send_and_probe(server: &Single, title: &str, bytes: &[u8]) -> Outcome {
     let (mut reader, mut writer) = server.connect().await.into_split();
     let sent = async {
         // The member may hang up in the middle.
@@ -155,8 +150,8 @@ async fn send_and_probe(server: &TestServer, title: &str, bytes: &[u8]) -> Outco
         writer
     };
     let received = async {
-        while let Ok((kind, flags, payload)) = read_frame(&mut reader).await {
-            if (kind, flags & ACK, &payload[..]) == (PING, ACK, ALIVE) {
+        while let Ok(frame) = read(&mut reader).await {
+            if (frame.kind, frame.flags & ACK, &frame.payload[..]) == (PING, ACK, ALIVE) {
                 return StaysOpen;
             }
         }
@@ -170,16 +165,6 @@ async fn send_and_probe(server: &TestServer, title: &str, bytes: &[u8]) -> Outco
     outcome
 }
 
-/// The next frame: kind, flags, payload.
-async fn read_frame(reader: &mut OwnedReadHalf) -> std::io::Result<(u8, u8, Vec<u8>)> {
-    let mut head = [0; 9];
-    reader.read_exact(&mut head).await?;
-    let [high, middle, low, kind, flags, ..] = head;
-    let mut payload = vec![0; u32::from_be_bytes([0, high, middle, low]) as usize];
-    reader.read_exact(&mut payload).await?;
-    Ok((kind, flags, payload))
-}
-
 /// Waits until the member closes the connection. Returns the remaining bytes.
 async fn ends(title: &str, mut reader: OwnedReadHalf) -> Vec<u8> {
     let mut rest = Vec::new();
@@ -191,9 +176,9 @@ async fn ends(title: &str, mut reader: OwnedReadHalf) -> Vec<u8> {
 
 #[tokio::test]
 async fn malformed_http2() {
-    let server = TestServer::start("absurd-http2", testkit::our_program()).await;
+    let server = start(testkit::our_program()).await;
     let bystander = Bystander::start(&server).await;
-    let mut before = server.client().await;
+    let mut before = server.grpc().await;
     let held = state(&mut before, true).await;
     let mut wrong = Vec::new();
     for (expected, title, bytes) in attacks() {
@@ -205,8 +190,8 @@ async fn malformed_http2() {
         }
         bystander.wait_for_round().await;
         // New clients are still served.
-        let mut client = server.client().await;
-        let answer = ask(&mut client, path::STATUS, &[], vec![0; 5]).await;
+        let mut client = server.grpc().await;
+        let answer = client.call(path::STATUS, &[], vec![0; 5]).await;
         assert_eq!(answer.grpc().0, "0", "after {title}");
     }
     assert!(wrong.is_empty(), "{} connections failed:\n{}", wrong.len(), wrong.join("\n"));
@@ -220,7 +205,7 @@ async fn malformed_http2() {
 }
 
 /// Sends the bytes and half-closes the connection. Returns what the member sends before it closes too.
-async fn send_and_close(server: &TestServer, title: &str, bytes: &[u8]) -> Vec<u8> {
+async fn send_and_close(server: &Single, title: &str, bytes: &[u8]) -> Vec<u8> {
     let (reader, mut writer) = server.connect().await.into_split();
     writer.write_all(bytes).await.expect("the write succeeds");
     writer.shutdown().await.expect("the connection is open");
@@ -229,7 +214,7 @@ async fn send_and_close(server: &TestServer, title: &str, bytes: &[u8]) -> Vec<u
 
 #[tokio::test]
 async fn malformed_http1() {
-    let server = TestServer::start("absurd-http1", testkit::our_program()).await;
+    let server = start(testkit::our_program()).await;
     let bystander = Bystander::start(&server).await;
     let lines: [(&str, &str, Vec<u8>); 7] = [
         ("no verb", "400", b"/health\r\n\r\n".to_vec()),
@@ -260,9 +245,9 @@ async fn malformed_http1() {
     bystander.end().await;
 }
 
-#[tokio::test]
-async fn idle_connections_do_not_block_other_clients() {
-    let server = TestServer::start("absurd-silent", testkit::our_program()).await;
+/// Opens connections that stay idle. Returns the time that a new client then needs for a call.
+async fn call_beside_idle_connections() -> Duration {
+    let server = start(testkit::our_program()).await;
     let bystander = Bystander::start(&server).await;
     let mut silent = Vec::new();
     for number in 0..300 {
@@ -270,14 +255,34 @@ async fn idle_connections_do_not_block_other_clients() {
         match number % 3 {
             0 => {}
             1 => stream.write_all(&PREFACE[..5]).await.expect("the write succeeds"),
-            _ => stream.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("the write succeeds"),
+            _ => stream.write_all(&greeting()).await.expect("the write succeeds"),
         }
         silent.push(stream);
     }
     bystander.wait_for_round().await;
-    let started = std::time::Instant::now();
-    let mut client = server.client().await;
-    let answer = timeout(Duration::from_secs(10), ask(&mut client, path::STATUS, &[], vec![0; 5])).await;
-    assert_eq!(answer.expect("the new client is served").grpc().0, "0", "{:?}", started.elapsed());
+    let started = Instant::now();
+    assert_eq!(server.grpc().await.call(path::STATUS, &[], vec![0; 5]).await.grpc().0, "0");
+    let took = started.elapsed();
+    let oldest = silent[0].try_read(&mut [0]).map_err(|error| error.kind());
+    assert_eq!(oldest, Err(ErrorKind::WouldBlock), "the idle connections are still open");
     bystander.end().await;
+    took
+}
+
+#[tokio::test]
+async fn idle_connections_do_not_block_other_clients() {
+    call_beside_idle_connections().await;
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn idle_connections_do_not_delay_other_clients() {
+        testkit::assert_in_time(
+            "the call of a new client",
+            call_beside_idle_connections().await,
+            Duration::from_secs(10),
+        );
+    }
 }

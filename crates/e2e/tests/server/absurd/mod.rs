@@ -1,7 +1,6 @@
 //! Invalid client input: extreme values in every field of every request, malformed gRPC, and malformed HTTP/2. None of
 //! it may crash a member or affect another client, and refused requests must change nothing.
 
-
 mod authority;
 mod bystander;
 mod cases;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 pub type Refusals = BTreeMap<String, (String, String)>;
 
 fn path() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/absurd/refusals.txt")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/server/absurd/refusals.txt")
 }
 
 pub fn read() -> Refusals {
@@ -39,7 +39,6 @@ pub fn compare(actual: &Refusals) -> Vec<String> {
 
 /// The name in COMPAT.md of the reason why a case is not sent to etcd 3.5.1. That version responds differently, or
 /// crashes (sort targets, alarm actions).
-#[cfg(feature = "real-etcd")]
 pub fn excluded(title: &str) -> Option<&'static str> {
     // (substring of the title, name)
     const EXCLUDED: [(&str, &str); 4] = [

@@ -1,24 +1,20 @@
 //! Access to the gateway: allowed hosts and origins, protocols, and size limits.
 
-use super::caller::{handshake, tcp};
-use testkit::http2::{Client, data, in_time};
-use testkit::{Cluster};
-use super::http::{ask, get, post, request};
-use super::member::Member;
+use crate::caller::{handshake, tcp};
+use crate::single::Single;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
 use hyper::Request;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::path::PathBuf;
-use std::time::Duration;
+use testkit::Cluster;
+use testkit::http1::{ask, request};
+use testkit::http2::{Client, data};
 
 /// etcd's `--max-request-bytes` plus the allowance for gRPC overhead.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 async fn only_listed_hosts_are_answered(program: PathBuf) {
-    let member = Member::start_as(program, &["--host-whitelist", "a.example,localhost"]).await;
+    let member = Single::start_as(program, &["--host-whitelist", "a.example,localhost"]).await;
     for (host, status) in [
         ("localhost", 200),
         ("localhost:2379", 200),
@@ -28,12 +24,12 @@ async fn only_listed_hosts_are_answered(program: PathBuf) {
         ("127.0.0.1", 421),
     ] {
         for (method, path) in [("GET", "/version"), ("POST", "/v3/maintenance/status"), ("OPTIONS", "/")] {
-            let mut request = request(method, path, "");
+            let mut request = request(method, path, &[], "");
             request.headers_mut().insert("host", host.parse().unwrap());
-            let answer = ask(&member, request).await;
+            let answer = ask(member.client_port, request).await;
             assert_eq!(answer.status, status, "{host} {method} {path}");
             if status == 421 {
-                let text = String::from_utf8_lossy(&answer.body).into_owned();
+                let text = answer.text();
                 let name = host.split(':').next().unwrap();
                 assert!(text.contains(&format!("  - e.g. etcd --host-whitelist \"{name}\"\n")), "{text}");
                 assert!(text.ends_with("(CVE-2018-5702).\n\n"), "{text:?}");
@@ -48,21 +44,13 @@ async fn hosts_that_are_not_listed_are_refused() {
     only_listed_hosts_are_answered(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_refuses_the_same_hosts() {
-    let Some(program) = testkit::newest_program() else { return };
-    only_listed_hosts_are_answered(program).await;
-}
-
 async fn answers_name_the_origin(program: PathBuf) {
-    let member = Member::start_as(program, &["--cors", "http://a.example:80"]).await;
+    let member = Single::start_as(program, &["--cors", "http://a.example:80"]).await;
     for (origin, allowed) in [("http://a.example:80", true), ("http://b.example:80", false)] {
         for path in ["/v3/maintenance/status", "/v3/nothing"] {
-            let mut request = request("POST", path, "");
-            request.headers_mut().insert("origin", origin.parse().unwrap());
-            let named = ask(&member, request).await.headers.get("access-control-allow-origin").cloned();
-            assert_eq!(named.is_some_and(|named| named == origin), allowed, "{origin} {path}");
+            let answer = ask(member.client_port, request("POST", path, &[("origin", origin)], "")).await;
+            let expected = if allowed { origin } else { "" };
+            assert_eq!(answer.header("access-control-allow-origin"), expected, "{origin} {path}");
         }
     }
 }
@@ -72,19 +60,12 @@ async fn allowed_origins_are_returned() {
     answers_name_the_origin(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_returns_the_same_origins() {
-    let Some(program) = testkit::newest_program() else { return };
-    answers_name_the_origin(program).await;
-}
-
 async fn the_gateway_can_be_turned_off(program: PathBuf) {
-    let member = Member::start_as(program, &["--enable-grpc-gateway=false"]).await;
-    let answer = post(&member, "/v3/kv/range", r#"{"key":"YQ=="}"#).await;
+    let member = Single::start_as(program, &["--enable-grpc-gateway=false"]).await;
+    let answer = member.post("/v3/kv/range", r#"{"key":"YQ=="}"#).await;
     assert_eq!((answer.status.as_u16(), &answer.body[..]), (404, &b"404 page not found\n"[..]));
-    assert_eq!(get(&member, "/openapi.json").await.status, 404);
-    assert_eq!(get(&member, "/version").await.status, 200);
+    assert_eq!(member.get("/openapi.json").await.status, 404);
+    assert_eq!(member.get("/version").await.status, 200);
 }
 
 #[tokio::test]
@@ -92,53 +73,27 @@ async fn there_is_no_gateway_without_its_flag() {
     the_gateway_can_be_turned_off(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_has_no_gateway_without_its_flag() {
-    let Some(program) = testkit::newest_program() else { return };
-    the_gateway_can_be_turned_off(program).await;
-}
-
 #[tokio::test]
 async fn the_gateway_describes_itself() {
-    let member = Member::start().await;
-    let answer = get(&member, "/openapi.json").await;
+    let member = Single::start().await;
+    let answer = member.get("/openapi.json").await;
     assert_eq!(answer.headers["content-type"], "application/json");
     assert!(answer.json()["paths"]["/v3/kv/put"]["post"].is_object());
 }
 
 #[tokio::test]
 async fn long_requests_are_bounded_as_in_grpc() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     let key = |length: usize| format!(r#"{{"key":"{}"}}"#, "a".repeat(length / 3 * 4));
-    let long = post(&member, "/v3/kv/put", &key(1 << 20)).await;
+    let long = member.post("/v3/kv/put", &key(1 << 20)).await;
     assert_eq!(long.status, 200, "{:?}", long.body);
-    let refused = post(&member, "/v3/kv/put", &key(MESSAGE_BYTES_MAX - 100)).await;
+    let refused = member.post("/v3/kv/put", &key(MESSAGE_BYTES_MAX - 100)).await;
     assert_eq!(refused.json()["message"], "etcdserver: request is too large");
-    let refused = post(&member, "/v3/kv/put", &key(MESSAGE_BYTES_MAX + 100)).await;
+    let refused = member.post("/v3/kv/put", &key(MESSAGE_BYTES_MAX + 100)).await;
     assert_eq!((refused.status.as_u16(), refused.json()["code"].clone()), (429, Value::from(8)));
     // This exceeds the JSON size of any acceptable message, so it is not read completely.
-    let refused = post(&member, "/v3/kv/put", &key(4 * MESSAGE_BYTES_MAX)).await;
+    let refused = member.post("/v3/kv/put", &key(4 * MESSAGE_BYTES_MAX)).await;
     assert_eq!((refused.status.as_u16(), refused.json()["code"].clone()), (429, Value::from(8)));
-}
-
-/// HTTP libraries reuse connections, and do not retry a POST on one that was closing.
-#[tokio::test]
-async fn idle_connections_stay_open() {
-    /// Longer than the default idle timeouts of server libraries.
-    const IDLE: Duration = Duration::from_secs(35);
-    let member = Member::start().await;
-    let stream = member.connect().await.expect("the member listens");
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP/1 needs no handshake");
-    let mut connection = tokio::spawn(connection);
-    for idle in [IDLE, Duration::ZERO] {
-        let request = request("POST", "/v3/maintenance/status", "{}").map(Full::new);
-        let answer = in_time("a response", sender.send_request(request)).await.expect("a response");
-        assert_eq!(answer.status(), 200);
-        answer.into_body().collect().await.expect("a complete response");
-        let closed = tokio::time::timeout(idle, &mut connection).await;
-        assert!(closed.is_err(), "the member has closed the connection: {closed:?}");
-    }
 }
 
 /// curl uses HTTP/2 for `https` URLs.
@@ -167,5 +122,52 @@ async fn the_gateway_is_served_over_http2_with_tls() {
     assert!(String::from_utf8_lossy(&data(&mut events).await.expect("a line")).contains(r#""value":"MQ==""#));
     let refused = ask("/v3/kv/put", "{").answer().await;
     assert_eq!(refused.status, 400);
-    in_time("the end of the cluster", async { drop(cluster) }).await;
+}
+
+/// Too slow for `cargo x check`.
+mod timed {
+    use super::*;
+    use http_body_util::{BodyExt, Full};
+    use hyper::client::conn::http1;
+    use hyper_util::rt::TokioIo;
+    use std::time::Duration;
+    use testkit::in_time;
+
+    /// HTTP libraries reuse connections, and do not retry a POST on one that was closing.
+    #[tokio::test]
+    async fn idle_connections_stay_open() {
+        /// Longer than the default idle timeouts of server libraries.
+        const IDLE: Duration = Duration::from_secs(35);
+        let member = Single::start().await;
+        let stream = member.connect().await;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP/1 needs no handshake");
+        let mut connection = tokio::spawn(connection);
+        for idle in [IDLE, Duration::ZERO] {
+            let request = request("POST", "/v3/maintenance/status", &[], "{}").map(Full::new);
+            let answer = in_time("a response", sender.send_request(request)).await.expect("a response");
+            assert_eq!(answer.status(), 200);
+            answer.into_body().collect().await.expect("a complete response");
+            let closed = tokio::time::timeout(idle, &mut connection).await;
+            assert!(closed.is_err(), "the member has closed the connection: {closed:?}");
+        }
+    }
+}
+
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_refuses_the_same_hosts() {
+        only_listed_hosts_are_answered(testkit::etcd_3_7("etcd")).await;
+    }
+
+    #[tokio::test]
+    async fn etcd_returns_the_same_origins() {
+        answers_name_the_origin(testkit::etcd_3_7("etcd")).await;
+    }
+
+    #[tokio::test]
+    async fn etcd_has_no_gateway_without_its_flag() {
+        the_gateway_can_be_turned_off(testkit::etcd_3_7("etcd")).await;
+    }
 }

@@ -1,14 +1,14 @@
 //! Requests and etcd's responses, from a file.
 //!
 //! A request is a line `METHOD PATH BODY`, preceded by `NAME: VALUE` lines for its headers. The indented lines after it
-//! are the response. `{member}` stands for the member's id, `*` for values that differ between runs.
+//! are the response. `{member}` stands for the member's id, `{unused}` for a URL at which nothing listens, and `*` for
+//! values that differ between runs.
 
-use super::http::{Answer, ask, request};
-use super::member::Member;
-use super::{harness, http};
-use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use crate::single::Single;
+use hyper::header::{HeaderName, HeaderValue};
 use serde_json::{Map, Value};
 use std::path::PathBuf;
+use testkit::http1::{Answer, ask, request};
 
 const RECORDED: &str = include_str!("requests.txt");
 
@@ -35,7 +35,7 @@ fn is_variable(path: &str, name: &str, value: &Value) -> bool {
         "version" | "leader" => path == "/v3/maintenance/status",
         "hash" => path == "/v3/maintenance/hash",
         "ID" => path.starts_with("/v3/cluster/"),
-        "peerURLs" => !value.to_string().contains("nowhere"),
+        "peerURLs" => !value.to_string().contains("{unused}"),
         name => VARIABLE.contains(&name),
     }
 }
@@ -62,10 +62,10 @@ fn without_variables(path: &str, value: Value) -> Value {
 }
 
 /// Formats a response as in the file: status, content type, and the lines of the body.
-fn format_response(path: &str, answer: &Answer) -> String {
-    let kind = answer.headers.get(CONTENT_TYPE).map_or("", |kind| kind.to_str().expect("text"));
+fn format_response(path: &str, answer: &Answer, unused: &str) -> String {
+    let kind = answer.header("content-type");
     let mut formatted = format!("  {} {kind}\n", answer.status.as_u16());
-    for line in String::from_utf8_lossy(&answer.body).lines() {
+    for line in answer.text().replace(unused, "{unused}").lines() {
         let line = match serde_json::from_str(line) {
             Ok(value) => without_json_errors(without_variables(path, value)).to_string(),
             Err(_) => line.to_owned(),
@@ -85,11 +85,12 @@ fn without_json_errors(mut value: Value) -> Value {
 }
 
 async fn expect_recorded_responses(program: PathBuf) {
-    let member = Member::start_as(program, &[]).await;
+    let member = Single::start_as(program, &[]).await;
     // Until then, the status has no storage version.
     member.wait_for_cluster_version().await;
-    let status = http::post(&member, "/v3/maintenance/status", "{}").await.json();
+    let status = member.post("/v3/maintenance/status", "{}").await.json();
     let id = status["header"]["member_id"].as_str().expect("the member has an id").to_owned();
+    let unused = format!("http://127.0.0.1:{}", member.cluster.ports.port(2));
     let mut transcript = String::new();
     let mut headers: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for line in RECORDED.lines().filter(|line| !line.starts_with("  ")) {
@@ -99,10 +100,10 @@ async fn expect_recorded_responses(program: PathBuf) {
         } else if !line.is_empty() && !line.starts_with('#') {
             let mut parts = line.splitn(3, ' ');
             let (method, path) = (parts.next().expect("a method"), parts.next().expect("a path"));
-            let body = parts.next().unwrap_or_default().replace("{member}", &id);
-            let mut request = request(method, path, &body);
+            let body = parts.next().unwrap_or_default().replace("{member}", &id).replace("{unused}", &unused);
+            let mut request = request(method, path, &[], body);
             request.headers_mut().extend(headers.drain(..));
-            transcript += &format_response(path, &ask(&member, request).await);
+            transcript += &format_response(path, &ask(member.client_port, request).await, &unused);
         }
     }
     if transcript != RECORDED {
@@ -118,9 +119,11 @@ async fn responses_match_etcd() {
     expect_recorded_responses(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_answers_as_recorded() {
-    let Some(program) = testkit::newest_program() else { return };
-    expect_recorded_responses(program).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_answers_as_recorded() {
+        expect_recorded_responses(testkit::etcd_3_7("etcd")).await;
+    }
 }

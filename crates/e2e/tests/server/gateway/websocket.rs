@@ -1,39 +1,28 @@
 //! The gateway through a WebSocket: one message for each object and for each line.
 
-use testkit::http2::in_time;
-use super::member::Member;
-use bytes::Bytes;
+use crate::single::Single;
 use futures_util::{SinkExt, StreamExt};
-use http_body_util::Empty;
-use hyper::client::conn::http1;
+use http_body_util::Full;
 use hyper::upgrade::Upgraded;
-use hyper::{Request, Response, body::Incoming};
+use hyper::{Response, body::Incoming};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use testkit::{http1, in_time};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Message, Role};
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// Requests a WebSocket upgrade with the example key of RFC 6455.
-async fn ask(member: &Member, path: &str, fields: &[(&str, &str)]) -> Response<Incoming> {
-    let stream = member.connect().await.expect("the member listens");
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP/1 needs no handshake");
-    tokio::spawn(connection.with_upgrades());
-    let mut request = Request::get(path)
-        .header("host", "localhost")
-        .header("connection", "Upgrade")
-        .header("upgrade", "websocket")
-        .header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==");
-    for (name, value) in fields {
-        request = request.header(*name, *value);
-    }
-    let request = request.body(Empty::<Bytes>::new()).expect("a request");
-    in_time("a response", sender.send_request(request)).await.expect("a response")
+async fn ask(member: &Single, path: &str, fields: &[(&str, &str)]) -> Response<Incoming> {
+    let upgrade =
+        [("connection", "Upgrade"), ("upgrade", "websocket"), ("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==")];
+    let request = http1::request("GET", path, &[&upgrade, fields].concat(), "");
+    http1::begin(member.connect().await, request.map(Full::new)).await.expect("a response")
 }
 
-async fn open(member: &Member, path: &str) -> Socket {
+async fn open(member: &Single, path: &str) -> Socket {
     let response = ask(member, path, &[("sec-websocket-version", "13")]).await;
     assert_eq!(response.status(), 101);
     assert_eq!(response.headers()["sec-websocket-accept"], "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
@@ -57,12 +46,12 @@ async fn receive(socket: &mut Socket) -> Option<Value> {
 }
 
 async fn create_and_cancel_a_watch(program: PathBuf) {
-    let member = Member::start_as(program, &[]).await;
+    let member = Single::start_as(program, &[]).await;
     let mut socket = open(&member, "/v3/watch").await;
     send(&mut socket, r#"{"create_request":{"key":"YQ=="}}"#).await;
     let created = receive(&mut socket).await.expect("a response");
     assert_eq!(created["result"]["created"], true, "{created}");
-    super::http::post(&member, "/v3/kv/put", r#"{"key":"YQ==","value":"MQ=="}"#).await;
+    member.post("/v3/kv/put", r#"{"key":"YQ==","value":"MQ=="}"#).await;
     let event = receive(&mut socket).await.expect("an event");
     assert_eq!(event["result"]["events"][0]["kv"]["value"], "MQ==", "{event}");
     send(&mut socket, r#"{"cancel_request":{}}"#).await;
@@ -75,16 +64,9 @@ async fn a_watch_through_a_websocket() {
     create_and_cancel_a_watch(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn a_watch_through_a_websocket_of_etcd() {
-    let Some(program) = testkit::newest_program() else { return };
-    create_and_cancel_a_watch(program).await;
-}
-
 #[tokio::test]
 async fn single_calls_end_their_websocket() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     let mut socket = open(&member, "/v3/kv/range").await;
     send(&mut socket, r#"{"key":"YQ=="}"#).await;
     assert!(receive(&mut socket).await.expect("a response")["header"].is_object());
@@ -100,11 +82,11 @@ async fn single_calls_end_their_websocket() {
 /// A WebSocket message is buffered completely, so its size must be limited.
 #[tokio::test]
 async fn very_long_responses_are_refused_through_a_websocket() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     let value = "a".repeat((1 << 20) / 3 * 4);
     for number in 0..13 {
         let put = json!({ "key": format!("YWE{number:x}"), "value": value }).to_string();
-        assert_eq!(super::http::post(&member, "/v3/kv/put", &put).await.status, 200);
+        assert_eq!(member.post("/v3/kv/put", &put).await.status, 200);
     }
     let mut socket = open(&member, "/v3/kv/range").await;
     send(&mut socket, r#"{"key":"AA==","range_end":"AA=="}"#).await;
@@ -114,7 +96,16 @@ async fn very_long_responses_are_refused_through_a_websocket() {
 
 #[tokio::test]
 async fn a_websocket_needs_its_version() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     assert_eq!(ask(&member, "/v3/watch", &[]).await.status(), 400);
     assert_eq!(ask(&member, "/v3/watch", &[("sec-websocket-version", "8")]).await.status(), 400);
+}
+
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_watch_through_a_websocket_of_etcd() {
+        create_and_cancel_a_watch(testkit::etcd_3_7("etcd")).await;
+    }
 }

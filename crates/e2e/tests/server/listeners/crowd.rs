@@ -1,23 +1,29 @@
 //! Ten thousand clients that connect and never finish a handshake.
 
-use super::authority::{authority, flags, sign};
-use super::caller::{handshake, has, put, tcp};
+use crate::caller::{handshake, has, put, tcp};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use testkit::Cluster;
+use testkit::certificates::{authority, flags, sign};
 use testkit::http2::Client;
-use testkit::{Cluster};
 use tokio::io::AsyncWriteExt;
 
 const CROWD: usize = 10_000;
+/// The open files that this program needs, with an allowance for concurrent tests.
+const FILES_MIN: u64 = CROWD as u64 + 1_000;
 /// The first bytes of a 512-byte ClientHello.
 const HELLO: [u8; 9] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc];
 
 #[tokio::test]
 async fn unfinished_handshakes_do_not_block_other_clients() {
-    let _guard = testkit::exclusive_lock().await;
+    // The soft limit on open files is often 1,024.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    assert!(maximum.is_none_or(|files| files >= FILES_MIN), "raise the hard limit: ulimit -Hn {FILES_MIN}");
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the soft limit can be raised");
     let mut cluster = Cluster::plan("crowd", 1, &[]);
     let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
     let member = &mut cluster.members[0];
     let port = member.client_port;
-    member.flags(&flags("", &pair).each_ref().map(String::as_str));
+    member.arguments.extend(flags("", &pair));
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
     cluster.start_all();
     cluster.leader().await;

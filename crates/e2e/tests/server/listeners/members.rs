@@ -1,9 +1,9 @@
 //! Peer connections over TLS and unix sockets.
 
-use super::authority::{authority, flags, sign};
-use super::caller::{handshake, http1, tcp};
-use testkit::{Cluster, Member};
+use crate::caller::{get, handshake, socket_directory, tcp};
 use proto::etcdserverpb::PutRequest;
+use testkit::certificates::{authority, flags, sign};
+use testkit::{Cluster, Member};
 
 /// Sets the peer URLs of all members.
 fn set_peer_urls(cluster: &mut Cluster, url: impl Fn(&Member) -> String) {
@@ -22,7 +22,7 @@ async fn three_members_form_a_cluster_over_tls() {
     let pair = sign(&authority, "member", &["localhost", "127.0.0.1"]);
     let trusted = format!("--peer-trusted-ca-file={}", authority.certificate().display());
     for member in &mut cluster.members {
-        member.flags(&flags("peer-", &pair).each_ref().map(String::as_str));
+        member.arguments.extend(flags("peer-", &pair));
         member.flags(&["--peer-client-cert-auth", &trusted]);
     }
     set_peer_urls(&mut cluster, |member| format!("https://127.0.0.1:{}", member.peer_port));
@@ -33,14 +33,15 @@ async fn three_members_form_a_cluster_over_tls() {
     cluster.wait_until_consistent().await;
     let port = cluster.members[0].peer_port;
     let asked = handshake(tcp(port).await, &["h2", "http/1.1"], Some(&pair)).await.expect("a handshake");
-    assert!(http1(asked, "/version").await.contains("etcdcluster"));
+    assert!(get(asked, "/version").await.contains("etcdcluster"));
 }
 
 #[tokio::test]
 async fn members_form_a_cluster_over_unix_sockets() {
     for scheme in ["unix", "unixs"] {
         let mut cluster = Cluster::plan("peer-sockets", 3, &["--peer-auto-tls"]);
-        let directory = cluster.directory.display().to_string();
+        let sockets = socket_directory();
+        let directory = sockets.path().display();
         set_peer_urls(&mut cluster, |member| format!("{scheme}://{directory}/{}.sock", member.name));
         cluster.start_all();
         cluster.leader().await;

@@ -2,10 +2,6 @@
 //!
 //! The expected behaviour was observed with etcd 3.7.4.
 
-
-mod authority;
-mod caller;
-
 mod crowd;
 mod members;
 mod refused;

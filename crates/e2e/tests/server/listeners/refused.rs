@@ -1,6 +1,7 @@
 //! Listen URLs with which a member refuses to start.
 
-use testkit::{Cluster};
+use crate::caller::socket_directory;
+use testkit::Cluster;
 
 /// Each is refused with one line that names the flag and the URL.
 #[tokio::test]
@@ -48,7 +49,8 @@ async fn a_client_url_cannot_be_bound_twice() {
 #[tokio::test]
 async fn a_peer_socket_cannot_be_bound_twice() {
     let mut cluster = Cluster::plan("same-socket", 1, &["--peer-auto-tls"]);
-    let path = cluster.directory.join("peers").display().to_string();
+    let sockets = socket_directory();
+    let path = sockets.path().join("peers").display().to_string();
     cluster.members[0].flags(&["--listen-peer-urls", &format!("unix://{path},unixs://{path}")]);
     cluster.start_all();
     assert_eq!(cluster.members[0].ended().await.code(), Some(1));

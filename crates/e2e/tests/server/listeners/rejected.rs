@@ -1,10 +1,10 @@
 //! Log records about rejected connections.
 
-use super::authority::{authority, flags, sign};
-use super::caller::{handshake, http1, http2, tcp};
+use crate::caller::{expect_no_response, get, handshake, http2, tcp};
+use serde_json::{Value, json};
+use testkit::certificates::{authority, flags, sign};
 use testkit::http2::Client;
 use testkit::{Cluster, Member, until};
-use serde_json::{Value, json};
 use tls::Stream;
 
 /// Waits for the record of a rejected connection whose error contains `reason`.
@@ -31,7 +31,7 @@ async fn each_kind_is_logged_once() {
     let trusted = format!("--trusted-ca-file={}", authority.certificate().display());
     let member = &mut cluster.members[0];
     let plain = member.client_port;
-    member.flags(&flags("", &own).each_ref().map(String::as_str));
+    member.arguments.extend(flags("", &own));
     member.flags(&["--client-cert-auth", &trusted]);
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{plain},https://127.0.0.1:{secure}")]);
     member.flags(&["--listen-metrics-urls", &format!("https://127.0.0.1:{metrics}")]);
@@ -40,7 +40,7 @@ async fn each_kind_is_logged_once() {
     let member = &cluster.members[0];
 
     for _ in 0..3 {
-        assert_eq!(http1(Stream::Plain(tcp(secure).await), "/health").await, "");
+        expect_no_response(Stream::Plain(tcp(secure).await)).await;
     }
     let record_of_plain = record(member, "first record does not look like a TLS handshake").await;
     assert_eq!(record_of_plain["msg"], "rejected connection on client endpoint");
@@ -52,27 +52,18 @@ async fn each_kind_is_logged_once() {
 
     // The metrics port checks the certificate against the remote address. The client port does not.
     let stream = handshake(tcp(secure).await, &[], Some(&far)).await.expect("a handshake");
-    assert!(http1(stream, "/health").await.starts_with("HTTP/1.1 200 OK\r\n"));
-    for protocol in ["h2", "http/1.1"] {
-        let stream = handshake(tcp(metrics).await, &[protocol], Some(&own)).await.expect("a handshake");
-        let is_answered = match protocol {
-            "h2" => http2(&mut Client::new(stream).await, "GET", "/health").await.status == 200,
-            _ => http1(stream, "/health").await.starts_with("HTTP/1.1 200 OK\r\n"),
-        };
-        assert!(is_answered, "{protocol}");
-    }
-    if let Ok(stream) = handshake(tcp(metrics).await, &[], Some(&far)).await {
-        assert_eq!(http1(stream, "/health").await, "");
-    }
-    let mismatch = record(member, "127.0.0.1").await;
+    get(stream, "/health").await;
+    let stream = handshake(tcp(metrics).await, &["h2"], Some(&own)).await.expect("a handshake");
+    assert_eq!(http2(&mut Client::new(stream).await, "GET", "/health").await.status, 200);
+    get(handshake(tcp(metrics).await, &["http/1.1"], Some(&own)).await.expect("a handshake"), "/health").await;
+    expect_no_response(handshake(tcp(metrics).await, &[], Some(&far)).await.expect("a handshake")).await;
+    let mismatch = record(member, "not for 127.0.0.1").await;
     assert_eq!(mismatch["server-name"], "localhost");
     assert_eq!((&mismatch["ip-addresses"], &mismatch["dns-names"]), (&json!(["10.9.9.9"]), &json!([])));
 
     // With TLS 1.3, a client sees the rejection only when it reads.
-    if let Ok(stream) = handshake(tcp(secure).await, &[], None).await {
-        assert_eq!(http1(stream, "/health").await, "");
-    }
-    assert_eq!(record(member, "certificate").await["server-name"], "localhost");
+    expect_no_response(handshake(tcp(secure).await, &[], None).await.expect("a handshake")).await;
+    assert_eq!(record(member, "sent no certificate").await["server-name"], "localhost");
     let output = member.output();
     assert_eq!(output.matches("first record does not look like a TLS handshake").count(), 1, "{output}");
 }
@@ -85,12 +76,11 @@ async fn a_start_with_certificates_logs_etcds_messages() {
     let member = &mut cluster.members[0];
     let port = member.client_port;
     let trusted = authority.certificate().display().to_string();
-    member.flags(&[flags("", &pair), flags("peer-", &pair)].concat().iter().map(String::as_str).collect::<Vec<_>>());
+    member.arguments.extend([flags("", &pair), flags("peer-", &pair)].concat());
     member.flags(&["--trusted-ca-file", &trusted, "--peer-trusted-ca-file", &trusted]);
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
     cluster.start_all();
     cluster.leader().await;
-    let output = cluster.members[0].output();
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
     let info = format!(
         "\"tls-info\":\"cert = {certificate}, key = {key}, client-cert=, client-key=, trusted-ca = {trusted}, \
@@ -107,6 +97,7 @@ async fn a_start_with_certificates_logs_etcds_messages() {
         format!("\"serving client traffic securely\",\"traffic\":\"grpc+http\",\"address\":\"127.0.0.1:{port}\""),
         "serving client traffic insecurely; this is strongly discouraged!".to_owned(),
     ] {
-        assert!(output.contains(&message), "{message} is missing: {output}");
+        let is_logged = async || cluster.members[0].output().contains(&message).then_some(());
+        until(&format!("the log has {message}"), is_logged).await;
     }
 }

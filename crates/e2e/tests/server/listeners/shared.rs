@@ -1,11 +1,11 @@
 //! Plain text and TLS on one port, each with HTTP/1 and HTTP/2.
 
-use super::authority::{authority, flags, sign};
-use super::caller::{handshake, has, http1, http2, put, tcp};
-use testkit::http2::{Client, frame};
-use testkit::{Cluster};
-use prost::Message;
+use crate::caller::{get, handshake, has, http2, put, tcp};
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
+use proto::methods::path;
+use testkit::Cluster;
+use testkit::certificates::{authority, flags, sign};
+use testkit::http2::Client;
 use tls::Stream;
 
 #[tokio::test]
@@ -14,7 +14,7 @@ async fn one_port_accepts_plain_text_and_tls() {
     let member = &mut cluster.members[0];
     let port = member.client_port;
     let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
-    member.flags(&flags("", &pair).each_ref().map(String::as_str));
+    member.arguments.extend(flags("", &pair));
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
     cluster.start_all();
     cluster.leader().await;
@@ -37,8 +37,8 @@ async fn one_port_accepts_plain_text_and_tls() {
 
     let secure = handshake(tcp(port).await, &["http/1.1"], None).await.expect("a handshake");
     for stream in [secure, Stream::Plain(tcp(port).await)] {
-        let answer = http1(stream, "/version").await;
-        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n") && answer.contains("etcdserver"), "{answer}");
+        let answer = get(stream, "/version").await;
+        assert!(answer.contains("etcdserver"), "{answer}");
     }
 }
 
@@ -58,7 +58,6 @@ async fn a_long_answer_arrives_whole_over_tls() {
         cluster.client().put(put).await.expect("the put succeeds");
     }
     let range = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
-    let answer = client.call("/etcdserverpb.KV/Range", &[], frame(&range.encode_to_vec())).await;
-    let found: RangeResponse = answer.message();
+    let found: RangeResponse = client.unary(path::RANGE, range).await;
     assert!(found.kvs.len() == 8 && found.kvs.iter().all(|kv| kv.value == value));
 }

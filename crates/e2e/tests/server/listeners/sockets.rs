@@ -1,21 +1,22 @@
 //! Unix sockets.
 
-use super::authority::{authority, flags, sign};
-use super::caller::{handshake, http1, unix};
-use testkit::{Cluster};
+use crate::caller::{get, handshake, socket_directory, unix};
 use rustix::process::Signal;
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixListener;
+use testkit::Cluster;
+use testkit::certificates::{authority, flags, sign};
 use tls::Stream;
 
 #[tokio::test]
 async fn sockets_are_created_at_start_and_removed_at_shutdown() {
     let mut cluster = Cluster::plan("sockets", 1, &[]);
-    let [plain, secure, metrics] = ["plain", "secure", "metrics"].map(|name| cluster.directory.join(name));
+    let sockets = socket_directory();
+    let [plain, secure, metrics] = ["plain", "secure", "metrics"].map(|name| sockets.path().join(name));
     let pair = sign(&authority(&cluster.directory), "member", &["localhost"]);
     let member = &mut cluster.members[0];
     let port = member.client_port;
-    member.flags(&flags("", &pair).each_ref().map(String::as_str));
+    member.arguments.extend(flags("", &pair));
     let urls = format!("http://127.0.0.1:{port},unix://{},unixs://{}", plain.display(), secure.display());
     member.flags(&["--listen-client-urls", &urls, "--listen-metrics-urls", &format!("unix://{}", metrics.display())]);
     // A stale socket, like one left by a crashed process.
@@ -28,8 +29,7 @@ async fn sockets_are_created_at_start_and_removed_at_shutdown() {
         handshake(unix(&secure).await, &[], None).await.expect("a handshake"),
         Stream::Plain(unix(&metrics).await),
     ] {
-        let answer = http1(stream, "/health").await;
-        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+        get(stream, "/health").await;
     }
     assert!(std::fs::metadata(&plain).expect("it exists").file_type().is_socket());
     cluster.members[0].signal(Signal::TERM);
@@ -40,7 +40,8 @@ async fn sockets_are_created_at_start_and_removed_at_shutdown() {
 #[tokio::test]
 async fn a_regular_file_is_not_replaced_by_a_socket() {
     let mut cluster = Cluster::plan("no-socket", 1, &[]);
-    let file = cluster.directory.join("notes");
+    let sockets = socket_directory();
+    let file = sockets.path().join("notes");
     std::fs::write(&file, "user data").expect("it can be written");
     cluster.members[0].flags(&["--listen-client-urls", &format!("unix://{}", file.display())]);
     cluster.start_all();

@@ -1,6 +1,5 @@
 //! A small load produces the same metric values as in etcd.
 
-use testkit::{Cluster, until};
 use super::page::Page;
 use client::Client;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -10,6 +9,7 @@ use proto::etcdserverpb::{
     WatchCreateRequest,
 };
 use std::path::PathBuf;
+use testkit::{Cluster, until};
 
 /// The values observed in etcd 3.7.4 after [`load`].
 const OBSERVED: &str = include_str!("counts.txt");
@@ -25,16 +25,18 @@ async fn load(client: &Client) {
     let create = WatchCreateRequest { key: "k".into(), range_end: "l".into(), ..WatchCreateRequest::default() };
     let mut watch = client.watch_stream(create).await.expect("a watch");
     assert!(watch.next().await.expect("the watch succeeds").expect("a response").created);
+    // Each event is read before the next write, so that no response has two.
+    let mut receive_event = async || {
+        assert_eq!(watch.next().await.expect("the watch succeeds").expect("a response").events.len(), 1);
+    };
     for number in 0..10 {
         client.put(put(&format!("k{number}"), "value", 0)).await.expect("a put");
+        receive_event().await;
     }
     for number in 0..3 {
         let key = format!("k{number}").into();
         client.delete(DeleteRangeRequest { key, ..DeleteRangeRequest::default() }).await.expect("a deletion");
-    }
-    let mut events = 0;
-    while events < 13 {
-        events += watch.next().await.expect("the watch succeeds").expect("a response").events.len();
+        receive_event().await;
     }
     client.range(range("k5")).await.expect("a range");
     client.range(RangeRequest { serializable: true, ..range("k6") }).await.expect("a range");
@@ -56,7 +58,8 @@ async fn load(client: &Client) {
     client.put(put("leased", "x", granted.id)).await.expect("a put");
     client.lease_keep_alive_once(granted.id).await.expect("a renewal");
     client.lease_revoke(granted.id).await.expect("it is revoked");
-    client.put(put("none", "x", 8)).await.expect_err("there is no such lease");
+    let refused = client.put(put("none", "x", 8)).await.expect_err("there is no such lease");
+    assert!(refused.says("etcdserver: requested lease not found"), "{refused}");
     client.compact(CompactionRequest { revision: 8, physical: true }).await.expect("a compaction");
     client.hash_kv(0).await.expect("a hash");
 }
@@ -68,6 +71,7 @@ async fn expect_etcds_values(title: &str, program: PathBuf) {
     cluster.leader().await;
     load(&cluster.members[0].client()).await;
     let observed: Vec<&str> = OBSERVED.lines().filter(|line| !line.starts_with('#')).collect();
+    assert!(!observed.is_empty());
     let mut last = Vec::new();
     // Some metrics are updated with a delay.
     until("the values match etcd's", async || {
@@ -89,10 +93,11 @@ async fn a_small_load_produces_etcds_values() {
     expect_etcds_values("metrics-counts", testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_has_the_recorded_values() {
-    if let Some(newest) = testkit::newest_program() {
-        expect_etcds_values("metrics-counts-real", newest).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_has_the_recorded_values() {
+        expect_etcds_values("metrics-counts-real", testkit::etcd_3_7("etcd")).await;
     }
 }

@@ -1,11 +1,10 @@
 //! Every metric family of etcd has the same name, type, help, labels and buckets here, or a reason for its absence.
 
-use testkit::{Cluster, Member, TIMEOUT};
 use super::page::Page;
-use testkit::grpc;
 use super::rules;
 use proto::etcdserverpb::{AlarmRequest, PutRequest, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::{Cluster, http1};
 
 /// The families observed in etcd 3.7.4.
 const OBSERVED: &str = include_str!("families.txt");
@@ -66,16 +65,11 @@ async fn busy() -> Cluster {
     cluster.wait_until_consistent().await;
     let alarm = AlarmRequest { action: 1, member_id: cluster.id(leader).await, alarm: 1 };
     client.alarm(alarm).await.expect("an alarm is raised");
-    assert_eq!(grpc::promote(&cluster.members[leader], "1").await.0, 404);
+    assert_eq!(http1::post(cluster.members[leader].peer_port, "/members/promote/1", "").await.status, 404);
     for path in ["/livez", "/readyz"] {
-        ask(&cluster.members[leader], path).await;
+        assert_eq!(http1::get(cluster.members[leader].client_port, path).await.status, 200, "{path}");
     }
     cluster
-}
-
-async fn ask(member: &Member, path: &str) {
-    let answer = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), path, TIMEOUT).await;
-    assert_eq!(answer.expect("it answers").status.as_u16(), 200, "{path}");
 }
 
 /// The merged metrics of all members.

@@ -2,8 +2,8 @@
 
 mod page;
 
-mod client_timeouts;
 mod counts;
 mod families;
 mod rules;
 mod streams;
+mod timed;

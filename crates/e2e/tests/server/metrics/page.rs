@@ -1,7 +1,7 @@
 //! Parses `/metrics` into families and rows.
 
-use testkit::{Member, TIMEOUT};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::{Member, http1};
 
 /// A family: its type, its help text, and its values by `name{labels}`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -18,8 +18,9 @@ pub struct Page(pub BTreeMap<String, Family>);
 impl Page {
     /// Fetches the metrics of a running member.
     pub async fn of(member: &Member) -> Option<Page> {
-        let page = etcd::ask::get(&format!("127.0.0.1:{}", member.client_port), "/metrics", TIMEOUT).await.ok()?;
-        Some(Page::read(&String::from_utf8_lossy(&page.body)))
+        let page = http1::try_get(member.client_port, "/metrics").await.ok()?;
+        assert_eq!(page.status, 200, "{page:?}");
+        Some(Page::read(&page.text()))
     }
 
     pub fn read(text: &str) -> Page {

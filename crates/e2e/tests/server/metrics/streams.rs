@@ -1,19 +1,17 @@
 //! Failed streams are counted. Streams that a client cancels are not.
 
-use testkit::http2::{Client, frame};
-use testkit::Cluster;
 use super::page::Page;
 use proto::methods::path;
-use tokio::net::TcpStream;
+use testkit::Cluster;
+use testkit::http2::{Client, frame};
 
 #[tokio::test]
 async fn an_undecodable_stream_counts_as_failed() {
     let cluster = Cluster::start("metrics-streams", 1, &[]).await;
     let member = &cluster.members[0];
-    let stream = TcpStream::connect(("127.0.0.1", member.client_port)).await.expect("the member is listening");
-    let mut client = Client::new(stream).await;
-    // The client resets this stream.
-    drop(client.begin(path::WATCH, &[]));
+    let mut client = Client::connect(member.client_port).await;
+    // The client resets this stream after the member has accepted it.
+    drop(client.begin(path::WATCH, &[]).body().await);
     let unreadable = client.call(path::WATCH, &[], frame(&[0xff])).await;
     assert_eq!(unreadable.grpc().0, "13", "{unreadable:?}");
     let page = Page::of(member).await.expect("the process is running");

@@ -1,12 +1,12 @@
 //! Requests every path of every listener with several methods. `pages.txt` holds the responses of etcd 3.7.4.
 //!
-//! With the feature `real-etcd`, `PAGES_UPDATE=1` regenerates that file.
+//! With `PAGES_UPDATE=1`, the test `etcd_responds_as_recorded` regenerates that file.
 
-use testkit::{Cluster};
-use super::page::{Page, try_ask};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::PathBuf;
+use testkit::Cluster;
+use testkit::http1::{Answer, request, try_ask, try_get};
 
 const RECORDED: &str = include_str!("pages.txt");
 
@@ -71,7 +71,7 @@ const REFUSED_DIFFERENTLY: [&str; 4] =
     ["/livez/linearizable_read", "/readyz/unknown", "/raft/probing", "POST /leases/internal"];
 
 /// Formats a page as one line: status, headers, body. Member-specific values are masked.
-fn shown(page: &Page, path: &str) -> String {
+fn shown(page: &Answer, path: &str) -> String {
     let mut line = page.status.as_u16().to_string();
     let headers: BTreeMap<&str, &str> =
         page.headers.keys().map(|name| (name.as_str(), page.header(name.as_str()))).collect();
@@ -96,15 +96,14 @@ fn shown(page: &Page, path: &str) -> String {
 /// Starts a member and collects its responses to all requests.
 async fn answers(program: PathBuf) -> BTreeMap<String, String> {
     let mut cluster = Cluster::plan_of("pages", vec![program], &[]);
-    // The second member of a cluster would have this port.
-    let metrics_port = cluster.members[0].client_port + 2;
+    let metrics_port = cluster.ports.port(2);
     cluster.members[0].flags(&["--listen-metrics-urls", &format!("http://127.0.0.1:{metrics_port}")]);
     cluster.start_all();
     cluster.leader().await;
     let member = &cluster.members[0];
     // etcd raises its storage version some time after the cluster version.
     testkit::until("the storage version is set", async || {
-        let page = try_ask(member.client_port, "GET", "/version").await?;
+        let page = try_get(member.client_port, "/version").await.ok()?;
         page.text().contains("\"storage\":\"3.7.0\"").then_some(())
     })
     .await;
@@ -117,8 +116,8 @@ async fn answers(program: PathBuf) -> BTreeMap<String, String> {
     for (listener, port, paths) in listeners {
         for path in paths {
             for method in METHODS {
-                let page = try_ask(port, method, path).await;
-                let answer = page.map_or_else(|| "no answer".to_owned(), |page| shown(&page, path));
+                let page = try_ask(port, request(method, path, &[], "")).await;
+                let answer = page.map_or_else(|_| "no answer".to_owned(), |page| shown(&page, path));
                 answers.insert(format!("{listener} {method} {path}"), answer);
             }
         }
@@ -159,16 +158,18 @@ async fn pages_match_etcd() {
     assert!(differences.is_empty(), "{differences}");
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_responds_as_recorded() {
-    let Some(program) = testkit::newest_program() else { return };
-    let found = answers(program).await;
-    if std::env::var_os("PAGES_UPDATE").is_some() {
-        let file: String = found.iter().map(|(request, answer)| format!("{request} -> {answer}\n")).collect();
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pages/pages.txt");
-        return std::fs::write(path, file).expect("the record can be written");
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_responds_as_recorded() {
+        let found = answers(testkit::etcd_3_7("etcd")).await;
+        if std::env::var_os("PAGES_UPDATE").is_some() {
+            let file: String = found.iter().map(|(request, answer)| format!("{request} -> {answer}\n")).collect();
+            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/server/pages/pages.txt");
+            return std::fs::write(path, file).expect("the record can be written");
+        }
+        let differences = differences(&found, &recorded());
+        assert!(differences.is_empty(), "{differences}");
     }
-    let differences = differences(&found, &recorded());
-    assert!(differences.is_empty(), "{differences}");
 }

@@ -1,22 +1,22 @@
 //! The pages below `/debug/`, and the reporting of slow requests.
 
-use testkit::{Cluster, Member, until};
-use super::page::ask;
 use flate2::read::GzDecoder;
 use http::StatusCode;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::Read;
+use testkit::http1::get;
+use testkit::{Cluster, Member, until};
 
 #[tokio::test]
 async fn the_variables_are_those_of_this_process() {
     let cluster = Cluster::start("debug-vars", 1, &["--discovery-password=secret"]).await;
     let member = &cluster.members[0];
     let id = format!("{:x}", cluster.id(0).await);
-    let page = ask(member.client_port, "GET", "/debug/vars").await;
+    let page = get(member.client_port, "/debug/vars").await;
     assert_eq!((page.status, page.header("content-type")), (StatusCode::OK, "application/json; charset=utf-8"));
-    let vars: Value = serde_json::from_slice(&page.body).expect("JSON");
+    let vars = page.json();
     let names: Vec<&str> = vars.as_object().expect("an object").keys().map(String::as_str).collect();
     assert_eq!(names, ["cmdline", "file_descriptor_limit", "memstats", "raft.status"]);
     let arguments = vars["cmdline"].as_array().expect("a list");
@@ -29,7 +29,7 @@ async fn the_variables_are_those_of_this_process() {
     assert_eq!((&raft["id"], &raft["lead"], &raft["raftState"]), (&json!(id), &json!(id), &json!("StateLeader")));
     assert_eq!(raft["progress"][&id]["state"], "StateReplicate");
     for port in [member.peer_port, member.client_port] {
-        let hidden = ask(port, "GET", "/debug/pprof/").await;
+        let hidden = get(port, "/debug/pprof/").await;
         assert_eq!(hidden.status, StatusCode::NOT_FOUND, "profiling is off by default");
     }
 }
@@ -39,12 +39,12 @@ async fn a_profile_names_functions() {
     let cluster = Cluster::start("debug-profile", 1, &["--enable-pprof"]).await;
     let member = &cluster.members[0];
     let port = member.client_port;
-    assert!(ask(port, "GET", "/debug/pprof/").await.text().contains("profile?seconds=30"));
-    assert!(ask(port, "GET", "/debug/pprof/cmdline").await.text().contains("\0--enable-pprof"));
-    let heap = ask(port, "GET", "/debug/pprof/heap").await;
+    assert!(get(port, "/debug/pprof/").await.text().contains("profile?seconds=30"));
+    assert!(get(port, "/debug/pprof/cmdline").await.text().contains("\0--enable-pprof"));
+    let heap = get(port, "/debug/pprof/heap").await;
     assert_eq!((heap.status, heap.header("x-go-pprof")), (StatusCode::NOT_FOUND, "1"));
     assert!(heap.text().contains("not written in Go"), "{}", heap.text());
-    assert_eq!(ask(port, "GET", "/debug/pprof/profile?seconds=301").await.status, StatusCode::BAD_REQUEST);
+    assert_eq!(get(port, "/debug/pprof/profile?seconds=301").await.status, StatusCode::BAD_REQUEST);
 
     let client = member.client();
     let load = async {
@@ -55,10 +55,7 @@ async fn a_profile_names_functions() {
     };
     let profiles = async {
         // The requests overlap, so one of them is refused.
-        tokio::join!(
-            ask(port, "GET", "/debug/pprof/profile?seconds=4"),
-            ask(port, "GET", "/debug/pprof/profile?seconds=4")
-        )
+        tokio::join!(get(port, "/debug/pprof/profile?seconds=4"), get(port, "/debug/pprof/profile?seconds=4"))
     };
     let (one, other) = tokio::select! {
         () = load => unreachable!("the load never finishes"),
@@ -68,11 +65,11 @@ async fn a_profile_names_functions() {
     assert_eq!(refused.status, StatusCode::INTERNAL_SERVER_ERROR);
     assert_eq!(refused.text(), "Could not enable CPU profiling: cpu profiling already in use\n");
     let mut profile = Vec::new();
-    GzDecoder::new(taken.body.as_slice()).read_to_end(&mut profile).expect("it is compressed");
+    GzDecoder::new(&taken.body[..]).read_to_end(&mut profile).expect("it is compressed");
     let profile = String::from_utf8_lossy(&profile);
     assert!(profile.contains("nanoseconds") && profile.contains("etcd::"), "{} bytes", profile.len());
     // Afterwards another profile can be taken.
-    assert!(ask(port, "GET", "/debug/pprof/profile?seconds=1").await.status.is_success());
+    assert!(get(port, "/debug/pprof/profile?seconds=1").await.status.is_success());
 }
 
 /// The log records with this message.
@@ -112,14 +109,14 @@ async fn slow_requests_are_logged_without_values() {
     assert!(applied["response"].as_str().is_some_and(|text| text.starts_with("range_response_count:1 size:")));
 
     // These pages exist only at log level debug.
-    let requests = async || ask(member.client_port, "GET", "/debug/requests").await;
+    let requests = async || get(member.client_port, "/debug/requests").await;
     assert_eq!(requests().await.status, StatusCode::NOT_FOUND);
     member.signal(Signal::USR1);
     let page =
         until("the page is there", async || Some(requests().await).filter(|page| page.status.is_success())).await;
     let page = page.text();
     assert!(page.contains("/etcdserverpb.KV/Put:\n") && page.contains("request: key:\"name\" value_size:6"), "{page}");
-    let events = ask(member.client_port, "GET", "/debug/events").await.text();
+    let events = get(member.client_port, "/debug/events").await.text();
     assert!(events.contains("request stats"), "{events}");
     member.signal(Signal::USR2);
     until("the page is gone", async || (requests().await.status == StatusCode::NOT_FOUND).then_some(())).await;

@@ -1,7 +1,5 @@
 //! Compares the HTTP pages of every listener with those of etcd 3.7.4, and tests the debug pages. Uses real processes
 //! on loopback.
 
-mod page;
-
 mod compared;
 mod debugging;

@@ -1,43 +1,49 @@
-//! OPTIONS and cross-origin requests on the client port. With the feature `real-etcd`, etcd is tested too.
+//! OPTIONS and cross-origin requests on the client port.
 
 use std::path::PathBuf;
 
-use super::member::Member;
+use crate::single::Single;
+use testkit::http1;
 
 const ALLOWED: &str = "http://a.example:80,https://b.example:8080";
 
 /// Returns the status and the `Access-Control-*` headers.
-async fn cors_headers(member: &Member, method: &str, path: &str, origin: Option<&str>) -> (String, Vec<String>) {
-    let origin = origin.map(|origin| format!("\r\nOrigin: {origin}")).unwrap_or_default();
-    let answer = member.http(&format!("{method} {path} HTTP/1.1{origin}")).await;
-    let (head, _) = answer.split_once("\r\n\r\n").expect("response headers");
-    let mut lines = head.lines().map(str::to_owned);
-    let status = lines.next().expect("a status").split(' ').nth(1).expect("a number").to_owned();
-    let mut about: Vec<String> = lines.filter(|line| line.starts_with("Access-Control-")).collect();
+async fn cors_headers(member: &Single, method: &str, path: &str, origin: Option<&str>) -> (u16, Vec<String>) {
+    let origin = origin.map(|origin| ("origin", origin));
+    let answer = http1::ask(member.client_port, http1::request(method, path, origin.as_slice(), "")).await;
+    let lines = answer.headers.iter().map(|(name, value)| format!("{name}: {}", value.to_str().expect("ASCII")));
+    let mut about: Vec<String> = lines.filter(|line| line.starts_with("access-control-")).collect();
     about.sort();
-    (status, about)
+    (answer.status.as_u16(), about)
 }
 
 fn allowed(origin: &str) -> Vec<String> {
     vec![
-        "Access-Control-Allow-Headers: accept, content-type, authorization".to_owned(),
-        "Access-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE".to_owned(),
-        format!("Access-Control-Allow-Origin: {origin}"),
+        "access-control-allow-headers: accept, content-type, authorization".to_owned(),
+        "access-control-allow-methods: POST, GET, OPTIONS, PUT, DELETE".to_owned(),
+        format!("access-control-allow-origin: {origin}"),
     ]
 }
 
 async fn check_cors(program: PathBuf) {
-    let open = Member::start_as(program.clone(), &[]).await;
+    let open = Single::start_as(program.clone(), &[]).await;
     for path in ["/", "/health", "/version", "/metrics", "/nothing"] {
         for origin in [None, Some("http://c.example:80")] {
-            assert_eq!(cors_headers(&open, "OPTIONS", path, origin).await, ("200".to_owned(), allowed("*")), "{path}");
+            assert_eq!(cors_headers(&open, "OPTIONS", path, origin).await, (200, allowed("*")), "{path}");
         }
     }
-    for (method, path, status) in [("GET", "/health", "200"), ("GET", "/nothing", "404"), ("POST", "/health", "405")] {
-        assert_eq!(cors_headers(&open, method, path, None).await, (status.to_owned(), allowed("*")), "{method} {path}");
+    for (method, path, status) in [("GET", "/health", 200), ("GET", "/nothing", 404), ("POST", "/health", 405)] {
+        assert_eq!(cors_headers(&open, method, path, None).await, (status, allowed("*")), "{method} {path}");
+    }
+    // Header names are capitalized as in Go. An HTTP library would hide that.
+    let request = "DELETE /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    let raw = http1::exchange(open.connect().await, request).await;
+    let cors = ["Access-Control-Allow-Headers", "Access-Control-Allow-Methods", "Access-Control-Allow-Origin"];
+    for name in cors.into_iter().chain(["Allow", "Content-Type"]) {
+        assert!(raw.contains(&format!("\r\n{name}: ")), "{name} is missing: {raw}");
     }
     drop(open);
-    let restricted = Member::start_as(program, &["--cors", ALLOWED]).await;
+    let restricted = Single::start_as(program, &["--cors", ALLOWED]).await;
     for (origin, expected) in [
         (None, Vec::new()),
         (Some("http://a.example:80"), allowed("http://a.example:80")),
@@ -47,7 +53,7 @@ async fn check_cors(program: PathBuf) {
     ] {
         for method in ["OPTIONS", "GET"] {
             let answer = cors_headers(&restricted, method, "/health", origin).await;
-            assert_eq!(answer, ("200".to_owned(), expected.clone()), "{method} {origin:?}");
+            assert_eq!(answer, (200, expected.clone()), "{method} {origin:?}");
         }
     }
 }
@@ -58,8 +64,11 @@ async fn options_requests_succeed_and_cors_headers_are_set() {
     check_cors(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_sets_the_same_cors_headers() {
-    check_cors(testkit::etcd_3_5("etcd")).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_sets_the_same_cors_headers() {
+        check_cors(testkit::etcd_3_5("etcd")).await;
+    }
 }

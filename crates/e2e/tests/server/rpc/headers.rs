@@ -1,4 +1,4 @@
-//! The response header of each RPC. With the feature `real-etcd`, etcd is tested too.
+//! The response header of each RPC.
 
 use std::path::PathBuf;
 
@@ -7,18 +7,18 @@ use prost::Message;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 
+use crate::single::Single;
 use testkit::http2::{Client, Reader, frame};
-use super::member::{Member, call};
 
 /// The RPC, and its header if there is one.
 type Headers = Vec<(&'static str, Option<ResponseHeader>)>;
 
-async fn collect(member: &Member) -> Headers {
-    let mut client = member.client().await;
+async fn collect(member: &Single) -> Headers {
+    let mut client = member.grpc().await;
     let mut headers = Headers::new();
     macro_rules! ask {
         ($response:ty, $path:expr, $request:expr) => {{
-            let response: $response = call(&mut client, $path, $request).await;
+            let response: $response = client.unary($path, $request).await;
             headers.push(($path, response.header));
             response
         }};
@@ -48,7 +48,7 @@ async fn collect(member: &Member) -> Headers {
     ask!(MoveLeaderResponse, path::MOVE_LEADER, itself);
 
     let keep = LeaseKeepAliveRequest { id: 99 };
-    let kept: LeaseKeepAliveResponse = call(&mut client, path::LEASE_KEEP_ALIVE, keep).await;
+    let kept: LeaseKeepAliveResponse = client.unary(path::LEASE_KEEP_ALIVE, keep).await;
     headers.push((path::LEASE_KEEP_ALIVE, kept.header));
     headers.push((path::WATCH, watch(&mut client).await));
     headers
@@ -90,7 +90,7 @@ const REVISIONS: [(&str, i64); 21] = [
 ];
 
 async fn check(program: PathBuf) {
-    let member = Member::start_as(program, &[]).await;
+    let member = Single::start_as(program, &[]).await;
     let headers = collect(&member).await;
     let revisions: Vec<(&str, i64)> =
         headers.iter().map(|(path, header)| (*path, header.as_ref().map_or(-1, |header| header.revision))).collect();
@@ -108,8 +108,11 @@ async fn every_rpc_has_its_header() {
     check(testkit::our_program()).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn etcd_has_the_same_headers() {
-    check(testkit::etcd_3_5("etcd")).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcd_has_the_same_headers() {
+        check(testkit::etcd_3_5("etcd")).await;
+    }
 }

@@ -1,7 +1,5 @@
 //! Tests the gRPC services of a real member over loopback.
 
-mod member;
-
 mod admission;
 mod cors;
 mod headers;

@@ -11,8 +11,9 @@ use proto::etcdserverpb::{
 use proto::health::{HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse};
 use proto::methods::path;
 
+use crate::single::Single;
+use testkit::http1;
 use testkit::http2::{Reader, frame, messages};
-use super::member::{Member, call, refused};
 
 fn grpc_status(code: &str, message: &str) -> (String, String) {
     (code.to_owned(), message.to_owned())
@@ -20,26 +21,23 @@ fn grpc_status(code: &str, message: &str) -> (String, String) {
 
 #[tokio::test]
 async fn leases_are_granted_renewed_and_revoked() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     let asked = std::time::Instant::now();
-    let granted: LeaseGrantResponse = call(&mut client, path::LEASE_GRANT, LeaseGrantRequest { ttl: 60, id: 0 }).await;
+    let granted: LeaseGrantResponse = client.unary(path::LEASE_GRANT, LeaseGrantRequest { ttl: 60, id: 0 }).await;
     assert!(granted.id > 0);
     assert_eq!(granted.ttl, 60);
     let again = LeaseGrantRequest { ttl: 60, id: granted.id };
-    assert_eq!(
-        refused(&mut client, path::LEASE_GRANT, again).await,
-        grpc_status("9", "etcdserver: lease already exists")
-    );
+    assert_eq!(client.refused(path::LEASE_GRANT, again).await, grpc_status("9", "etcdserver: lease already exists"));
 
     let request = PutRequest { key: "k".into(), lease: granted.id, ..Default::default() };
-    let _: PutResponse = call(&mut client, path::PUT, request).await;
+    let _: PutResponse = client.unary(path::PUT, request).await;
     let request = LeaseTimeToLiveRequest { id: granted.id, keys: true };
-    let left: LeaseTimeToLiveResponse = call(&mut client, path::LEASE_TIME_TO_LIVE, request).await;
+    let left: LeaseTimeToLiveResponse = client.unary(path::LEASE_TIME_TO_LIVE, request).await;
     assert_eq!((left.granted_ttl, &left.keys[..]), (60, &[Bytes::from("k")][..]));
     assert!((58 - asked.elapsed().as_secs() as i64..=60).contains(&left.ttl));
     let request = LeaseTimeToLiveRequest { id: 12345, keys: false };
-    let left: LeaseTimeToLiveResponse = call(&mut client, path::LEASE_TIME_TO_LIVE, request).await;
+    let left: LeaseTimeToLiveResponse = client.unary(path::LEASE_TIME_TO_LIVE, request).await;
     assert_eq!((left.id, left.ttl, left.granted_ttl), (12345, -1, 0));
 
     // Each request gets one response, in order. The stream ends when the client closes its side.
@@ -66,21 +64,21 @@ async fn leases_are_granted_renewed_and_revoked() {
         assert_eq!((kept.id, kept.ttl), (id, if id == granted.id { 60 } else { 0 }));
     }
 
-    let all: LeaseLeasesResponse = call(&mut client, path::LEASE_LEASES, LeaseLeasesRequest {}).await;
+    let all: LeaseLeasesResponse = client.unary(path::LEASE_LEASES, LeaseLeasesRequest {}).await;
     assert_eq!(all.leases.iter().map(|lease| lease.id).collect::<Vec<_>>(), [granted.id]);
     let revoke = LeaseRevokeRequest { id: granted.id };
-    let revoked: LeaseRevokeResponse = call(&mut client, path::LEASE_REVOKE, revoke).await;
+    let revoked: LeaseRevokeResponse = client.unary(path::LEASE_REVOKE, revoke).await;
     assert_eq!(revoked.header.unwrap().revision, 3);
     let gone = grpc_status("5", "etcdserver: requested lease not found");
-    assert_eq!(refused(&mut client, path::LEASE_REVOKE, revoke).await, gone);
+    assert_eq!(client.refused(path::LEASE_REVOKE, revoke).await, gone);
 }
 
 #[tokio::test]
 async fn a_member_reports_its_state() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     member.wait_for_cluster_version().await;
-    let mut client = member.client().await;
-    let status: StatusResponse = call(&mut client, path::STATUS, StatusRequest {}).await;
+    let mut client = member.grpc().await;
+    let status: StatusResponse = client.unary(path::STATUS, StatusRequest {}).await;
     let header = status.header.unwrap();
     assert_eq!((status.version.as_str(), status.storage_version.as_str()), ("3.7.1", "3.7.0"));
     assert_eq!((status.leader, status.raft_term, header.revision), (header.member_id, header.raft_term, 1));
@@ -88,48 +86,48 @@ async fn a_member_reports_its_state() {
     assert_eq!((status.is_learner, status.errors.len(), status.db_size_quota), (false, 0, 2 << 30));
 
     let request = MemberListRequest { linearizable: true };
-    let list: MemberListResponse = call(&mut client, path::MEMBER_LIST, request).await;
+    let list: MemberListResponse = client.unary(path::MEMBER_LIST, request).await;
     let listed = list.header.unwrap();
     assert_eq!((listed.member_id, listed.revision), (header.member_id, 0));
     assert_eq!(list.members.len(), 1);
     assert_eq!((list.members[0].id, list.members[0].name.as_str()), (header.member_id, "m1"));
     assert_eq!(list.members[0].client_urls, [member.client_url()]);
 
-    let hashed: HashKvResponse = call(&mut client, path::HASH_KV, HashKvRequest { revision: 0 }).await;
+    let hashed: HashKvResponse = client.unary(path::HASH_KV, HashKvRequest { revision: 0 }).await;
     assert_eq!((hashed.hash_revision, hashed.compact_revision), (1, -1));
-    let _: HashResponse = call(&mut client, path::HASH, HashRequest {}).await;
-    let future = refused(&mut client, path::HASH_KV, HashKvRequest { revision: 9 }).await;
+    let _: HashResponse = client.unary(path::HASH, HashRequest {}).await;
+    let future = client.refused(path::HASH_KV, HashKvRequest { revision: 9 }).await;
     assert_eq!(future, grpc_status("11", "etcdserver: mvcc: required revision is a future revision"));
 
     let on = AlarmRequest { action: 1, member_id: header.member_id, alarm: 1 };
-    let raised: AlarmResponse = call(&mut client, path::ALARM, on).await;
+    let raised: AlarmResponse = client.unary(path::ALARM, on).await;
     assert_eq!((raised.alarms.len(), raised.alarms[0].alarm), (1, 1));
     let put = PutRequest { key: "k".into(), ..Default::default() };
     let full = grpc_status("8", "etcdserver: mvcc: database space exceeded");
-    assert_eq!(refused(&mut client, path::PUT, put.clone()).await, full);
-    let page = member.http("GET /health HTTP/1.1").await;
-    assert!(page.starts_with("HTTP/1.1 503 "), "{page}");
-    assert!(page.ends_with("\r\n\r\n{\"health\":\"false\",\"reason\":\"ALARM NOSPACE\"}\n"), "{page}");
+    assert_eq!(client.refused(path::PUT, put.clone()).await, full);
+    let page = member.get("/health").await;
+    assert_eq!(page.status, 503);
+    assert_eq!(page.body, "{\"health\":\"false\",\"reason\":\"ALARM NOSPACE\"}\n");
     let off = AlarmRequest { action: 2, ..on };
-    let _: AlarmResponse = call(&mut client, path::ALARM, off).await;
-    let _: PutResponse = call(&mut client, path::PUT, put).await;
+    let _: AlarmResponse = client.unary(path::ALARM, off).await;
+    let _: PutResponse = client.unary(path::PUT, put).await;
 
-    let unknown_target = refused(&mut client, path::MOVE_LEADER, MoveLeaderRequest { target_id: 1 }).await;
+    let unknown_target = client.refused(path::MOVE_LEADER, MoveLeaderRequest { target_id: 1 }).await;
     assert_eq!(unknown_target, grpc_status("9", "etcdserver: bad leader transferee"));
     let itself = MoveLeaderRequest { target_id: header.member_id };
-    let _: MoveLeaderResponse = call(&mut client, path::MOVE_LEADER, itself).await;
+    let _: MoveLeaderResponse = client.unary(path::MOVE_LEADER, itself).await;
 }
 
 #[tokio::test]
 async fn health_checks_and_unknown_methods() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     let check = |service: &str| HealthCheckRequest { service: service.to_owned() };
-    let good: HealthCheckResponse = call(&mut client, path::HEALTH_CHECK, check("")).await;
+    let good: HealthCheckResponse = client.unary(path::HEALTH_CHECK, check("")).await;
     assert_eq!(good.status, 1);
-    let unknown = refused(&mut client, path::HEALTH_CHECK, check("etcdserverpb.KV")).await;
+    let unknown = client.refused(path::HEALTH_CHECK, check("etcdserverpb.KV")).await;
     assert_eq!(unknown, grpc_status("5", "unknown service"));
-    let list: HealthListResponse = call(&mut client, path::HEALTH_LIST, HealthListRequest {}).await;
+    let list: HealthListResponse = client.unary(path::HEALTH_LIST, HealthListRequest {}).await;
     assert_eq!(list.statuses[""].status, 1);
 
     let mut watching = client.begin(path::HEALTH_WATCH, &[]);
@@ -137,7 +135,7 @@ async fn health_checks_and_unknown_methods() {
     let first: Option<HealthCheckResponse> = Reader::new(watching.body().await).next().await;
     assert_eq!(first.unwrap().status, 3);
 
-    let missing = refused(&mut client, "/etcdserverpb.KV/Guess", StatusRequest {}).await;
+    let missing = client.refused("/etcdserverpb.KV/Guess", StatusRequest {}).await;
     assert_eq!(missing, grpc_status("12", "unknown method Guess for service etcdserverpb.KV"));
     let garbled = client.call(path::PUT, &[], frame(b"\x0a\x05x")).await.grpc();
     assert!(garbled.0 == "13" && garbled.1.starts_with("grpc: error unmarshalling request"), "{garbled:?}");
@@ -147,29 +145,26 @@ async fn health_checks_and_unknown_methods() {
 
 #[tokio::test]
 async fn one_port_for_http_and_grpc() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     member.wait_for_cluster_version().await;
     // An idle connection, whose protocol is still unknown, does not delay others.
-    let _silent = member.connect().await.unwrap();
-    let mut client = member.client().await;
-    let _: HashResponse = call(&mut client, path::HASH, HashRequest {}).await;
+    let _silent = member.connect().await;
+    let mut client = member.grpc().await;
+    let _: HashResponse = client.unary(path::HASH, HashRequest {}).await;
 
-    let version = member.http("GET /version HTTP/1.1").await;
-    assert!(version.contains("\r\nContent-Type: application/json\r\n"), "{version}");
-    let body = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
-    assert!(version.ends_with(&format!("\r\n\r\n{body}")), "{version}");
-    let health = member.http("GET /health?serializable=true HTTP/1.1").await;
-    assert!(health.ends_with("\r\n\r\n{\"health\":\"true\",\"reason\":\"\"}"), "{health}");
-    let ready = member.http("GET /readyz?verbose&exclude=linearizable_read HTTP/1.1").await;
-    let lines = "[+]data_corruption ok\n[+]serializable_read ok\n[+]disk_space ok\n[+]non_learner ok\nok\n";
-    assert!(ready.ends_with(&format!("\r\n\r\n{lines}")), "{ready}");
-    let nothing = member.http("GET /nothing HTTP/1.1").await;
-    assert!(nothing.starts_with("HTTP/1.1 404 ") && nothing.ends_with("\r\n\r\n404 page not found\n"), "{nothing}");
-    let wrong = member.http("DELETE /health HTTP/1.1").await;
-    assert!(wrong.starts_with("HTTP/1.1 405 ") && wrong.contains("\r\nAllow: GET\r\n"), "{wrong}");
-    assert!(wrong.ends_with("\r\n\r\nMethod Not Allowed\n"), "{wrong}");
+    let version = member.get("/version").await;
+    assert_eq!(version.header("content-type"), "application/json");
+    assert_eq!(version.body, r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
+    assert_eq!(member.get("/health?serializable=true").await.body, r#"{"health":"true","reason":""}"#);
+    let ready = member.get("/readyz?verbose&exclude=linearizable_read").await;
+    assert_eq!(ready.body, "[+]data_corruption ok\n[+]serializable_read ok\n[+]disk_space ok\n[+]non_learner ok\nok\n");
+    let nothing = member.get("/nothing").await;
+    assert_eq!((nothing.status.as_u16(), &*nothing.text()), (404, "404 page not found\n"));
+    let wrong = http1::ask(member.client_port, http1::request("DELETE", "/health", &[], "")).await;
+    assert_eq!((wrong.status.as_u16(), wrong.header("allow")), (405, "GET"));
+    assert_eq!(wrong.body, "Method Not Allowed\n");
 
-    let metrics = member.http("GET /metrics HTTP/1.1").await;
+    let metrics = member.get("/metrics").await.text();
     let hash = r#"grpc_method="Hash",grpc_service="etcdserverpb.Maintenance",grpc_type="unary"} 1"#;
     for line in [
         "\n# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 1\n",

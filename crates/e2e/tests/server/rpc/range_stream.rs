@@ -9,12 +9,12 @@ use proto::methods::path;
 
 use bytes::Bytes;
 
+use crate::single::Single;
 use testkit::http2::{Client, data, frame, messages};
-use super::member::{Member, call};
 
 /// All parts, or the error's code and message.
 async fn parts(client: &mut Client, request: &RangeRequest) -> Result<Vec<RangeResponse>, (String, String)> {
-    let answer = client.call(path::RANGE_STREAM, &[], frame(&request.encode_to_vec())).await;
+    let answer = client.ask(path::RANGE_STREAM, request.clone()).await;
     let (code, message) = answer.grpc();
     if code != "0" {
         return Err((code, message));
@@ -41,14 +41,14 @@ fn all() -> RangeRequest {
 }
 
 async fn put(client: &mut Client, key: String, value: Bytes) -> i64 {
-    let made: PutResponse = call(client, path::PUT, PutRequest { key: key.into(), value, ..Default::default() }).await;
+    let made: PutResponse = client.unary(path::PUT, PutRequest { key: key.into(), value, ..Default::default() }).await;
     made.header.unwrap().revision
 }
 
 #[tokio::test]
 async fn the_merged_parts_equal_a_range() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     for number in 0..25 {
         put(&mut client, format!("k{number:02}"), Bytes::from(vec![7; 100_000])).await;
     }
@@ -74,7 +74,7 @@ async fn the_merged_parts_equal_a_range() {
         RangeRequest { sort_order: SortOrder::Ascend.into(), sort_target: SortTarget::Key.into(), ..all() },
     ];
     for request in requests {
-        let whole: RangeResponse = call(&mut client, path::RANGE, request.clone()).await;
+        let whole: RangeResponse = client.unary(path::RANGE, request.clone()).await;
         let parts = parts(&mut client, &request).await.unwrap();
         assert_eq!(merged(parts), whole, "{request:?}");
     }
@@ -85,13 +85,13 @@ async fn the_merged_parts_equal_a_range() {
 
 #[tokio::test]
 async fn refused_with_etcds_messages() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     for _ in 0..3 {
         put(&mut client, "k".to_owned(), "v".into()).await;
     }
     let compact = CompactionRequest { revision: 3, physical: true };
-    let _: CompactionResponse = call(&mut client, path::COMPACT, compact).await;
+    let _: CompactionResponse = client.unary(path::COMPACT, compact).await;
     let descending = RangeRequest { sort_order: SortOrder::Descend.into(), ..all() };
     let by_value = SortTarget::Value.into();
     let custom = "RangeStream does not support custom sort orders";
@@ -119,8 +119,8 @@ async fn refused_with_etcds_messages() {
 /// A sort target without an order sorts ascending, across all parts.
 #[tokio::test]
 async fn a_target_alone_orders_the_whole_answer() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     let value = |number: u8| Bytes::from([vec![b'z' - number], vec![7; 100_000]].concat());
     for number in 0..20 {
         put(&mut client, format!("k{number:02}"), value(number)).await;
@@ -129,7 +129,7 @@ async fn a_target_alone_orders_the_whole_answer() {
     for sort_target in [SortTarget::Value, SortTarget::Version, SortTarget::Create, SortTarget::Mod] {
         for limit in [0, 5] {
             let request = RangeRequest { sort_target: sort_target.into(), limit, ..all() };
-            let whole: RangeResponse = call(&mut client, path::RANGE, request.clone()).await;
+            let whole: RangeResponse = client.unary(path::RANGE, request.clone()).await;
             let parts = parts(&mut client, &request).await.unwrap();
             assert!(parts.len() > 1 || limit == 5, "{} parts", parts.len());
             assert_eq!(merged(parts), whole, "{request:?}");
@@ -146,9 +146,9 @@ async fn a_target_alone_orders_the_whole_answer() {
 /// The stream pauses while the client does not read. Writes and compactions meanwhile do not affect its result.
 #[tokio::test]
 async fn a_slow_stream_reads_one_revision() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
-    let mut writer = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
+    let mut writer = member.grpc().await;
     for number in 0..40 {
         put(&mut writer, format!("k{number:02}"), Bytes::from(vec![number; 200_000])).await;
     }
@@ -160,12 +160,13 @@ async fn a_slow_stream_reads_one_revision() {
     for number in 0..40 {
         revision = put(&mut writer, format!("k{number:02}"), "later".into()).await;
     }
-    let _: CompactionResponse = call(&mut writer, path::COMPACT, CompactionRequest { revision, physical: true }).await;
+    let _: CompactionResponse = writer.unary(path::COMPACT, CompactionRequest { revision, physical: true }).await;
     while let Some(piece) = data(&mut body).await {
         read.extend_from_slice(&piece);
     }
     let parts = messages::<RangeStreamResponse>(&read).into_iter();
     let whole = merged(parts.map(|part| part.range_response.unwrap()).collect());
     assert_eq!((whole.count, whole.more, whole.header.unwrap().revision), (40, false, 41));
+    assert_eq!(whole.kvs.len(), 40);
     assert!(whole.kvs.iter().zip(0..).all(|(kv, number)| kv.value == vec![number; 200_000]));
 }

@@ -8,8 +8,8 @@ use proto::reflection::server_reflection_request::MessageRequest as Query;
 use proto::reflection::server_reflection_response::MessageResponse as Answer;
 use proto::reflection::{ErrorResponse, ExtensionRequest, ServerReflectionRequest, ServerReflectionResponse};
 
+use crate::single::Single;
 use testkit::http2::{Client, frame, messages};
-use super::member::Member;
 
 /// Sends these requests on one stream and returns the responses.
 async fn answers(client: &mut Client, path: &str, query: Vec<Query>) -> Vec<Answer> {
@@ -40,8 +40,8 @@ fn file(answer: &Answer) -> FileDescriptorProto {
 
 #[tokio::test]
 async fn every_kind_of_request() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     let named = |name: &str| Query::FileByFilename(name.to_owned());
     let symbol = |name: &str| Query::FileContainingSymbol(name.to_owned());
     let extension = |name: &str, number| {
@@ -95,8 +95,8 @@ async fn every_kind_of_request() {
 /// An unknown name gets an error response, and the stream stays open. An empty request ends it.
 #[tokio::test]
 async fn unknown_names() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     let nothing = ExtensionRequest { containing_type: "mvccpb.KeyValue".to_owned(), extension_number: 1 };
     let query = vec![
         Query::FileContainingSymbol("etcdserverpb.KV.Guess".to_owned()),

@@ -10,14 +10,14 @@ use proto::methods::path;
 use proto::mvccpb::event::EventType;
 use proto::v3lockpb::{LockRequest, LockResponse};
 
-use testkit::http2::{Client, frame};
-use super::member::{Member, call};
 use super::watch::Watching;
+use crate::single::Single;
+use testkit::http2::{Client, frame};
 
 /// The number of leases in Keeper. The put ensures that Keeper has received all earlier changes.
 async fn leases(client: &mut Client) -> usize {
-    let _: PutResponse = call(client, path::PUT, PutRequest { key: "heard".into(), ..Default::default() }).await;
-    let all: LeaseLeasesResponse = call(client, path::LEASE_LEASES, LeaseLeasesRequest {}).await;
+    let _: PutResponse = client.unary(path::PUT, PutRequest { key: "heard".into(), ..Default::default() }).await;
+    let all: LeaseLeasesResponse = client.unary(path::LEASE_LEASES, LeaseLeasesRequest {}).await;
     all.leases.len()
 }
 
@@ -39,21 +39,21 @@ async fn a_waiter_is_small_and_is_removed_with_its_connection() {
     const WAITERS: usize = 2_000;
     /// Covers an HTTP/2 stream, a task, a watch on two keys, a lease and a key.
     const WAITER_BYTES_MAX: usize = 24 * 1024;
-    let member = Member::start().await;
-    let mut holder = member.client().await;
-    let granted: LeaseGrantResponse = call(&mut holder, path::LEASE_GRANT, LeaseGrantRequest { ttl: 600, id: 7 }).await;
+    let member = Single::start().await;
+    let mut holder = member.grpc().await;
+    let granted: LeaseGrantResponse = holder.unary(path::LEASE_GRANT, LeaseGrantRequest { ttl: 600, id: 7 }).await;
     let request = LockRequest { name: "many".into(), lease: granted.id };
-    let held: LockResponse = call(&mut holder, path::LOCK, request).await;
+    let held: LockResponse = holder.unary(path::LOCK, request).await;
     assert_eq!(held.key, "many/7");
 
     // `h2` counts small buffered frames against this window, and there may be thousands.
     let mut builder = h2::client::Builder::new();
     builder.initial_connection_window_size(16 << 20);
-    let mut watcher = Client::with(member.connect().await.unwrap(), &builder).await;
+    let mut watcher = Client::with(member.connect().await, &builder).await;
     let mut watching = Watching::open(&mut watcher).await;
     let queue = WatchCreateRequest { key: "many/".into(), range_end: "many0".into(), ..Default::default() };
     watching.create(queue).await;
-    let mut waiters = member.client().await;
+    let mut waiters = member.grpc().await;
     let before = member.resident_bytes();
     let mut calls = Vec::new();
     for _ in 0..WAITERS {

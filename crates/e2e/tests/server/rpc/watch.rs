@@ -10,8 +10,8 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 
+use crate::single::Single;
 use testkit::http2::{Client, Reader, frame};
-use super::member::{Member, call};
 
 /// One watch stream.
 pub struct Watching {
@@ -49,14 +49,14 @@ fn on(key: &'static str) -> WatchCreateRequest {
 
 async fn put(client: &mut Client, key: &'static str, value: &'static str) -> i64 {
     let request = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
-    let made: PutResponse = call(client, path::PUT, request).await;
+    let made: PutResponse = client.unary(path::PUT, request).await;
     made.header.unwrap().revision
 }
 
 #[tokio::test]
 async fn a_stream_delivers_events() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     let old = put(&mut client, "a", "old").await;
     let mut watching = Watching::open(&mut client).await;
 
@@ -88,7 +88,7 @@ async fn a_stream_delivers_events() {
     // A client that closes its side still receives events.
     watching.send.send_data(Bytes::new(), true).unwrap();
     let request = DeleteRangeRequest { key: "a".into(), ..Default::default() };
-    let _: DeleteRangeResponse = call(&mut client, path::DELETE_RANGE, request).await;
+    let _: DeleteRangeResponse = client.unary(path::DELETE_RANGE, request).await;
     let response = watching.next().await;
     let event = &response.events[0];
     assert_eq!((response.watch_id, event.r#type), (7, 1));
@@ -98,13 +98,13 @@ async fn a_stream_delivers_events() {
 
 #[tokio::test]
 async fn refused_watches_get_a_reason_and_keep_the_stream_open() {
-    let member = Member::start().await;
-    let mut client = member.client().await;
+    let member = Single::start().await;
+    let mut client = member.grpc().await;
     for value in ["1", "2", "3"] {
         put(&mut client, "a", value).await;
     }
     let compaction = CompactionRequest { revision: 4, ..Default::default() };
-    let _: CompactionResponse = call(&mut client, path::COMPACT, compaction).await;
+    let _: CompactionResponse = client.unary(path::COMPACT, compaction).await;
     put(&mut client, "a", "4").await;
     let mut watching = Watching::open(&mut client).await;
 
@@ -129,18 +129,18 @@ async fn refused_watches_get_a_reason_and_keep_the_stream_open() {
 /// A client that does not read gets everything once it does, and does not delay writers.
 #[tokio::test]
 async fn a_slow_reader_loses_nothing() {
-    let member = Member::start().await;
+    let member = Single::start().await;
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(20_000);
-    let mut slow = Client::with(member.connect().await.unwrap(), &builder).await;
+    let mut slow = Client::with(member.connect().await, &builder).await;
     let mut watching = Watching::open(&mut slow).await;
     watching.create(on("k")).await;
 
-    let mut client = member.client().await;
+    let mut client = member.grpc().await;
     let mut revision = 0;
     for _ in 0..300 {
         let request = PutRequest { key: "k".into(), value: vec![b'v'; 1000].into(), ..Default::default() };
-        let made: PutResponse = call(&mut client, path::PUT, request).await;
+        let made: PutResponse = client.unary(path::PUT, request).await;
         revision = made.header.unwrap().revision;
     }
     let mut next = revision - 299;

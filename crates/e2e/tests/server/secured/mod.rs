@@ -1,8 +1,5 @@
 //! Members with TLS on all ports: which connections each port refuses, and the errors on both sides.
 
-mod certificates;
-mod connections;
-#[cfg(feature = "real-etcd")]
-mod mixed;
 mod refusals;
 mod targets;
+mod with_etcd;

@@ -1,23 +1,69 @@
-use super::certificates::Certificates;
-use super::connections::{first_line, get, socket};
-use testkit::{TIMEOUT, until};
+//! Each port refuses each defective connection. The client's error and the member's log name the cause.
+
 use super::targets::{Members, Purpose, Target};
+use crate::caller::{expect_no_response, tcp};
+use serde_json::Value;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::path::Path;
-use tls::{ClientSettings, Pair, Protocol, Trust, Version};
+use testkit::certificates::Certificates;
+use testkit::{Member, TIMEOUT, in_time, until};
+use tls::{Client, ClientSettings, Pair, Protocol, Stream, Trust, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Name, refused certificate, and fragments of the client's error and of the member's log.
 type Case = (&'static str, fn(&Certificates) -> Option<&Pair>, &'static str, &'static str);
 
-const CASES: [Case; 7] = [
-    ("expired", |all| Some(&all.expired), "has expired or is not valid yet", "expired"),
-    ("not valid yet", |all| Some(&all.early), "has expired or is not valid yet", "not valid"),
+const CASES: [Case; 8] = [
+    ("expired", |all| Some(&all.expired), "has expired or is not valid yet", "expired on"),
+    ("not valid yet", |all| Some(&all.early), "has expired or is not valid yet", "is not valid before"),
     ("another authority", |all| Some(&all.foreign), "it does not trust the authority", "unknown authority"),
-    ("self-signed", |all| Some(&all.self_signed), "it does not trust the authority", "authority"),
-    ("for servers only", |all| Some(&all.for_servers), "not authorized for this key usage", "client"),
-    ("revoked", |all| Some(&all.revoked_pair), "is revoked", "revoked"),
+    ("self-signed", |all| Some(&all.self_signed), "it does not trust the authority", "self-signed and not trusted"),
+    (
+        "for servers only",
+        |all| Some(&all.for_servers),
+        "not authorized for this key usage",
+        "not authorized for client authentication",
+    ),
+    ("revoked", |all| Some(&all.revoked_pair), "is revoked", "is revoked, serial number"),
     ("none", |_| None, "it requires a certificate, and none was sent", "sent no certificate"),
+    ("not on the list", |all| Some(&all.not_allowed), "valid but not allowed here", "is not allowed, allowed"),
 ];
+
+/// The error of a connection that the member closes without an alert.
+const CLOSED: &str = "closed without a response";
+
+/// Sends a GET over TLS. Returns the status line or the error. An HTTP library would replace the text of an alert.
+async fn get(settings: ClientSettings, port: u16, path: &str) -> Result<String, String> {
+    let client = Client::new(settings).expect("the files can be read");
+    let mut stream = client.connect(tcp(port).await, "127.0.0.1", TIMEOUT).await.map_err(|error| error.to_string())?;
+    let mut answer = String::new();
+    let exchange = async {
+        stream
+            .write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes())
+            .await?;
+        stream.read_to_string(&mut answer).await
+    };
+    let ended = in_time("the end of a connection", exchange).await;
+    match (answer.lines().next(), ended) {
+        (Some(line), _) => Ok(line.to_owned()),
+        (None, Err(error)) if !matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe) => {
+            Err(error.to_string())
+        }
+        (None, _) => Err(CLOSED.to_owned()),
+    }
+}
+
+/// Waits until the member has logged a rejection with this cause, at a port with this purpose.
+async fn expect_logged(member: &Member, purpose: Purpose, cause: &str) {
+    let side = if purpose == Purpose::Members { "peer" } else { "client" };
+    let message = format!("rejected connection on {side} endpoint");
+    let matches =
+        |record: Value| record["msg"] == message && record["error"].as_str().is_some_and(|error| error.contains(cause));
+    until(&format!("{} logs {message}: {cause}", member.name), async || {
+        member.output().lines().filter_map(|line| serde_json::from_str(line).ok()).any(matches).then_some(())
+    })
+    .await;
+}
 
 fn settings(authority: &Path, pair: Option<&Pair>, version: Version) -> ClientSettings {
     ClientSettings {
@@ -60,42 +106,38 @@ async fn every_port_refuses_with_the_cause() {
                 let shown = settings(&certificates.authority, pair(certificates), version);
                 verdict.refusal(&what(name), target, get(shown, target.port, target.path()).await, at_client);
             }
-            let not_allowed = settings(&certificates.authority, Some(&certificates.not_allowed), version);
-            let result = get(not_allowed, target.port, target.path()).await;
-            verdict.refusal(&what("not on the list"), target, result, "valid but not allowed here");
             // The client refuses too.
             let strict = settings(&certificates.unknown_authority, Some(&certificates.good), version);
             let result = get(strict, target.port, target.path()).await;
             verdict.refusal(&what("a member of another authority"), target, result, "unknown authority");
             let other = ClientSettings { server_name: Some("other.example".to_owned()), ..good };
             let result = get(other, target.port, target.path()).await;
-            verdict.refusal(&what("a member of another name"), target, result, "other.example");
+            verdict.refusal(&what("a member of another name"), target, result, "not for other.example");
 
             if target.purpose != Purpose::Clients {
                 let elsewhere = settings(&certificates.authority, Some(&certificates.elsewhere), version);
                 let result = get(elsewhere, target.port, target.path()).await;
-                verdict.refusal(&what("of another address"), target, result, "closed");
+                verdict.refusal(&what("of another address"), target, result, CLOSED);
             }
         }
-        verdict.refusal("an old version", target, old_version(target).await, "protocol version");
-        verdict.refusal("plain text", target, plain_text(target).await, "");
+        expect_old_version_refused(target).await;
+        expect_no_response(Stream::Plain(tcp(target.port).await)).await;
+        verdict.refused += 2;
     }
     assert!(verdict.wrong.is_empty(), "{:#?}", verdict.wrong);
     assert!(verdict.refused >= 150, "only {} refusals were tried", verdict.refused);
 
-    for member in &all.members {
-        for (name, _, _, in_log) in CASES {
-            until(&format!("the log of {} names the cause: {name}", member.name), async || {
-                let output = member.output();
-                output.lines().any(|line| line.contains("rejected connection") && line.contains(in_log)).then_some(())
-            })
-            .await;
+    for target in &all.targets {
+        let others = ["no version or cipher suite in common", "first record does not look like a TLS handshake"];
+        let address = (target.purpose != Purpose::Clients).then_some("\"127.0.0.1\" does not match any of DNSNames");
+        for cause in CASES.map(|(.., in_log)| in_log).into_iter().chain(others).chain(address) {
+            expect_logged(&all.members[target.member], target.purpose, cause).await;
         }
     }
 }
 
-/// Sends a TLS 1.1 ClientHello and describes the response. No library here supports that version.
-async fn old_version(target: Target) -> Result<String, String> {
+/// Sends a TLS 1.1 ClientHello, which must be answered with an alert. No library here supports that version.
+async fn expect_old_version_refused(target: Target) {
     const TLS_1_1: [u8; 2] = [3, 2];
     const PROTOCOL_VERSION: u8 = 70;
     // As in Go: signature_algorithms (RSA-PSS and ECDSA with SHA-256) and supported_versions.
@@ -104,25 +146,11 @@ async fn old_version(target: Target) -> Result<String, String> {
         .concat();
     let handshake = [&[1, 0, 0, hello.len() as u8][..], &hello].concat();
     let record = [&[22, 3, 1, 0, handshake.len() as u8][..], &handshake].concat();
-    let mut stream = socket(target.port).await;
-    stream.write_all(&record).await.map_err(|error| error.to_string())?;
+    let mut stream = tcp(target.port).await;
+    stream.write_all(&record).await.expect("the member reads");
     let mut answer = Vec::new();
-    let read = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await;
-    read.map_err(|_| "no end".to_owned())?.map_err(|error| error.to_string())?;
-    match answer[..] {
-        [21, 3, _, 0, 2, 2, PROTOCOL_VERSION] => Err("protocol version".to_owned()),
-        _ => Ok(format!("{answer:?}")),
-    }
-}
-
-async fn plain_text(target: Target) -> Result<String, String> {
-    let mut stream = socket(target.port).await;
-    let request = format!("GET {} HTTP/1.1\r\nHost: localhost\r\n\r\n", target.path());
-    stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
-    match first_line(&mut stream).await {
-        Ok(line) if line.contains("200") => Ok(line),
-        refused => Err(format!("{refused:?}")),
-    }
+    in_time("the end of a connection", stream.read_to_end(&mut answer)).await.expect("an alert");
+    assert!(matches!(answer[..], [21, 3, _, 0, 2, 2, PROTOCOL_VERSION]), "{target:?}: {answer:?}");
 }
 
 #[tokio::test]
@@ -130,5 +158,5 @@ async fn a_tls_client_gets_a_clear_error_from_a_plain_port() {
     let all = Members::start("secured-plain").await;
     let shown = settings(&all.certificates.authority, Some(&all.certificates.good), Version::Tls13);
     let error = get(shown, all.plain, "/health").await.unwrap_err();
-    assert!(error.contains("does not speak TLS") || error.contains("closed"), "{error}");
+    assert_eq!(error, "the other side does not speak TLS");
 }

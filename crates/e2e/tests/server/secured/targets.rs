@@ -1,8 +1,8 @@
 //! Two members: one that listens on one URL for each purpose, and one that listens on several.
 
-use super::certificates::Certificates;
-use testkit::{Member, Ports, new_directory, our_program, until};
 use std::path::PathBuf;
+use testkit::certificates::Certificates;
+use testkit::{Member, Ports, Scratch, our_program, until};
 
 /// What a port serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,6 @@ pub struct Target {
     pub purpose: Purpose,
     pub port: u16,
     /// Its member's number.
-    #[allow(dead_code, reason = "shown when a test fails")]
     pub member: usize,
 }
 
@@ -36,14 +35,14 @@ pub struct Members {
     pub plain: u16,
     pub certificates: Certificates,
     _ports: Ports,
-    _directory: PathBuf,
+    _directory: Scratch,
 }
 
 impl Members {
     /// Starts both members, with client certificates required.
     pub async fn start(title: &str) -> Members {
         let ports = Ports::reserve();
-        let directory = new_directory(title);
+        let directory = Scratch::new(title);
         let certificates = Certificates::make(&directory);
         let mut next = 0..;
         let mut port = || ports.port(next.next().expect("the range is unbounded"));
@@ -72,16 +71,11 @@ impl Members {
             let pairs: Vec<String> = peers.split(',').map(|url| format!("{}={url}", member.name)).collect();
             member.flags(&["--initial-cluster", &pairs.join(",")]);
             secure(member, &certificates);
+            member.disable_syncs();
             member.start();
             until("the member serves", async || member.output().contains("ready to serve").then_some(())).await;
         }
         Members { members, targets, plain, certificates, _ports: ports, _directory: directory }
-    }
-}
-
-impl Drop for Members {
-    fn drop(&mut self) {
-        self.members.iter_mut().for_each(Member::kill);
     }
 }
 

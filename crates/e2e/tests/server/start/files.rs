@@ -1,13 +1,12 @@
 //! Members that are started with a configuration file.
 
-use testkit::{Cluster, Ports};
 use client::Tls;
 use proto::etcdserverpb::MemberListRequest;
 use rustix::process::Signal;
-use rustix::thread::{CapabilitySet, capabilities};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use tls::Authority;
+use testkit::Cluster;
+use testkit::certificates::{authority, sign};
 
 /// Typical files: origin, file name, and text with placeholders for ports, directories and certificates.
 const FILES: [(&str, &str, &str); 4] = [
@@ -21,15 +20,13 @@ const FILES: [(&str, &str, &str); 4] = [
 struct Configured {
     cluster: Cluster,
     file: PathBuf,
-    _spare: Ports,
 }
 
 impl Configured {
     fn new(name: &str, text: &str) -> Configured {
         let mut cluster = Cluster::plan("configured", 1, &[]);
-        let spare = Ports::reserve();
-        let authority = Authority::new(&cluster.directory, "test authority").expect("an authority");
-        let pair = authority.sign("member", &["127.0.0.1".to_owned()]).expect("a certificate");
+        let authority = authority(&cluster.directory);
+        let pair = sign(&authority, "member", &["127.0.0.1"]);
         let member = &mut cluster.members[0];
         if text.contains("CERT") {
             let authorities = Some(authority.certificate());
@@ -43,15 +40,15 @@ impl Configured {
             ("CA", shown(&authority.certificate())),
             ("CLIENT", member.client_port.to_string()),
             ("PEER", member.peer_port.to_string()),
-            ("METRICS", spare.port(0).to_string()),
-            ("HTTP", spare.port(1).to_string()),
+            ("METRICS", cluster.ports.port(2).to_string()),
+            ("HTTP", cluster.ports.port(3).to_string()),
         ]
         .iter()
         .fold(text.to_owned(), |text, (placeholder, value)| fill(&text, placeholder, value));
         let file = cluster.directory.join(name);
         std::fs::write(&file, text).expect("the directory can be written");
         member.arguments = vec!["--config-file".to_owned(), shown(&file)];
-        Configured { cluster, file, _spare: spare }
+        Configured { cluster, file }
     }
 
     async fn run(&mut self) {
@@ -96,13 +93,10 @@ async fn a_member_starts_with_typical_files() {
 #[tokio::test]
 async fn etcd_config_file_overrides_flags() {
     let mut configured = Configured::new("etcd.yml", FILES[0].2);
-    let variable = format!("ETCD_CONFIG_FILE={}", configured.file.display());
+    let file = configured.file.display().to_string();
     let member = &mut configured.cluster.members[0];
-    member.program = PathBuf::from("env");
-    let program = testkit::our_program().display().to_string();
-    member.arguments = [&variable, "ETCD_NAME=m3", &program, "--name", "m2", "--discovery-password=hunter2"]
-        .map(str::to_owned)
-        .to_vec();
+    member.environment = vec![("ETCD_CONFIG_FILE".to_owned(), file), ("ETCD_NAME".to_owned(), "m3".to_owned())];
+    member.arguments = ["--name", "m2", "--discovery-password=hunter2"].map(str::to_owned).to_vec();
     configured.run().await;
     let members =
         configured.cluster.client().member_list(MemberListRequest::default()).await.expect("the members").members;
@@ -130,28 +124,7 @@ async fn an_unusable_file_fails_the_start() {
     }
 }
 
-#[tokio::test]
-async fn memory_is_locked_where_the_limit_allows_it() {
-    // A process with this capability may lock memory whatever its limit is.
-    let is_privileged = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK));
-    if is_privileged {
-        let cluster = Cluster::start("locked-memory", 1, &["--memory-mlock"]).await;
-        assert!(cluster.members[0].memory_bytes("VmLck") > 0);
-    }
-    let mut cluster = Cluster::plan("unlocked-memory", 1, &["--memory-mlock"]);
-    let member = &mut cluster.members[0];
-    let without = if is_privileged { "setpriv --bounding-set=-ipc_lock --inh-caps=-ipc_lock" } else { "" };
-    let (program, arguments) = (testkit::our_program(), member.arguments.join(" "));
-    member.program = PathBuf::from("sh");
-    member.arguments = vec!["-c".to_owned(), format!("ulimit -l 64; exec {without} {} {arguments}", program.display())];
-    member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
-    let output = member.output();
-    assert!(output.contains("the limit on locked memory (RLIMIT_MEMLOCK) is 65536 bytes"), "{output}");
-}
-
-#[cfg(feature = "real-etcd")]
-mod with_real_etcd {
+mod with_etcd {
     use super::*;
     use serde_json::Value;
     use std::collections::BTreeMap;
@@ -180,11 +153,10 @@ mod with_real_etcd {
 
     #[tokio::test]
     async fn the_same_file_has_the_same_effect() {
-        let Some(etcd) = testkit::newest_program() else { return };
         for (written, name, text) in FILES {
             println!("a file that was written {written}");
             let mut configured = Configured::new(name, text);
-            configured.cluster.members[0].program = etcd.clone();
+            configured.cluster.members[0].program = testkit::etcd_3_7("etcd");
             let theirs = effect(&mut configured).await;
             for entry in std::fs::read_dir(&configured.cluster.directory).expect("the directory can be read") {
                 let path = entry.expect("an entry").path();

@@ -1,21 +1,18 @@
 //! Log outputs other than stdout and stderr, and changes of the log level.
 
-use testkit::{Cluster, new_directory, until};
+use crate::caller::socket_directory;
 use rustix::process::Signal;
 use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
+use testkit::{Cluster, Scratch, until};
 
 #[tokio::test]
 async fn the_journal_gets_every_record() {
-    let directory = new_directory("journal");
-    let socket = directory.join("socket");
+    let directory = socket_directory();
+    let socket = directory.path().join("socket");
     let journal = UnixDatagram::bind(&socket).expect("a socket");
     journal.set_read_timeout(Some(testkit::TIMEOUT)).expect("a timeout");
     let mut cluster = Cluster::plan("journal", 1, &["--log-outputs=systemd/journal"]);
-    let member = &mut cluster.members[0];
-    let program = std::mem::replace(&mut member.program, PathBuf::from("env"));
-    member.arguments.insert(0, program.display().to_string());
-    member.arguments.insert(0, format!("QUORATE_JOURNAL_SOCKET={}", socket.display()));
+    cluster.members[0].environment.push(("QUORATE_JOURNAL_SOCKET".to_owned(), socket.display().to_string()));
     cluster.start_all();
     let reading = tokio::task::spawn_blocking(move || {
         let mut entry = vec![0; 64 << 10];
@@ -33,16 +30,14 @@ async fn the_journal_gets_every_record() {
     assert!(entry.starts_with("PRIORITY=6\nMESSAGE={\"level\":\"info\""), "{entry}");
     assert!(entry.ends_with("SYSLOG_IDENTIFIER=etcd\n"), "{entry}");
     assert!(!cluster.members[0].output().contains("ready to serve"), "standard error stays empty");
-    std::fs::remove_dir_all(directory).expect("the directory exists");
 }
 
 #[tokio::test]
 async fn without_a_journal_a_member_does_not_start() {
+    let directory = socket_directory();
+    let socket = directory.path().join("none");
     let mut cluster = Cluster::plan("no-journal", 1, &["--log-outputs=systemd/journal"]);
-    let member = &mut cluster.members[0];
-    let program = std::mem::replace(&mut member.program, PathBuf::from("env"));
-    member.arguments.insert(0, program.display().to_string());
-    member.arguments.insert(0, format!("QUORATE_JOURNAL_SOCKET={}", cluster.directory.join("none").display()));
+    cluster.members[0].environment.push(("QUORATE_JOURNAL_SOCKET".to_owned(), socket.display().to_string()));
     cluster.start_all();
     assert_eq!(cluster.members[0].ended().await.code(), Some(1));
     assert!(cluster.members[0].output().contains("can't find journal"), "{}", cluster.members[0].output());
@@ -50,14 +45,14 @@ async fn without_a_journal_a_member_does_not_start() {
 
 #[tokio::test]
 async fn a_full_log_file_is_rotated_and_compressed() {
-    let directory = new_directory("rotated");
+    let directory = Scratch::new("rotated");
     let path = directory.join("etcd.log");
     std::fs::write(&path, "x".repeat((1 << 20) - 10)).expect("a file");
     let output = format!("--log-outputs={}", path.display());
     let rotation = "--log-rotation-config-json={\"maxsize\": 1, \"compress\": true}";
     let _cluster = Cluster::start("rotated", 1, &[&output, "--enable-log-rotation", rotation]).await;
     until("the full file is compressed", async || {
-        let names = std::fs::read_dir(&directory)
+        let names = std::fs::read_dir(&*directory)
             .expect("the directory exists")
             .map(|entry| entry.expect("an entry").file_name());
         let mut names: Vec<String> = names.map(|name| name.to_string_lossy().into_owned()).collect();
@@ -67,7 +62,6 @@ async fn a_full_log_file_is_rotated_and_compressed() {
     .await;
     let log = std::fs::read_to_string(&path).expect("a new file");
     assert!(log.starts_with("{\"level\":") && log.len() < 1 << 20);
-    std::fs::remove_dir_all(directory).expect("the directory exists");
 }
 
 #[tokio::test]

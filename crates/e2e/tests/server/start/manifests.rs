@@ -1,11 +1,11 @@
 //! A member starts with the flags and variables that common deployment tools use.
 
-use testkit::{Cluster, Ports};
 use client::Tls;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
-use tls::Authority;
+use std::path::Path;
+use testkit::Cluster;
+use testkit::certificates::{authority, sign};
 
 /// Origin, environment, and the flags other than name, data directory and URLs.
 const MANIFESTS: [(&str, &str, &str); 8] = [
@@ -81,19 +81,21 @@ const MANIFESTS: [(&str, &str, &str); 8] = [
     ),
 ];
 
+const TOKEN_KEY: &[u8] = include_bytes!("../../../../etcd/src/auth/jwt/fixtures/rsa.key");
+
 #[tokio::test]
 async fn a_member_starts_with_common_manifests() {
     for (origin, environment, flags) in MANIFESTS {
         println!("the manifest of {origin}");
         let mut cluster = Cluster::plan("manifest", 1, &[]);
-        let spare = Ports::reserve();
-        let authority = Authority::new(&cluster.directory, "test authority").expect("an authority");
-        let pair = authority.sign("member", &["127.0.0.1".to_owned()]).expect("a certificate");
+        let [metrics, http] = [2, 3].map(|number| format!(":{}", cluster.ports.port(number)));
+        let authority = authority(&cluster.directory);
+        let pair = sign(&authority, "member", &["127.0.0.1"]);
         let token_key = cluster.directory.join("jwt-token.pem");
-        std::fs::write(&token_key, include_bytes!("../../src/auth/jwt/fixtures/rsa.key")).expect("a key file");
+        std::fs::write(&token_key, TOKEN_KEY).expect("a key file");
         let file = |path: &Path| path.display().to_string();
         let expand = |text: &str| {
-            let text = text.replace("METRICS", &spare.port(0).to_string()).replace("HTTP", &spare.port(1).to_string());
+            let text = text.replace(":METRICS", &metrics).replace(":HTTP", &http);
             let text = text.replace("=CERT", &format!("={}", file(&pair.certificate)));
             let text = text.replace("=KEY", &format!("={}", file(&pair.key)));
             let text = text.replace("=CA", &format!("={}", file(&authority.certificate())));
@@ -101,14 +103,15 @@ async fn a_member_starts_with_common_manifests() {
             text.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
         };
         let member = &mut cluster.members[0];
-        // `env` sets the variables and execs the member.
-        member.program = PathBuf::from("env");
         if format!("{environment}{flags}").contains("=CERT") {
             let authorities = Some(authority.certificate());
             member.tls = Some(Tls { authorities, pair: Some(pair.clone()), ..Tls::default() });
         }
-        member.arguments = expand(environment);
-        member.arguments.push(testkit::our_program().display().to_string());
+        for variable in expand(environment) {
+            let (name, value) = variable.split_once('=').expect("a name and a value");
+            member.environment.push((name.to_owned(), value.to_owned()));
+        }
+        member.arguments.clear();
         member.add_identity_flags();
         member.flags(&["--initial-cluster", &member.pair()]);
         member.arguments.append(&mut expand(flags));

@@ -2,10 +2,10 @@
 //!
 //! The expected behaviour was observed with etcd 3.7.4.
 
-
 mod files;
 mod logs;
 mod manifests;
+mod memory;
 mod records;
 mod signals;
 mod sockets;

@@ -1,8 +1,8 @@
 //! The log records of startup and shutdown, with the messages and fields that tools and etcd's tests wait for.
 
-use testkit::{Cluster};
 use rustix::process::Signal;
 use serde_json::Value;
+use testkit::Cluster;
 
 /// The startup and shutdown records in order, each with its expected fields.
 const RECORDS: [(&str, &str); 15] = [
@@ -77,6 +77,9 @@ async fn startup_and_shutdown_log_etcds_messages() {
         "--bootstrap-defrag-threshold-megabytes=1000",
     ];
     let mut cluster = Cluster::start("records", 1, &flags).await;
+    // A member serves before it logs this record.
+    let is_notified = async || cluster.members[0].output().contains("successfully notified init daemon").then_some(());
+    testkit::until("the start is complete", is_notified).await;
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
     let output = cluster.members[0].output();

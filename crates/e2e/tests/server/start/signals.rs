@@ -1,10 +1,10 @@
 //! After shutdown, a member terminates by the signal that it received. systemd would treat a non-zero exit code as a
 //! failure.
 
-use testkit::{Cluster, Member};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::fs::{CWD, Mode, mkfifoat};
+use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use testkit::Cluster;
 
 #[tokio::test]
 async fn a_member_terminates_by_the_signal_that_stopped_it() {
@@ -32,8 +32,7 @@ async fn a_signal_during_recovery_terminates_immediately() {
     cluster.members[0].ended().await;
     // Opening this segment blocks forever, because the FIFO has no writer.
     let endless = cluster.members[0].data.join("member/log/00000000000000ff.wal");
-    let made = std::process::Command::new("mkfifo").arg(endless).status().expect("mkfifo, of coreutils, starts");
-    assert!(made.success());
+    mkfifoat(CWD, endless, Mode::RUSR | Mode::WUSR).expect("a FIFO can be created");
     for signal in [Signal::TERM, Signal::INT] {
         cluster.members[0].start();
         testkit::until("it listens for signals", async || {
@@ -48,31 +47,42 @@ async fn a_signal_during_recovery_terminates_immediately() {
     }
 }
 
-/// Makes `member` process 1 of a namespace, as in a container.
-fn contain(member: &mut Member) {
-    let mut arguments = vec!["--pid", "--fork", "--kill-child"];
-    if !rustix::process::geteuid().is_root() {
-        arguments.push("--map-root-user");
-    }
-    let mut arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
-    arguments.push(member.program.display().to_string());
-    arguments.append(&mut member.arguments);
-    member.arguments = arguments;
-    member.program = PathBuf::from("unshare");
-}
+mod small_disks {
+    use super::*;
+    use rustix::process::{Pid, kill_process};
+    use std::path::PathBuf;
+    use testkit::{Member, command};
 
-#[tokio::test]
-async fn pid_1_of_a_container_exits_with_0() {
-    let mut cluster = Cluster::plan("process-1", 1, &[]);
-    contain(&mut cluster.members[0]);
-    cluster.start_all();
-    cluster.leader().await;
-    // `unshare` exits with the status of its child.
-    let unshare = cluster.members[0].pid();
-    let children =
-        std::fs::read_to_string(format!("/proc/{unshare}/task/{unshare}/children")).expect("the process is running");
-    let first = children.trim().parse().ok().and_then(Pid::from_raw).expect("it has one child");
-    kill_process(first, Signal::TERM).expect("the process can be signalled");
-    let status = cluster.members[0].ended().await;
-    assert_eq!(status.code(), Some(0), "{status}: {}", cluster.members[0].output());
+    /// Makes `member` process 1 of a namespace, as in a container.
+    fn contain(member: &mut Member) {
+        testkit::tier::require("small_disks");
+        let mut arguments = vec!["--pid", "--fork", "--kill-child"];
+        if !rustix::process::geteuid().is_root() {
+            arguments.push("--map-root-user");
+        }
+        let works = command::new("unshare").args(&arguments).arg("true").status();
+        let works = works.expect("unshare is needed: apt-get install util-linux").success();
+        assert!(works, "a namespace cannot be created: run as root, or allow user namespaces");
+        let mut arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
+        arguments.push(member.program.display().to_string());
+        arguments.append(&mut member.arguments);
+        member.arguments = arguments;
+        member.program = PathBuf::from("unshare");
+    }
+
+    #[tokio::test]
+    async fn pid_1_of_a_container_exits_with_0() {
+        let mut cluster = Cluster::plan("process-1", 1, &[]);
+        contain(&mut cluster.members[0]);
+        cluster.start_all();
+        cluster.leader().await;
+        // `unshare` exits with the status of its child.
+        let unshare = cluster.members[0].pid();
+        let children = std::fs::read_to_string(format!("/proc/{unshare}/task/{unshare}/children"))
+            .expect("the process is running");
+        let first = children.trim().parse().ok().and_then(Pid::from_raw).expect("it has one child");
+        kill_process(first, Signal::TERM).expect("the process can be signalled");
+        let status = cluster.members[0].ended().await;
+        assert_eq!(status.code(), Some(0), "{status}: {}", cluster.members[0].output());
+    }
 }

@@ -1,19 +1,17 @@
 //! Additional listeners, socket options and keepalive.
 
-use testkit::{Cluster, Ports};
-use testkit::http2_frames::{ACK, PING, PREFACE, SETTINGS, frame};
-use etcd::ask;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use testkit::http2_frames::{ACK, PING, SETTINGS, frame, greeting, read};
+use testkit::{Cluster, Ports, http1, in_time};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpSocket;
 
 #[tokio::test]
 async fn clients_are_served_at_the_http_urls_too() {
     let spare = Ports::reserve();
-    let address = format!("127.0.0.1:{}", spare.port(0));
-    let cluster = Cluster::start("http-urls", 1, &["--listen-client-http-urls", &format!("http://{address}")]).await;
-    for address in [address, format!("127.0.0.1:{}", cluster.members[0].client_port)] {
-        let health = ask::get(&address, "/health", testkit::TIMEOUT).await.expect("it answers");
-        assert!(health.status.is_success(), "{address}");
+    let url = format!("http://127.0.0.1:{}", spare.port(0));
+    let cluster = Cluster::start("http-urls", 1, &["--listen-client-http-urls", &url]).await;
+    for port in [spare.port(0), cluster.members[0].client_port] {
+        assert_eq!(http1::get(port, "/health").await.status, 200, "{port}");
     }
 }
 
@@ -32,6 +30,9 @@ async fn a_port_can_be_shared_with_reuse_port() {
             cluster.leader().await;
         } else {
             assert_eq!(cluster.members[0].ended().await.code(), Some(1));
+            let output = cluster.members[0].output();
+            let reason = format!("cannot listen on port {}: Address already in use", cluster.members[0].peer_port);
+            assert!(output.contains(&reason), "{output}");
         }
     }
 }
@@ -40,21 +41,14 @@ async fn a_port_can_be_shared_with_reuse_port() {
 async fn the_keepalive_flags_disconnect_an_unresponsive_client() {
     let flags = ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s"];
     let cluster = Cluster::start("keepalive", 1, &flags).await;
-    let mut client =
-        TcpStream::connect(("127.0.0.1", cluster.members[0].client_port)).await.expect("the member is listening");
-    let greeting = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, ACK, 0, &[])].concat();
-    client.write_all(&greeting).await.expect("it reads");
-    let mut received = Vec::new();
-    // Closing with unread data resets the connection, so the read may fail.
-    let _ended = tokio::time::timeout(testkit::TIMEOUT, client.read_to_end(&mut received))
-        .await
-        .expect("the member disconnects");
+    let mut client = http1::connect(cluster.members[0].client_port).await.expect("the member is listening");
+    client.write_all(&[greeting(), frame(SETTINGS, ACK, 0, &[])].concat()).await.expect("it reads");
     let mut kinds = Vec::new();
-    let mut rest = received.as_slice();
-    while let [a, b, c, kind, _, _, _, _, _, after @ ..] = rest {
-        kinds.push(*kind);
-        let length = u32::from_be_bytes([0, *a, *b, *c]) as usize;
-        rest = after.get(length..).unwrap_or_default();
-    }
+    let receive = async {
+        while let Ok(frame) = read(&mut client).await {
+            kinds.push(frame.kind);
+        }
+    };
+    in_time("the end of the connection", receive).await;
     assert!(kinds.contains(&PING), "{kinds:?}");
 }

@@ -1,9 +1,8 @@
 //! Runs stories against a member. A story is a script in `testdata` with requests and their expected responses.
 //!
-//! Each story gets a new member, so that revisions begin at 1. With the feature `real-etcd`, the stories also run
-//! against etcd 3.5.1, except for steps that name a known difference. `STORY=name` selects stories. `STORY_UPDATE=1`
-//! rewrites them with Quorate's responses; review the diff before committing it.
-
+//! Each story gets a new member, so that revisions begin at 1. The stories also run against etcd 3.5.1, except for
+//! steps that name a known difference. `STORY=name` selects stories. `STORY_UPDATE=1` rewrites them with Quorate's
+//! responses; review the diff before committing it.
 
 mod parse;
 mod render;
@@ -13,16 +12,13 @@ mod tokens;
 
 use std::path::{Path, PathBuf};
 
-use testkit::Cluster;
 use runner::Runner;
 use script::Story;
+use testkit::Cluster;
 use tokio::task::LocalSet;
 
 /// The number of members that run concurrently.
 const AT_ONCE: usize = 3;
-
-/// Short timeouts, so that a single member elects itself quickly.
-const QUICK: [&str; 4] = ["--heartbeat-interval", "10", "--election-timeout", "100"];
 
 fn stories() -> Vec<Story> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
@@ -40,7 +36,7 @@ fn stories() -> Vec<Story> {
 
 /// Runs one story against a new member. Returns the mismatches.
 async fn run(story: &Story, program: PathBuf, is_real: bool) -> Vec<String> {
-    let mut cluster = Cluster::plan_of(&format!("story-{}", story.name), vec![program], &QUICK);
+    let mut cluster = Cluster::plan_of(&format!("story-{}", story.name), vec![program], &[]);
     cluster.start_all();
     cluster.leader().await;
     let mut runner = Runner::new(cluster.members[0].client_port).await;
@@ -93,8 +89,11 @@ async fn stories_pass() {
     LocalSet::new().run_until(run_all(&testkit::our_program(), false)).await;
 }
 
-#[cfg(feature = "real-etcd")]
-#[tokio::test]
-async fn stories_pass_on_etcd() {
-    LocalSet::new().run_until(run_all(&testkit::etcd_3_5("etcd"), true)).await;
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn stories_pass_on_etcd() {
+        LocalSet::new().run_until(run_all(&testkit::etcd_3_5("etcd"), true)).await;
+    }
 }

@@ -15,18 +15,16 @@ use proto::etcdserverpb::{
     RangeResponse, TxnResponse, WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use proto::methods::path;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use testkit::http2::{Client, Reader, frame, messages};
 use super::script::{Command, Step};
 use super::tokens::Tokens;
 use super::{parse, render};
+use testkit::http2::{Client, Reader, frame, messages};
+use testkit::{TIMEOUT, http1};
 
 /// A remaining TTL within this many seconds of the granted one is shown as `all`.
 const FRESH_SECONDS: i64 = 10;
-/// The timeout of one command.
-const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for unexpected responses at the end of a story.
 const QUIET: Duration = Duration::from_millis(20);
 
@@ -51,7 +49,7 @@ struct Stream {
 }
 
 async fn connect(port: u16) -> Client {
-    let stream = TcpStream::connect(("127.0.0.1", port)).await.expect("the member listens");
+    let stream = http1::connect(port).await.expect("the member listens");
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
     Client::with(stream, &builder).await
@@ -72,10 +70,10 @@ impl Runner {
         output
     }
 
-    /// Returns a watch response that no step has read, if there is one.
+    /// Returns a watch response or the end of a stream that no step has read, if there is one.
     pub async fn unread(&mut self) -> Option<String> {
         for stream in self.streams.values_mut() {
-            if let Ok(Ok(response)) = timeout(QUIET, stream.next()).await {
+            if let Ok(response) = timeout(QUIET, stream.next()).await {
                 return Some(format!("{response:?}"));
             }
         }
@@ -215,7 +213,7 @@ impl Runner {
     }
 
     async fn call<R: Message + Default>(&mut self, path: &str, request: impl Message) -> Result<R, (String, String)> {
-        let answer = self.client.call(path, &[], frame(&request.encode_to_vec())).await;
+        let answer = self.client.ask(path, request).await;
         match answer.grpc() {
             (code, _) if code == "0" => Ok(answer.message()),
             refused => Err(refused),

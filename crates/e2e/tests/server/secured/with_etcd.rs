@@ -1,9 +1,13 @@
 //! Quorate and etcd members in one cluster, with peer TLS.
 
-use super::certificates::Certificates;
-use testkit::{Cluster, appears, new_directory, newest_program, our_program, real_program};
 use proto::etcdserverpb::PutRequest;
 use std::path::PathBuf;
+use testkit::certificates::Certificates;
+use testkit::{Cluster, Scratch, appears, etcd_3_5, etcd_3_7, our_program};
+
+/// Until the streams are established, each heartbeat starts a TLS handshake. On a busy machine, etcd 3.5.1 cannot
+/// complete ten per second and peer within the dial timeout, which grows with the election timeout.
+const TIMING: [&str; 4] = ["--heartbeat-interval", "1000", "--election-timeout", "5000"];
 
 /// Turns all peer URLs into `https`.
 fn secure(cluster: &mut Cluster, flags: &[&str]) {
@@ -21,9 +25,10 @@ fn secure(cluster: &mut Cluster, flags: &[&str]) {
 /// A put through any member reaches all members, even after a leader change, and they end up with the same data.
 async fn works(mut cluster: Cluster) {
     cluster.start_all();
-    let leader = cluster.leader().await;
+    cluster.leader().await;
     for round in 0..2 {
         if round == 1 {
+            let leader = cluster.leader().await;
             cluster.members[leader].kill();
             cluster.leader().await;
             cluster.members[leader].start();
@@ -42,7 +47,7 @@ async fn works(mut cluster: Cluster) {
 }
 
 async fn with(title: &str, theirs: PathBuf) {
-    let directory = new_directory(title);
+    let directory = Scratch::new(title);
     let certificates = Certificates::make(&directory);
     let file = |path: &PathBuf| path.display().to_string();
     let (certificate, key) = (file(&certificates.member.certificate), file(&certificates.member.key));
@@ -60,7 +65,7 @@ async fn with(title: &str, theirs: PathBuf) {
     ];
     for (name, flags) in [("given", &given[..]), ("generated", &["--peer-auto-tls"])] {
         let mut cluster =
-            Cluster::plan_of(&format!("{title}-{name}"), vec![our_program(), theirs.clone(), our_program()], &[]);
+            Cluster::plan_of(&format!("{title}-{name}"), vec![our_program(), theirs.clone(), our_program()], &TIMING);
         secure(&mut cluster, flags);
         works(cluster).await;
     }
@@ -73,6 +78,5 @@ async fn members_of_etcd_3_5_take_part() {
 
 #[tokio::test]
 async fn members_of_etcd_3_7_take_part() {
-    let Some(theirs) = newest_program() else { return };
-    with("secured-mixed-3-7", theirs).await;
+    with("secured-mixed-3-7", etcd_3_7("etcd")).await;
 }

@@ -1,18 +1,19 @@
 //! Without a majority, proposals are counted as failed even if their clients time out first.
 
-use testkit::{Cluster, until};
 use super::page::Page;
+use client::Error;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use std::time::Duration;
+use testkit::{Cluster, ELECTIONS, until};
 
 const FAILED: &str = "etcd_server_proposals_failed_total";
 
-/// Shorter than the member's request timeout.
+/// Shorter than the member's request timeout. A request must reach the member within this time.
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 #[tokio::test]
 async fn proposals_whose_clients_time_out_count_as_failed() {
-    let mut cluster = Cluster::start("metrics-given-up", 3, &[]).await;
+    let mut cluster = Cluster::start("metrics-given-up", 3, &ELECTIONS).await;
     let left = cluster.leader().await;
     for other in cluster.others(left) {
         cluster.members[other].kill();
@@ -24,7 +25,8 @@ async fn proposals_whose_clients_time_out_count_as_failed() {
     for time in 1..=2 {
         for _ in 0..3 {
             let put = PutRequest { key: "k".into(), ..PutRequest::default() };
-            client.put(put).await.expect_err("there is no majority");
+            let error = client.put(put).await.expect_err("there is no majority");
+            assert!(matches!(error, Error::Deadline { .. }), "{error:?}");
         }
         until("all are counted", async || {
             (Page::of(member).await?.value(FAILED)? >= before + 3.0 * f64::from(time)).then_some(())
@@ -32,7 +34,9 @@ async fn proposals_whose_clients_time_out_count_as_failed() {
         .await;
         until("the leader steps down", async || (member.status().await?.leader == 0).then_some(())).await;
     }
-    client.range(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await.expect_err("there is no majority");
+    let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let error = client.range(range).await.expect_err("there is no majority");
+    assert!(matches!(error, Error::Deadline { .. }), "{error:?}");
     until("no proposal is pending and the read is counted", async || {
         let page = Page::of(member).await?;
         let failed = page.value(r#"etcd_server_request_duration_seconds_count{success="false",type="Range"}"#)?;
