@@ -10,7 +10,7 @@ async function members(fixture) {
   const { revision } = (await c.put('maintenance/a').value('1').exec()).header;
   const list = (await c.cluster.memberList({})).members;
   assert.deepEqual(list.flatMap(one => one.clientURLs).sort(), fixture.endpoints.map(urlOf).sort());
-  assert.deepEqual(list.map(one => one.name).sort(), ['m0', 'm1', 'm2']);
+  assert.deepEqual(list.map(one => one.name).sort(), ['m1', 'm2', 'm3']);
   assert.ok(list.every(one => !one.isLearner && one.peerURLs.length === 1));
   await fixture.settle();
   const statuses = await fixture.statuses();

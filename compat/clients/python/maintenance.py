@@ -11,7 +11,7 @@ async def members(fixture):
     assert_equal(len(listed), len(fixture.endpoints), "the number of members")
     urls = sorted(url for member in listed for url in member.client_urls)
     assert_equal(urls, sorted("http://" + endpoint for endpoint in fixture.endpoints), "the client URLs")
-    assert_equal(sorted(member.name for member in listed), ["m0", "m1", "m2"], "the names")
+    assert_equal(sorted(member.name for member in listed), ["m1", "m2", "m3"], "the names")
     assert_equal([alarm async for alarm in c.list_alarms()], [], "the alarms")
     await fixture.settle()
     hashes, leaders, ids = set(), set(), set()

@@ -21,7 +21,7 @@ final class Maintenance {
         Set<String> urls = members.stream().flatMap(one -> one.getClientURIs().stream()).map(Object::toString).collect(Collectors.toSet());
         Fixture.assertEqual(urls, new HashSet<>(fixture.endpoints), "the client URLs");
         Set<String> names = members.stream().map(Member::getName).collect(Collectors.toSet());
-        Fixture.assertEqual(names, Set.of("m0", "m1", "m2"), "the names");
+        Fixture.assertEqual(names, Set.of("m1", "m2", "m3"), "the names");
         Fixture.must(members.stream().noneMatch(Member::isLearner), "no member is a learner");
         fixture.settle();
         Set<Long> ids = new HashSet<>();
