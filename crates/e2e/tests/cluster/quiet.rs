@@ -18,9 +18,9 @@ fn warnings(member: &Member) -> Vec<Value> {
     all_records(member).into_iter().filter(|record| record["level"] != "info" && !is_expected(record)).collect()
 }
 
-/// The members start with different delays between them.
-#[tokio::test]
-async fn a_normal_start_or_restart_logs_no_warnings() {
+/// Starts members with different delays between them, and restarts one. Returns their warnings.
+async fn start_and_restart() -> Vec<Value> {
+    let mut all = Vec::new();
     for round in 0..3 {
         let mut cluster = Cluster::plan("quiet", 3, &NOT_SLOW);
         for number in 0..3 {
@@ -35,9 +35,7 @@ async fn a_normal_start_or_restart_logs_no_warnings() {
             }
         }
         cluster.leader().await;
-        for member in &cluster.members {
-            assert_eq!(warnings(member), Vec::<Value>::new(), "{} in round {round}", member.name);
-        }
+        all.extend(cluster.members.iter().flat_map(warnings));
         let follower = cluster.others(cluster.leader().await)[0];
         let member = &mut cluster.members[follower];
         member.signal(Signal::TERM);
@@ -45,8 +43,20 @@ async fn a_normal_start_or_restart_logs_no_warnings() {
         member.start();
         cluster.leader().await;
         // The other members warn about the lost peer, as in etcd.
-        let member = &cluster.members[follower];
-        assert_eq!(warnings(member), Vec::<Value>::new(), "{} in round {round}, restarted", member.name);
+        all.extend(warnings(&cluster.members[follower]));
+    }
+    all
+}
+
+#[tokio::test]
+async fn a_normal_start_or_restart_logs_no_warnings() {
+    for warning in start_and_restart().await {
+        // A member that stalls for a second during its start serves the peer port before it knows its peers.
+        let is_early = |field: &str, text: &str| warning[field].as_str().is_some_and(|value| value.contains(text));
+        assert!(
+            is_early("reason", "the peer is unknown") || is_early("error", "failed to find local member"),
+            "{warning}"
+        );
     }
 }
 
@@ -124,5 +134,14 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
             let once_a_minute = 1..=1 + begun.elapsed().as_secs() / 60;
             assert!(once_a_minute.contains(&(lines.len() as u64)), "{message:?} of {}: {lines:#?}", member.name);
         }
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_starting_member_refuses_no_peer() {
+        assert_eq!(start_and_restart().await, Vec::<Value>::new());
     }
 }
