@@ -3,7 +3,7 @@
 use crate::process::Process;
 use crate::wait::TIMEOUT;
 use std::ffi::OsStr;
-use std::io::{PipeWriter, Read, Write};
+use std::io::{BufRead, BufReader, PipeWriter, Read, Write};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{self, Receiver};
@@ -22,15 +22,23 @@ pub fn new(program: impl AsRef<OsStr>) -> Command {
 /// Runs a command with this input until it exits. Panics after [`TIMEOUT`].
 #[track_caller]
 pub fn run(command: &mut Command, input: &[u8]) -> Output {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut process = Process::spawn(command).expect("the program starts");
+    run_redirected(command.stdout(Stdio::piped()).stderr(Stdio::piped()), input)
+}
+
+/// Like [`run`], but the caller sets stdout and stderr. Only those that are [`Stdio::piped`] are captured.
+#[track_caller]
+pub fn run_redirected(command: &mut Command, input: &[u8]) -> Output {
+    let mut process = Process::spawn(command.stdin(Stdio::piped())).expect("the program starts");
     let (mut stdin, input) = (process.child.stdin.take().expect("a pipe"), input.to_owned());
     // The write fails if the command exits without reading its input.
     std::thread::spawn(move || stdin.write_all(&input));
-    let pipes = [read_all(process.child.stdout.take()), read_all(process.child.stderr.take())];
+    let stdout = process.child.stdout.take().map(|pipe| read_all(Some(pipe)));
+    let stderr = process.child.stderr.take().map(|pipe| read_all(Some(pipe)));
     let Some(status) = process.wait() else { panic!("{command:?} has not exited after {TIMEOUT:?}") };
-    let [stdout, stderr] =
-        pipes.map(|pipe| pipe.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{command:?} keeps its output open")));
+    let [stdout, stderr] = [stdout, stderr].map(|pipe| match pipe {
+        Some(pipe) => pipe.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{command:?} keeps its output open")),
+        None => Vec::new(),
+    });
     Output { status, stdout, stderr }
 }
 
@@ -58,6 +66,14 @@ pub fn read_all(pipe: Option<impl Read + Send + 'static>) -> Receiver<Vec<u8>> {
         pipe.read_to_end(&mut bytes).expect("a pipe can be read");
         sender.send(bytes)
     });
+    receiver
+}
+
+/// Reads the lines of a pipe on a thread. The channel disconnects at the end of the pipe.
+pub fn read_lines(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
+    let lines = BufReader::new(pipe.expect("a pipe")).lines();
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || lines.map(|line| line.expect("a line of text")).try_for_each(|line| sender.send(line)));
     receiver
 }
 

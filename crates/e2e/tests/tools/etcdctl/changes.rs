@@ -2,9 +2,10 @@
 
 use prost::Message;
 use proto::etcdserverpb::{Member, MemberAddResponse, MemberListResponse};
+use testkit::poll;
 
-use crate::support::{Outcome, free_ports, ours, poll, real, run};
 use super::twins::Twins;
+use crate::support::{Outcome, closed, closed_port, run, theirs};
 
 const FORMATS: [&str; 6] = ["simple", "json", "fields", "protobuf", "table", "json --hex"];
 
@@ -43,7 +44,7 @@ fn protobuf_without_id(outcome: Outcome, id: u64, is_add: bool) -> Outcome {
 
 /// The id of the member that has not started.
 fn added(endpoint: &str) -> u64 {
-    let list = run(&real("etcdctl"), endpoint, &["member", "list"], "").text();
+    let list = run(&theirs(), endpoint, "member list").text();
     let row = list.lines().find(|row| row.contains(", unstarted, ")).expect("a member was added");
     u64::from_str_radix(row.split(", ").next().expect("an id"), 16).expect("an id")
 }
@@ -51,17 +52,15 @@ fn added(endpoint: &str) -> u64 {
 #[test]
 fn learners_are_added_updated_and_removed() {
     let twins = Twins::new();
-    let ports: [u16; 2] = free_ports();
-    let both = [(ours(), &twins.for_ours.endpoint), (real("etcdctl"), &twins.for_real.endpoint)];
+    let ports = [3, 4].map(closed_port);
     for (number, format) in (1..).zip(FORMATS) {
         // A member that is re-added at the same URL within a second gets the id of the removed member.
         let [first, second] = ports.map(|port| format!("http://127.0.0.{number}:{port}"));
         let same = |line: &str| {
-            let [ours, theirs] = both.clone().map(|(binary, endpoint)| {
+            let [ours, theirs] = twins.sides().map(|(binary, endpoint)| {
                 let before = if line.contains(" ID") { Some(added(endpoint)) } else { None };
                 let line = line.replace(" ID", &format!(" {:x}", before.unwrap_or_default()));
-                let words: Vec<&str> = line.split(' ').chain(["-w"]).chain(format.split(' ')).collect();
-                let outcome = run(&binary, endpoint, &words, "");
+                let outcome = run(&binary, endpoint, &format!("{line} -w {format}"));
                 let id = before.unwrap_or_else(|| added(endpoint));
                 if format == "protobuf" {
                     protobuf_without_id(outcome, id, before.is_none())
@@ -85,24 +84,22 @@ fn learners_are_added_updated_and_removed() {
 #[test]
 fn a_voter_is_added() {
     let twins = Twins::new();
-    let [one, two] = free_ports().map(|port| format!("http://127.0.0.1:{port}"));
-    let line = format!("member add new --peer-urls={one},{two}");
-    let words: Vec<&str> = line.split(' ').collect();
-    let (ours, theirs) = twins.both(&words, "");
+    let [one, two] = [3, 4].map(|number| format!("http://127.0.0.1:{}", closed_port(number)));
+    let outcomes = twins.both(&format!("member add new --peer-urls={one},{two}"));
     // The first line names the new member, whose id depends on the time. From here on the cluster has no majority.
     let without_new = |text: String| {
         let (first, rest) = text.split_once('\n').expect("a line");
         let words: Vec<&str> = first.split_whitespace().collect();
         format!("{} {}\n{rest}", words[0], words[2..].join(" "))
     };
-    let [ours, theirs] = [ours, theirs].map(|outcome| outcome.map(without_new).map(sort_members));
+    let [ours, theirs] = outcomes.map(|outcome| outcome.map(without_new).map(sort_members));
     assert_eq!(ours, theirs);
     assert!(ours.text().contains(&format!("\nETCD_INITIAL_ADVERTISE_PEER_URLS=\"{one},{two}\"\n")), "{ours:?}");
 }
 
 #[test]
 fn refused_changes() {
-    let twins = Twins::new();
+    let twins = Twins::with_versions();
     for line in [
         "member add",
         "member add new",
@@ -150,23 +147,17 @@ fn refused_changes() {
 fn downgrades() {
     for format in FORMATS {
         let attempt = || {
-            let twins = Twins::new();
-            let can_downgrade = || {
-                let validate = |endpoint| run(&real("etcdctl"), endpoint, &["downgrade", "validate", "3.6"], "");
-                [&twins.for_ours, &twins.for_real].iter().all(|member| validate(&member.endpoint).exit == Some(0))
-            };
-            // The cluster version is set shortly after the start.
-            poll(can_downgrade, |can| *can);
-            let outcomes = ["validate 3.6", "enable 3.6", "cancel"].map(|verb| {
-                let line = format!("downgrade {verb} -w {format}");
-                twins.both(&line.split(' ').collect::<Vec<_>>(), "")
-            });
-            (outcomes, can_downgrade())
+            let twins = Twins::with_versions();
+            let verbs = ["validate 3.6", "enable 3.6", "cancel"];
+            let outcomes = verbs.map(|verb| twins.both(&format!("downgrade {verb} -w {format}")));
+            let can_downgrade = |(_, endpoint)| run(&theirs(), endpoint, "downgrade validate 3.6").exit == Some(0);
+            (outcomes, twins.sides().into_iter().all(can_downgrade))
         };
         // A timer in etcd may lower the cluster version between `enable` and `cancel`. The twins then differ.
         let (outcomes, _) = poll(attempt, |(_, is_version_unchanged)| *is_version_unchanged);
-        for (ours, theirs) in outcomes {
+        for [ours, theirs] in outcomes {
             assert_eq!(ours, theirs, "{format}");
+            assert!(format != "simple" || ours.exit == Some(0), "{ours:?}");
         }
     }
 }
@@ -174,8 +165,7 @@ fn downgrades() {
 #[test]
 fn defragmentation() {
     let twins = Twins::new();
-    let [closed] = free_ports();
-    let closed = format!("127.0.0.1:{closed}");
+    let closed = closed();
     // Mask the duration.
     let untimed = |text: &str| {
         let lines = text.lines().map(|line| match line.split_once(". took ") {
@@ -188,11 +178,9 @@ fn defragmentation() {
         lines.collect::<String>()
     };
     let of = |line: &str, more: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        [(ours(), &twins.for_ours), (real("etcdctl"), &twins.for_real)].map(|(binary, member)| {
-            let endpoints = format!("{}{more}", member.endpoint);
-            let outcome = run(&binary, &endpoints, &words, "");
-            let at = |text: &str| untimed(text).replace(&member.endpoint, "MEMBER");
+        twins.sides().map(|(binary, endpoint)| {
+            let outcome = run(&binary, &format!("{endpoint}{more}"), line);
+            let at = |text: &str| untimed(text).replace(endpoint, "MEMBER");
             (at(&outcome.text()), at(&outcome.stderr), outcome.exit)
         })
     };

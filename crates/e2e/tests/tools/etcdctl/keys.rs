@@ -1,7 +1,7 @@
 //! Keys, values and transactions, in every format.
 
-use crate::support::Outcome;
 use super::twins::Twins;
+use crate::support::Outcome;
 
 #[test]
 fn keys_in_every_format() {
@@ -77,7 +77,7 @@ fn transactions() {
         "\npu a 1\nge b\nde c\n\n\n",
         "\n--limit=1 get a\n--keys-only=true --limit 1 get a\n\n\n",
     ] {
-        let (ours, theirs) = twins.both(&["txn"], input);
+        let [ours, theirs] = twins.both_with(&["txn"], input);
         assert_eq!(ours.text(), theirs.text(), "{input:?}");
         assert_eq!(ours.exit, theirs.exit, "{input:?}");
         // etcd's etcdctl also prints the usage.

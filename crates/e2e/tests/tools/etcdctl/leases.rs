@@ -1,6 +1,6 @@
 //! Leases.
 
-use crate::support::{Member, free_ports, ours, real, run, run_until};
+use crate::support::{Etcd, both, ours, run_until, succeed};
 
 /// Masks the remaining TTL of a 500 s lease.
 fn without_seconds(text: String) -> String {
@@ -9,22 +9,15 @@ fn without_seconds(text: String) -> String {
 
 #[test]
 fn leases() {
-    let [client, peer] = free_ports();
-    let member = Member::single((client, peer));
-    let both = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        let ours = run(&ours(), &member.endpoint, &words, "");
-        let theirs = run(&real("etcdctl"), &member.endpoint, &words, "");
-        (ours.map(without_seconds), theirs.map(without_seconds))
-    };
+    let member = Etcd::single();
+    let ours_of = |line: &str| succeed(&member.endpoint, line);
     let same = |line: &str| {
-        let (ours, theirs) = both(line);
+        let [ours, theirs] = both(&member.endpoint, line).map(|outcome| outcome.map(without_seconds));
         assert_eq!(ours, theirs, "{line}");
         ours.text()
     };
     // Each grant returns a different id, so only ours is checked.
-    let granted = run(&ours(), &member.endpoint, &["lease", "grant", "500"], "");
-    let text = granted.text();
+    let text = ours_of("lease grant 500");
     let id = text.split(' ').nth(1).expect("an id").to_owned();
     assert_eq!(id.len(), 16);
     assert_eq!(text, format!("lease {id} granted with TTL(500s)\n"));
@@ -40,21 +33,19 @@ fn leases() {
         same(&format!("lease keep-alive 12 -w {format}"));
         same(&format!("get k1 -w {format}"));
     }
-    let kept = run_until(&ours(), &member.endpoint, &["lease", "keep-alive", &id], "", 1);
+    let kept = run_until(&ours(), &member.endpoint, &format!("lease keep-alive {id}"), "", 1);
     assert_eq!(kept, format!("lease {id} keepalived with TTL(500)"));
 
-    let words = ["lease", "grant", "500", "-w", "json"];
-    let granted = run(&ours(), &member.endpoint, &words, "").text();
+    let granted = ours_of("lease grant 500 -w json");
     assert!(granted.contains("\"TTL\":500,\"Error\":\"\"}\n"), "{granted}");
-    let fields = run(&ours(), &member.endpoint, &["--hex", "lease", "list", "-w", "fields"], "");
-    assert!(fields.text().contains(&format!("\"ID\" : {id}\n")));
-    assert!(!fields.text().contains(&decimal.to_string()));
+    let fields = ours_of("--hex lease list -w fields");
+    assert!(fields.contains(&format!("\"ID\" : {id}\n")));
+    assert!(!fields.contains(&decimal.to_string()));
 
-    let revoked = run(&ours(), &member.endpoint, &["lease", "revoke", &id], "");
-    assert_eq!(revoked.text(), format!("lease {id} revoked\n"));
+    assert_eq!(ours_of(&format!("lease revoke {id}")), format!("lease {id} revoked\n"));
     same(&format!("lease revoke {id}"));
     assert_eq!(same("get k1"), "");
-    let granted = run(&ours(), &member.endpoint, &["lease", "grant", "500"], "").text();
+    let granted = ours_of("lease grant 500");
     let id = granted.split(' ').nth(1).expect("an id");
     for command in ["list", "timetolive 12", "grant 5", &format!("keep-alive --once {id}")] {
         same(&format!("lease {command} -w protobuf"));

@@ -1,7 +1,7 @@
 //! Locks and elections.
 
-use crate::support::{Member, Running, free_ports, ours, real, run, until_keys};
 use super::twins::Twins;
+use crate::support::{Etcd, Running, ours, run, theirs, until_keys};
 
 /// Replaces server-assigned lease ids with `LEASE`.
 fn without_leases(text: &str) -> String {
@@ -19,8 +19,7 @@ fn without_leases(text: &str) -> String {
 fn locks_around_programs() {
     let twins = Twins::new();
     let same = |arguments: &[&str]| {
-        let (ours, theirs) = twins.both(arguments, "");
-        let [ours, theirs] = [ours, theirs].map(|outcome| outcome.map(|text| without_leases(&text)));
+        let [ours, theirs] = twins.both_with(arguments, "").map(|outcome| outcome.map(|text| without_leases(&text)));
         assert_eq!(ours.text(), theirs.text(), "{arguments:?}");
         assert_eq!(ours, theirs, "{arguments:?}");
         ours
@@ -50,23 +49,26 @@ fn locks_around_programs() {
 #[test]
 fn locks_and_elections_until_interrupted() {
     let twins = Twins::new();
-    let sides = [(ours(), &twins.for_ours), (real("etcdctl"), &twins.for_real)];
-    let [ours, theirs] = sides.map(|(binary, member)| {
-        let start = |line: &str| Running::start(&binary, &member.endpoint, line);
-        let keys = |prefix: &str, count: usize| until_keys(&member.endpoint, prefix, count);
-        let only = |prefix: &str| keys(prefix, 1).pop_first().expect("one key");
+    let [ours, theirs] = [(ours(), twins.for_ours), (theirs(), twins.for_real)].map(|(binary, mut member)| {
+        let endpoint = member.endpoint.clone();
+        let start = |line: &str| Running::start(&binary, &endpoint, line);
+        let keys = |prefix: &str, count: usize| until_keys(&endpoint, prefix, count);
+        let only = |prefix: &str| keys(prefix, 1).remove(0);
         let revoke = |key: &str| {
             let lease = key.rsplit('/').next().expect("a lease");
-            assert_eq!(run(&binary, &member.endpoint, &["lease", "revoke", lease], "").exit, Some(0));
+            assert_eq!(run(&binary, &endpoint, &format!("lease revoke {lease}")).exit, Some(0));
         };
         let mut outcomes = Vec::new();
-        let mut holder = start("lock s");
+        let mut holder = start("lock s --ttl 600");
         holder.line();
-        let cancelled = start("lock s");
+        let cancelled = start("lock s --ttl 600");
         keys("s/", 2);
+        // A signal that arrives before the response to its write would leave its key until the lease expires.
+        member.wait_for_watcher();
         outcomes.push(cancelled.stop());
         keys("s/", 1);
-        let mut next = start("lock s --ttl 6");
+        // It notices the revocation at its next renewal, within a third of the TTL.
+        let mut next = start("lock s --ttl 15");
         keys("s/", 2);
         outcomes.push(holder.stop());
         next.line();
@@ -82,7 +84,7 @@ fn locks_and_elections_until_interrupted() {
         let key = &only("e/");
         let mut second = start("elect e two");
         keys("e/", 2);
-        assert_eq!(run(&binary, &member.endpoint, &["put", key, "again"], "").exit, Some(0));
+        assert_eq!(run(&binary, &endpoint, &format!("put {key} again")).exit, Some(0));
         assert_eq!([observer.line(), observer.line()], [key, "again"]);
         outcomes.push(leader.stop());
         assert_eq!([second.line(), second.line()], [&only("e/"), "two"]);
@@ -98,23 +100,22 @@ fn locks_and_elections_until_interrupted() {
 #[test]
 fn locks_expire_when_the_member_is_down() {
     let start = |line: &str| {
-        let [client, peer] = free_ports();
-        let member = Member::single((client, peer));
+        let member = Etcd::single();
         let mut running = Running::start(&ours(), &member.endpoint, line);
         running.line();
         (member, running)
     };
-    let (member, holder) = start("lock s --ttl 6");
+    let (member, holder) = start("lock s --ttl 10");
     drop(member);
     let outcome = holder.end();
     assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: session expired"));
 
-    let (member, first) = start("lock s --ttl 60");
+    let (mut member, first) = start("lock s --ttl 600");
     let mut leader = Running::start(&ours(), &member.endpoint, "elect e one");
     leader.line();
-    let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 6");
+    let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 10");
     // Its key exists before it has the response to that write. Its watch starts afterwards.
-    member.wait_for_page("/metrics", "\netcd_debugging_mvcc_watcher_total 1\n");
+    member.wait_for_watcher();
     drop(member);
     let outcome = second.end();
     assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: mutex: session is expired"));

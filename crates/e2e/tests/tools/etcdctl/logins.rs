@@ -1,8 +1,8 @@
 //! Commands against a member that requires authentication.
 
-use client::{Client, Config};
+use testkit::poll;
 
-use crate::support::{Member, Outcome, Running, free_ports, ours, poll, real, run_with};
+use crate::support::{Etcd, Outcome, Running, ours, run_with, succeed, theirs};
 
 const ROOT: &str = "--user=root:secret";
 const ALICE: &str = "--user=alice:wonder";
@@ -10,14 +10,9 @@ const WRONG: &str = "--user=alice:wrong";
 const FORGED: &str = "--auth-jwt-token=forged";
 const NOBODY: &str = "--user=";
 
-/// Logins and commands must not time out on a busy machine.
-const TIMEOUTS: [(&str, &str); 2] = [("ETCDCTL_DIAL_TIMEOUT", "60s"), ("ETCDCTL_COMMAND_TIMEOUT", "60s")];
-
 /// A member at which alice may read and write the keys that begin with `a`.
-fn secured() -> Member {
-    let [client, peer] = free_ports();
-    let mut member = Member::start("m1", client, peer, (client, peer), &format!("m1=http://127.0.0.1:{peer}"));
-    member.wait();
+fn secured() -> Etcd {
+    let member = Etcd::single();
     for line in [
         "user add root:secret",
         "user add alice:wonder",
@@ -31,20 +26,15 @@ fn secured() -> Member {
     member
 }
 
-fn as_root(member: &Member, line: &str) -> String {
-    let words: Vec<&str> = line.split(' ').chain([ROOT]).collect();
-    let outcome = run_with(&ours(), &member.endpoint, &words, "", &TIMEOUTS);
-    assert_eq!(outcome.exit, Some(0), "{line}: {}", outcome.stderr);
-    outcome.text()
+fn as_root(member: &Etcd, line: &str) -> String {
+    succeed(&member.endpoint, &format!("{line} {ROOT}"))
 }
 
 /// Runs both etcdctls, and compares their errors and exit codes. Standard output has durations and sizes, so only the
 /// number of its lines is compared.
-fn same(member: &Member, line: &str, variables: &[(&str, &str)]) -> Outcome {
+fn same(member: &Etcd, line: &str, variables: &[(&str, &str)]) -> Outcome {
     let words: Vec<&str> = line.split(' ').collect();
-    let variables = [variables, &TIMEOUTS].concat();
-    let [ours, theirs] =
-        [ours(), real("etcdctl")].map(|binary| run_with(&binary, &member.endpoint, &words, "", &variables));
+    let [ours, theirs] = [ours(), theirs()].map(|binary| run_with(&binary, &member.endpoint, &words, "", variables));
     let summary = |outcome: &Outcome| {
         let without_durations = outcome.stderr.split(". ").filter(|part| !part.starts_with("took "));
         (outcome.exit, outcome.text().lines().count(), without_durations.collect::<String>())
@@ -55,10 +45,9 @@ fn same(member: &Member, line: &str, variables: &[(&str, &str)]) -> Outcome {
 
 #[test]
 fn short_commands_for_each_identity() {
-    let member = secured();
-    // `snapshot save` prints one more line once etcd has set this in the background.
-    member.wait_for_page("/version", r#""storage":"3.7.0""#);
-    let directory = tempfile::tempdir().expect("a directory");
+    let mut member = secured();
+    // `snapshot save` prints one more line once the storage version is set.
+    member.wait_for_versions();
     let granted = as_root(&member, "lease grant 3600");
     let lease = granted.split(' ').nth(1).expect("an id");
     as_root(&member, &format!("put b 1 --lease {lease}"));
@@ -75,7 +64,7 @@ fn short_commands_for_each_identity() {
         "defrag --cluster",
         "lock a true",
         &format!("lease keep-alive --once {lease}"),
-        &format!("snapshot save {}/backup", directory.path().display()),
+        &format!("snapshot save {}", member.path("backup")),
     ] {
         assert_eq!(same(&member, &format!("{ROOT} {line}"), &[]).exit, Some(0), "{line}");
         for identity in [ALICE, WRONG, FORGED, NOBODY] {
@@ -100,20 +89,20 @@ fn refused_commands_exit() {
     assert_eq!(same(&member, &format!("{ROOT} {mirror} --dest-user alice:wonder"), &[]).exit, Some(1));
 }
 
-#[tokio::test]
-async fn credentials_from_the_environment() {
+#[test]
+fn credentials_from_the_environment() {
     let member = secured();
-    let client = Client::new(Config::to([&member.endpoint])).expect("a client");
-    let token = client.authenticate("alice", "wonder").await.expect("a login").token;
+    let login = member.post("auth/authenticate", r#"{"name":"alice","password":"wonder"}"#);
+    let token = login["token"].as_str().expect("a login");
     for variables in [
         &[("ETCDCTL_USER", "alice:wonder")][..],
         &[("ETCDCTL_USER", "alice"), ("ETCDCTL_PASSWORD", "wonder")],
-        &[("ETCDCTL_USER", "ignored"), ("ETCDCTL_AUTH_JWT_TOKEN", &token)],
+        &[("ETCDCTL_USER", "ignored"), ("ETCDCTL_AUTH_JWT_TOKEN", token)],
     ] {
         assert_eq!(same(&member, "put a 1", variables).text(), "OK\n");
         // etcd's etcdctl prints the secrets.
         let debug = run_with(&ours(), &member.endpoint, &["get", "a", "--debug"], "", variables).stderr;
-        assert!(debug.contains("***") && !debug.contains("wonder") && !debug.contains(&token), "{debug}");
+        assert!(debug.contains("***") && !debug.contains("wonder") && !debug.contains(token), "{debug}");
     }
 }
 
@@ -121,7 +110,7 @@ async fn credentials_from_the_environment() {
 fn a_mirror_logs_in_again() {
     let member = secured();
     let destination = format!("{} --dest-prefix a --dest-user alice --dest-password wonder", member.endpoint);
-    let line = format!("{ROOT} --dial-timeout=60s make-mirror --prefix b {destination}");
+    let line = format!("{ROOT} make-mirror --prefix b {destination}");
     let _mirror = Running::start(&ours(), &member.endpoint, &line);
     let is_copied = |value: &str| {
         as_root(&member, &format!("put b {value}"));

@@ -1,19 +1,10 @@
 //! Members, endpoints, alarms, users, and the leader.
 
-use crate::support::{Member, free_ports, on_same_state, ours, real, run};
+use crate::support::{Etcd, both, closed, on_same_state, ours, run, succeed};
 
 #[test]
 fn members_endpoints_and_alarms() {
-    let [client, peer] = free_ports();
-    let member = Member::single((client, peer));
-    let ours_of = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        run(&ours(), &member.endpoint, &words, "")
-    };
-    let theirs_of = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        run(&real("etcdctl"), &member.endpoint, &words, "")
-    };
+    let member = Etcd::single();
     let verbs = [
         "member list",
         "mem l",
@@ -26,8 +17,7 @@ fn members_endpoints_and_alarms() {
     for verb in verbs {
         for format in ["simple", "json", "fields", "protobuf", "table", "json --hex", "fields --hex"] {
             let line = format!("{verb} -w {format}");
-            let words: Vec<&str> = line.split(' ').collect();
-            let [ours, theirs] = on_same_state(|binary| run(&binary, &member.endpoint, &words, ""));
+            let [ours, theirs] = on_same_state(|binary| run(&binary, &member.endpoint, &line));
             assert_eq!(ours, theirs, "{line}");
         }
     }
@@ -42,7 +32,7 @@ fn members_endpoints_and_alarms() {
     };
     for format in ["simple", "json", "fields"] {
         let line = format!("endpoint health -w {format}");
-        let [ours, theirs] = [ours_of(&line), theirs_of(&line)].map(|outcome| outcome.map(untimed));
+        let [ours, theirs] = both(&member.endpoint, &line).map(|outcome| outcome.map(untimed));
         assert!(ours.text().contains("TIME"), "{ours:?}");
         assert_eq!(ours, theirs, "{line}");
     }
@@ -50,24 +40,18 @@ fn members_endpoints_and_alarms() {
 
 #[test]
 fn endpoints_that_do_not_answer() {
-    let [client, peer, dead] = free_ports();
-    let member = Member::single((client, peer));
-    let dead = format!("127.0.0.1:{dead}");
+    let (member, dead) = (Etcd::single(), closed());
     let with_dead = format!("{dead},{}", member.endpoint);
     // A write is applied exactly once, in either order of the endpoints.
     for endpoints in [&with_dead, &format!("http://{},{dead}", member.endpoint)] {
         for _ in 0..2 {
-            let put = run(&ours(), endpoints, &["put", "a", "1"], "");
-            assert_eq!((put.text().as_str(), put.exit), ("OK\n", Some(0)));
+            assert_eq!(succeed(endpoints, "put a 1"), "OK\n");
         }
     }
-    let got = run(&ours(), &with_dead, &["get", "a", "-w", "fields"], "");
-    assert!(got.text().contains("\"Version\" : 4\n"), "{got:?}");
+    let got = succeed(&with_dead, "get a -w fields");
+    assert!(got.contains("\"Version\" : 4\n"), "{got:?}");
 
-    let line = "endpoint health --command-timeout 3s";
-    let words: Vec<&str> = line.split(' ').collect();
-    let our_outcome = run(&ours(), &with_dead, &words, "");
-    let their_outcome = run(&real("etcdctl"), &with_dead, &words, "");
+    let [our_outcome, their_outcome] = both(&with_dead, "endpoint health --command-timeout 5s");
     assert_eq!(our_outcome.stderr, their_outcome.stderr);
     assert_eq!(
         our_outcome.stderr,
@@ -85,86 +69,57 @@ fn endpoints_that_do_not_answer() {
         "move-leader 1 --command-timeout 200ms",
         "lease grant 5 --command-timeout 200ms",
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
-        if line.starts_with("move-leader") {
-            // etcdctl 3.5 reports a spurious conflict with its environment here.
-            let outcome = run(&ours(), &dead, &words, "");
-            assert_eq!(outcome.stderr, "Error: context deadline exceeded");
-            continue;
-        }
-        let our_outcome = run(&ours(), &dead, &words, "");
-        let their_outcome = run(&real("etcdctl"), &dead, &words, "");
+        let [our_outcome, their_outcome] = both(&dead, line);
         assert_eq!(our_outcome, their_outcome, "{line}");
         assert_eq!(our_outcome.exit, Some(1), "{line}");
+        assert!(
+            !line.starts_with("move-leader") || our_outcome.stderr == "Error: context deadline exceeded",
+            "{our_outcome:?}"
+        );
     }
 }
 
 #[test]
 fn authentication() {
-    let [client, peer] = free_ports();
-    let member = Member::single((client, peer));
-    let set_up = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        let outcome = run(&real("etcdctl"), &member.endpoint, &words, "");
-        assert_eq!(outcome.exit, Some(0), "{line}: {outcome:?}");
-    };
-    set_up("user add root:secret");
-    set_up("user add alice:wonder");
-    set_up("auth enable");
-    for line in [
-        "put a 1",
-        "put a 1 --user root:secret",
-        "put a 1 --user root:wrong",
-        "put a 1 --user alice:wonder",
-        "put a 1 --user root --password secret",
-        "watch a",
-        "watch a -w json --user alice:wonder",
-        "get a --user root:secret -w json",
-        "endpoint hashkv -w json --user root:secret",
+    let member = Etcd::single();
+    member.ctl(&["user", "add", "root:secret"]);
+    member.ctl(&["user", "add", "alice:wonder"]);
+    member.ctl(&["auth", "enable"]);
+    for (line, is_allowed) in [
+        ("put a 1", false),
+        ("put a 1 --user root:secret", true),
+        ("put a 1 --user root:wrong", false),
+        ("put a 1 --user alice:wonder", false),
+        ("put a 1 --user root --password secret", true),
+        ("watch a", false),
+        ("watch a -w json --user alice:wonder", false),
+        ("get a --user root:secret -w json", true),
+        ("endpoint hashkv -w json --user root:secret", true),
     ] {
-        // The dial timeout also limits the login, and bcrypt is slow on a busy machine.
-        let words: Vec<&str> = line.split(' ').chain(["--dial-timeout=30s"]).collect();
-        let our_outcome = run(&ours(), &member.endpoint, &words, "");
-        let their_outcome = run(&real("etcdctl"), &member.endpoint, &words, "");
+        let [our_outcome, their_outcome] = both(&member.endpoint, line);
         // The second put differs only in its revision, which is not printed.
         assert_eq!(our_outcome, their_outcome, "{line}");
+        assert_eq!(our_outcome.exit == Some(0), is_allowed, "{line}: {our_outcome:?}");
     }
 }
 
 #[test]
 fn moving_the_leader() {
-    let ports: [u16; 6] = free_ports();
-    let name = |at: usize| format!("m{at}");
-    let urls: Vec<String> = (0..3).map(|at| format!("{}=http://127.0.0.1:{}", name(at), ports[at * 2 + 1])).collect();
-    let start = |at: usize| {
-        let (client, peer) = (ports[at * 2], ports[at * 2 + 1]);
-        Member::start(&name(at), client, peer, (client, peer), &urls.join(","))
-    };
-    let mut members: Vec<Member> = (0..3).map(start).collect();
-    for member in &mut members {
-        member.wait();
-    }
-    let endpoints: Vec<&str> = members.iter().map(|member| &*member.endpoint).collect();
-    let endpoints = endpoints.join(",");
-    let ours_of = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        run(&ours(), &endpoints, &words, "")
-    };
-    let status = ours_of("endpoint status").text();
+    let etcd = Etcd::several(3, &[]);
+    let endpoints = etcd.cluster.members.iter().map(testkit::Member::endpoint).collect::<Vec<_>>().join(",");
+    let status = succeed(&endpoints, "endpoint status");
     let rows: Vec<Vec<&str>> = status.lines().map(|row| row.split(", ").collect()).collect();
     assert_eq!(rows.len(), 3, "{status}");
     let leader = rows.iter().find(|row| row[8] == "true").expect("a leader");
     let follower = rows.iter().find(|row| row[8] == "false").expect("a follower");
-    let moved = ours_of(&format!("move-leader {}", follower[1]));
-    assert_eq!(moved.text(), format!("Leadership transferred from {} to {}\n", leader[1], follower[1]));
+    let line = format!("move-leader {}", follower[1]);
+    assert_eq!(succeed(&endpoints, &line), format!("Leadership transferred from {} to {}\n", leader[1], follower[1]));
     // The command fails if its only endpoint is the former leader.
-    let words = ["move-leader", follower[1]];
-    let refused = run(&ours(), leader[0], &words, "");
+    let refused = run(&ours(), leader[0], &line);
     assert_eq!(refused.exit, Some(128));
     assert_eq!(refused.stderr, format!("Error: no leader endpoint given at [{}]", leader[0]));
-    let healthy = run(&ours(), leader[0], &["endpoint", "health", "--cluster"], "");
-    assert_eq!(healthy.text().lines().count(), 3, "{healthy:?}");
-    assert_eq!(healthy.exit, Some(0));
-    let json = ours_of("endpoint hashkv -w json");
-    assert_eq!(json.text().matches("\"hash\":").count(), 3, "{json:?}");
+    let healthy = succeed(leader[0], "endpoint health --cluster");
+    assert_eq!(healthy.lines().count(), 3, "{healthy}");
+    let json = succeed(&endpoints, "endpoint hashkv -w json");
+    assert_eq!(json.matches("\"hash\":").count(), 3, "{json}");
 }

@@ -1,7 +1,7 @@
 //! Invalid requests, usage errors and environment variables.
 
-use crate::support::{Member, Outcome, free_ports, ours, real, run_with};
 use super::twins::Twins;
+use crate::support::{Etcd, Outcome, ours, run_with, theirs};
 
 #[test]
 fn error_messages_match() {
@@ -113,8 +113,7 @@ fn misuse_of_the_command_line() {
         "--rev 2 lease list",
         "lease --keys timetolive 12",
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
-        let (ours, theirs) = twins.both(&words, "");
+        let [ours, theirs] = twins.both(line);
         // Ignore the usage text, which differs intentionally.
         let refusal = |outcome: &Outcome| outcome.stderr.split("\nUsage:\n").next().map(str::to_owned);
         assert_eq!(refusal(&ours), refusal(&theirs), "{line}");
@@ -141,12 +140,11 @@ fn flags_in_front_of_their_command() {
 
 #[test]
 fn environment_and_flags() {
-    let [client, peer] = free_ports();
-    let member = Member::single((client, peer));
+    let member = Etcd::single();
     let raw = |binary, words: &[&str], environment: &[(&str, &str)]| {
         run_with(binary, &member.endpoint, words, "", environment)
     };
-    let (mine, theirs) = (ours(), real("etcdctl"));
+    let (mine, theirs) = (ours(), theirs());
     for (words, environment) in [
         (&["get", "a"][..], &[("ETCDCTL_WRITE_OUT", "json")][..]),
         (&["get", "a"], &[("ETCDCTL_FOO", "1")]),

@@ -3,8 +3,6 @@
 //! Each etcdctl runs the same commands against one of two identical members, which even share their ids. Output and
 //! exit codes must match byte for byte. Tests explain intentional differences.
 
-#![cfg(feature = "real-etcd")]
-
 mod twins;
 
 mod changes;

@@ -1,59 +1,50 @@
 //! `member replace`, including resuming from each intermediate state.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
+use testkit::{Member, STABLE, etcd_3_7, poll};
 
-use crate::support::{Member, Outcome, Running, free_ports, ours, poll, run};
+use crate::support::{Etcd, Outcome, Running, block_on, closed, ours, run};
 
 /// The output of a linearizable `member list`. Retries during an election or while the member starts.
 fn member_list(endpoint: &str) -> String {
-    let list = || run(&ours(), endpoint, &["member", "list"], "");
+    let list = || run(&ours(), endpoint, "member list");
     poll(list, |list| list.exit == Some(0)).text()
 }
 
-/// The members, with spare ports for one more.
+/// A cluster with a stable leader. Members are counted from 1. Commands go to the first.
 struct Cluster {
-    members: Vec<Member>,
-    /// The client and peer port of each member.
-    ports: [[u16; 2]; 4],
+    etcd: Etcd,
 }
 
 impl Cluster {
     fn new(count: usize) -> Cluster {
-        Cluster::advertising(count, |port| port)
+        Cluster { etcd: Etcd::several(count, &STABLE) }
     }
 
-    /// A cluster whose members advertise the client port that `advertised` returns.
-    fn advertising(count: usize, advertised: fn(u16) -> u16) -> Cluster {
-        let ports: [u16; 8] = free_ports();
-        let ports = std::array::from_fn(|at| [ports[at * 2], ports[at * 2 + 1]]);
-        let urls: Vec<String> = (0..count).map(|at| format!("m{}=http://127.0.0.1:{}", at + 1, ports[at][1])).collect();
-        let start = |at: usize| {
-            let [client, peer] = ports[at];
-            Member::start(&format!("m{}", at + 1), client, peer, (advertised(client), peer), &urls.join(","))
-        };
-        let mut members: Vec<Member> = (0..count).map(start).collect();
-        members.iter_mut().for_each(Member::wait);
-        Cluster { members, ports }
+    /// The client and peer port of a member, which need not exist yet.
+    fn ports(&self, number: usize) -> [u16; 2] {
+        [2, 1].map(|back| self.etcd.cluster.ports.port(2 * number as u16 - back))
     }
 
-    /// The peer URL of a member, counted from 1.
+    /// The peer URL of a member.
     fn url(&self, number: usize) -> String {
-        format!("http://127.0.0.1:{}", self.ports[number - 1][1])
+        format!("http://127.0.0.1:{}", self.ports(number)[1])
     }
 
-    /// The endpoint of the first member.
     fn endpoint(&self) -> &str {
-        &self.members[0].endpoint
+        &self.etcd.endpoint
     }
 
     fn run(&self, line: &str) -> Outcome {
-        run(&ours(), self.endpoint(), &line.split(' ').collect::<Vec<_>>(), "")
+        run(&ours(), self.endpoint(), line)
     }
 
+    /// The timeout is the default. Each probe of an unreachable member takes that long, and other requests are retried.
     fn start(&self, line: &str) -> Running {
-        Running::start(&ours(), self.endpoint(), line)
+        Running::start(&ours(), self.endpoint(), &format!("{line} --command-timeout 5s"))
+    }
+
+    fn make_leader(&self, number: usize) {
+        block_on(self.etcd.cluster.make_leader(number - 1));
     }
 
     /// The sorted member names. Learners have a trailing `+`.
@@ -74,10 +65,10 @@ impl Cluster {
         poll(|| self.members(), |members| members == expected);
     }
 
-    /// Kills a member, counted from 1, and waits until the others have a leader.
+    /// Kills a member. It is not the leader then, so no election follows.
     fn kill(&mut self, number: usize) {
-        drop(self.members.remove(number - 1));
-        member_list(self.endpoint());
+        self.make_leader(1);
+        self.etcd.cluster.members[number - 1].kill();
     }
 
     fn id(&self, url: &str) -> String {
@@ -95,13 +86,8 @@ impl Cluster {
     fn raise_corrupt(&self, id: &str) {
         let id = u64::from_str_radix(id, 16).expect("an id");
         let body = format!(r#"{{"action":"ACTIVATE","memberID":"{id}","alarm":"CORRUPT"}}"#);
-        let head = format!("POST /v3/maintenance/alarm HTTP/1.0\r\nContent-Length: {}\r\n\r\n", body.len());
-        let mut stream = TcpStream::connect(self.endpoint()).expect("a member listens");
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("timeouts work");
-        stream.write_all((head + &body).as_bytes()).expect("the write succeeds");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("a response");
-        assert!(answer.contains(r#""alarm":"CORRUPT""#), "{answer}");
+        let raised = self.etcd.post("maintenance/alarm", &body);
+        assert_eq!(raised["alarms"][0]["alarm"], "CORRUPT", "{raised}");
     }
 
     /// Starts a member on the ports with this number, with the settings that the command prints.
@@ -111,11 +97,23 @@ impl Cluster {
 
     fn join_with(&mut self, number: usize, settings: &[String]) {
         // A new member exits if it fetches the membership from a member that has not applied the change yet.
-        for member in &self.members {
-            member_list(&member.endpoint);
+        block_on(self.etcd.cluster.wait_for_membership());
+        let [client, peer] = self.ports(number);
+        let cluster = &mut self.etcd.cluster;
+        let name = format!("joined{}", cluster.members.len());
+        let mut member = Member::new(&name, etcd_3_7("etcd"), &cluster.directory, client, peer);
+        // The settings, such as `ETCD_NAME="m4"`, have the name and the advertised peer URL.
+        let (client, peer, data) = (member.client_url(), member.peer_url(), member.data.display().to_string());
+        member.flags(&["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+        member.flags(&["--listen-peer-urls", &peer, "--data-dir", &data]);
+        member.flags(&STABLE);
+        member.disable_syncs();
+        for line in settings {
+            let (name, value) = line.split_once('=').expect("a setting");
+            member.environment.push((name.to_owned(), value.trim_matches('"').to_owned()));
         }
-        let [client, peer] = self.ports[number - 1];
-        self.members.push(Member::join(client, peer, settings));
+        member.start();
+        cluster.members.push(member);
     }
 }
 
@@ -133,6 +131,7 @@ fn steps(outcome: &Outcome) -> Vec<&'static str> {
 #[test]
 fn a_live_member_is_removed_last() {
     let mut cluster = Cluster::new(3);
+    cluster.make_leader(3);
     let line = format!("member replace m3 {}", cluster.url(4));
     let mut first = cluster.start(&line);
     cluster.join(4, &mut first);
@@ -150,8 +149,8 @@ fn a_live_member_is_removed_last() {
 
 #[test]
 fn a_member_that_only_the_client_cannot_reach_is_removed_last() {
-    // Port 1 is closed.
-    let mut cluster = Cluster::advertising(3, |_| 1);
+    let mut cluster = Cluster { etcd: Etcd::several(3, &["--advertise-client-urls", &format!("http://{}", closed())]) };
+    cluster.make_leader(1);
     let mut replacing = cluster.start(&format!("member replace m3 {}", cluster.url(4)));
     cluster.join(4, &mut replacing);
     let outcome = replacing.end();
@@ -239,7 +238,7 @@ fn the_only_member_moves() {
     cluster.join(2, &mut moving);
     let outcome = moving.end();
     assert_eq!((steps(&outcome).last(), outcome.exit), (Some(&"is replaced by"), Some(0)), "{outcome:?}");
-    let left = member_list(&cluster.members[1].endpoint);
+    let left = member_list(&cluster.etcd.cluster.members[1].endpoint());
     assert!(left.lines().count() == 1 && left.contains("m1-2"), "{left}");
 }
 
@@ -268,7 +267,7 @@ fn mistakes_change_nothing() {
 #[test]
 fn mistakes_in_a_cluster_of_four_change_nothing() {
     let cluster = Cluster::new(4);
-    let nowhere = "http://127.0.0.1:1";
+    let nowhere = &cluster.url(5);
     for (old, url, text) in [
         ("m3", &*cluster.url(2), "belongs to another member, "),
         ("m3", &cluster.url(3), "To replace it with a new member at the same URLs, give its id"),
@@ -284,11 +283,11 @@ fn mistakes_in_a_cluster_of_four_change_nothing() {
 #[test]
 fn the_learner_of_a_wrong_url_is_named() {
     let cluster = Cluster::new(1);
-    let mut wrong = cluster.start("member replace m1 http://127.0.0.1:1");
+    let mut wrong = cluster.start(&format!("member replace m1 {}", cluster.url(3)));
     wrong.line_with("Waiting: the new member has not started.");
     drop(wrong);
     let right = cluster.run(&format!("member replace m1 {}", cluster.url(2)));
-    let text = format!("use `etcdctl member remove {}`", cluster.id("http://127.0.0.1:1"));
+    let text = format!("use `etcdctl member remove {}`", cluster.id(&cluster.url(3)));
     assert!(right.exit == Some(1) && right.stderr.contains(&text), "{right:?}");
 }
 

@@ -1,24 +1,40 @@
 //! TLS: runs both etcdctls against the same member.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::support::{Member, Outcome, on_same_state, ours, real, run_with};
+use testkit::{Scratch, etcd_3_7};
+
+use crate::support::{Etcd, Outcome, closed, on_same_state, ours, run_with, theirs};
 
 /// A directory with a CA, certificates signed by it, and invalid files.
-fn files() -> tempfile::TempDir {
-    let directory = tempfile::tempdir().expect("a directory");
-    let authority = tls::Authority::new(directory.path(), "an authority").expect("an authority");
+fn files() -> Scratch {
+    let directory = Scratch::new("secure");
+    let authority = tls::Authority::new(&directory, "an authority").expect("an authority");
     for (name, hosts) in
         [("server", ["127.0.0.1", "localhost"]), ("client", ["client", "c"]), ("other", ["other", "o"])]
     {
         authority.sign(name, &hosts.map(str::to_owned)).expect("a certificate");
     }
-    let below = directory.path().join("untrusted");
+    let below = directory.join("untrusted");
     fs::create_dir(&below).expect("a directory");
     tls::Authority::new(&below, "an untrusted CA").expect("an authority").sign("client", &[]).expect("a certificate");
-    fs::write(directory.path().join("garbage"), "garbage").expect("a file");
+    fs::write(directory.join("garbage"), "garbage").expect("a file");
     directory
+}
+
+/// Starts a member that also serves TLS, on the returned port and on the socket `localhost:1` in `directory`. File
+/// names in `flags` are relative to `directory`.
+fn secure(directory: &Path, flags: &[&str]) -> (Etcd, u16) {
+    let mut etcd = Etcd::plan(etcd_3_7("etcd"), 1, flags);
+    let port = etcd.cluster.ports.port(2);
+    let member = etcd.member();
+    let url = format!("https://127.0.0.1:{port}");
+    let listened = format!("{},{url},unixs://localhost:1", member.client_url());
+    member.flags(&["--listen-client-urls", &listened, "--advertise-client-urls", &url]);
+    member.flags(&["--cert-file", "server.pem", "--key-file", "server-key.pem"]);
+    member.working_directory = Some(directory.to_owned());
+    (etcd.start(), port)
 }
 
 /// Runs both etcdctls against this endpoint. `@name` expands to a file in `directory`.
@@ -28,11 +44,11 @@ fn both(directory: &Path, endpoint: &str, line: &str, environment: &[(&str, &str
         None => word.to_owned(),
     };
     let words: Vec<String> = line.split(' ').map(file).collect();
-    let words: Vec<&str> = ["--command-timeout=30s"].into_iter().chain(words.iter().map(String::as_str)).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let environment: Vec<(&str, String)> = environment.iter().map(|(name, value)| (*name, file(value))).collect();
     let environment: Vec<(&str, &str)> = environment.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    let run = |binary| run_with(&binary, endpoint, &words, "", &environment);
-    if line.contains("status --cluster") { on_same_state(run) } else { [ours(), real("etcdctl")].map(run) }
+    let run = |binary: PathBuf| run_with(&binary, endpoint, &words, "", &environment);
+    if line.contains("status --cluster") { on_same_state(run) } else { [ours(), theirs()].map(run) }
 }
 
 /// Shortens the timeout of a command that is expected to fail.
@@ -43,8 +59,8 @@ fn with_timeout(line: &str, exit: i32) -> String {
 #[test]
 fn each_form_of_endpoint() {
     let files = files();
-    let directory = files.path();
-    let (member, port) = Member::secure(directory, "server.pem", "server-key.pem", &[]);
+    let directory = &*files;
+    let (member, port) = secure(directory, &[]);
     let (plain, at) = (&member.endpoint, directory.display());
     let (trusting, unverified) = ("--cacert @ca.pem get a", "--insecure-skip-tls-verify get a");
     for (endpoint, line, exit) in [
@@ -78,20 +94,19 @@ fn each_form_of_endpoint() {
 #[test]
 fn metrics_are_read_over_tls() {
     let files = files();
-    let (member, port) = Member::secure(files.path(), "server.pem", "server-key.pem", &[]);
-    let check = |endpoint: &str, line: &str| both(files.path(), endpoint, line, &[]);
+    let (_member, port) = secure(&files, &[]);
+    let check = |endpoint: &str, line: &str| both(&files, endpoint, line, &[]);
     let [ours, theirs] = check(&format!("https://127.0.0.1:{port}"), "--cacert @ca.pem check datascale");
     // The real etcdctl requires a client certificate here.
     assert_eq!((ours.exit, theirs.exit), (Some(0), Some(1)), "{ours:?}");
     assert!(ours.text().contains("\nPASS: Approximate system memory used : "), "{ours:?}");
-    drop(member);
 }
 
 #[test]
 fn client_certificates() {
     let files = files();
     let more = ["--client-cert-auth", "--trusted-ca-file", "ca.pem"];
-    let (_member, port) = Member::secure(files.path(), "server.pem", "server-key.pem", &more);
+    let (_member, port) = secure(&files, &more);
     let endpoint = format!("https://127.0.0.1:{port}");
     let [cert, key] = [("ETCDCTL_CERT", "@client.pem"), ("ETCDCTL_KEY", "@client-key.pem")];
     for (line, environment, exit) in [
@@ -106,7 +121,7 @@ fn client_certificates() {
         ("--cacert @ca.pem get a", &[key], 128),
         ("--cacert @ca.pem get a", &[("ETCDCTL_CACERT", "@ca.pem")], 1),
     ] {
-        let [ours, theirs] = both(files.path(), &endpoint, &with_timeout(line, exit), environment);
+        let [ours, theirs] = both(&files, &endpoint, &with_timeout(line, exit), environment);
         assert_eq!((ours.exit, &ours), (Some(exit), &theirs), "{line} {environment:?}");
     }
 }
@@ -114,7 +129,7 @@ fn client_certificates() {
 #[test]
 fn files_that_cannot_be_used() {
     let files = files();
-    let refused = |line: &str| both(files.path(), "http://127.0.0.1:1", line, &[]);
+    let refused = |line: &str| both(&files, &format!("http://{}", closed()), line, &[]);
     for line in [
         "--cacert= get a",
         "--cert= get a",

@@ -4,29 +4,29 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
-use crate::support::{Member, Outcome, Running, free_ports, logged, ours, real, run};
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
+use testkit::{Scratch, command, etcd_3_7, poll};
+
+use crate::support::{Etcd, Outcome, Running, both, closed, log_of, ours, output, run, theirs};
 
 /// The snapshot is larger than the flow-control window and all buffers.
 const VALUES: usize = 24;
 const VALUE_BYTES: usize = 1_000_000;
 
 /// A member with some data.
-fn member() -> Member {
-    let [client, peer] = free_ports();
-    let member = Member::single((client, peer));
+fn member() -> Etcd {
+    let member = Etcd::single();
     let value = "quorate".repeat(VALUE_BYTES / 7);
     for key in 0..VALUES {
-        let put = run(&real("etcdctl"), &member.endpoint, &["put", &key.to_string()], &value);
-        assert_eq!(put.exit, Some(0), "{put:?}");
+        member.ctl_with(&["put", &key.to_string()], value.as_bytes());
     }
     member
 }
 
-fn save(binary: &PathBuf, endpoint: &str, file: &Path) -> Outcome {
-    run(binary, endpoint, &["snapshot", "save", file.to_str().expect("valid UTF-8")], "")
+fn save(binary: &Path, endpoint: &str, file: &Path) -> Outcome {
+    run(binary, endpoint, &format!("snapshot save {}", file.display()))
 }
 
 /// The names in a directory.
@@ -40,12 +40,12 @@ fn names(directory: &Path) -> Vec<String> {
 
 #[test]
 fn the_same_file_as_etcdctl() {
-    let member = member();
+    let mut member = member();
     // The reported version is the storage version, which etcd sets in the background.
-    member.wait_for_page("/version", r#""storage":"3.7.0""#);
-    let directory = tempfile::tempdir().expect("a directory");
-    let [ours_at, theirs_at] = ["ours", "theirs"].map(|name| directory.path().join(name).join("snapshot.db"));
-    for (binary, file) in [(ours(), &ours_at), (real("etcdctl"), &theirs_at)] {
+    member.wait_for_versions();
+    let directory = Scratch::new("snapshots");
+    let [ours_at, theirs_at] = ["ours", "theirs"].map(|name| directory.join(name).join("snapshot.db"));
+    for (binary, file) in [(ours(), &ours_at), (theirs(), &theirs_at)] {
         fs::create_dir(file.parent().expect("a parent directory")).expect("a directory");
         // An existing file is replaced.
         fs::write(file, "old").expect("a file");
@@ -57,33 +57,24 @@ fn the_same_file_as_etcdctl() {
         assert_eq!(mode & 0o777, 0o600, "{binary:?}");
     }
     // Each snapshot has a different transaction id, so the files are not byte-identical.
-    let status = |file: &Path| {
-        let status =
-            Command::new(real("etcdutl")).args(["snapshot", "status"]).arg(file).output().expect("etcdutl runs");
-        assert!(status.status.success(), "{status:?}");
-        String::from_utf8(status.stdout).expect("valid UTF-8")
-    };
+    let status = |file| command::succeed(command::new(etcd_3_7("etcdutl")).args(["snapshot", "status"]).arg(file), b"");
     assert_eq!(status(&ours_at), status(&theirs_at));
 
-    let messages = |binary: &PathBuf| -> Vec<String> {
-        let lines = logged(binary, &member.endpoint, &["snapshot", "save", ours_at.to_str().expect("valid UTF-8")]);
-        let message = |line: &String| {
-            let record: serde_json::Value = serde_json::from_str(line).expect("a line of JSON");
-            record["msg"].as_str().expect("a message").to_owned()
-        };
-        lines.iter().map(message).collect()
-    };
-    assert_eq!(messages(&ours()), messages(&real("etcdctl")));
+    let [ours, theirs] = [ours(), theirs()].map(|binary| {
+        let log = log_of(&output(&binary, &member.endpoint, &format!("snapshot save {}", ours_at.display())));
+        log.iter().map(|record| record["msg"].as_str().expect("a message").to_owned()).collect::<Vec<_>>()
+    });
+    assert!(!ours.is_empty());
+    assert_eq!(ours, theirs);
 }
 
 #[test]
 fn refusals() {
-    let [client, peer, closed] = free_ports();
-    let member = Member::single((client, peer));
-    let directory = tempfile::tempdir().expect("a directory");
-    let at = directory.path().display();
+    let member = Etcd::single();
+    let directory = Scratch::new("snapshots");
+    let at = directory.display();
     // Simulate a full disk.
-    symlink("/dev/full", directory.path().join("full.part")).expect("a link");
+    symlink("/dev/full", directory.join("full.part")).expect("a link");
     for (endpoint, line, exit) in [
         (&*member.endpoint, "snapshot save".to_owned(), 128),
         (&member.endpoint, "snapshot save a b".to_owned(), 128),
@@ -92,11 +83,10 @@ fn refusals() {
         (&format!("{0},{0}", member.endpoint), format!("snapshot save {at}/file"), 5),
         (&member.endpoint, format!("--command-timeout 1ns snapshot save {at}/file"), 5),
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
-        let [ours, theirs] = [ours(), real("etcdctl")].map(|binary| {
-            let outcome = run(&binary, endpoint, &words, "");
-            if !directory.path().join("full.part").exists() {
-                symlink("/dev/full", directory.path().join("full.part")).expect("a link");
+        let [ours, theirs] = [ours(), theirs()].map(|binary| {
+            let outcome = run(&binary, endpoint, &line);
+            if !directory.join("full.part").exists() {
+                symlink("/dev/full", directory.join("full.part")).expect("a link");
             }
             outcome
         });
@@ -104,38 +94,35 @@ fn refusals() {
         assert_eq!(ours.exit, Some(exit), "{line}: {ours:?}");
     }
     // Ours detects a directory before the download, and gives the reason.
-    let refused = save(&ours(), &member.endpoint, directory.path());
+    let refused = save(&ours(), &member.endpoint, &directory);
     assert_eq!(refused.stderr, format!("Error: could not save to {at}: it is a directory"));
-    assert_eq!((refused.exit, save(&real("etcdctl"), &member.endpoint, directory.path()).exit), (Some(5), Some(5)));
+    assert_eq!((refused.exit, save(&theirs(), &member.endpoint, &directory).exit), (Some(5), Some(5)));
 
-    let line = format!("--command-timeout 1s snapshot save {at}/file");
-    let words: Vec<&str> = line.split(' ').collect();
-    let [ours, theirs] =
-        [ours(), real("etcdctl")].map(|binary| run(&binary, &format!("127.0.0.1:{closed}"), &words, ""));
+    let [ours, theirs] = both(&closed(), &format!("--command-timeout 1s snapshot save {at}/file"));
     assert_eq!(ours, theirs);
     assert_eq!((ours.stderr.as_str(), ours.exit), ("Error: context deadline exceeded", Some(5)));
-    assert_eq!(names(directory.path()), ["full.part"]);
+    assert_eq!(names(&directory), ["full.part"]);
 }
 
 /// An unread FIFO simulates a hung disk. The download must apply backpressure.
 #[test]
 fn a_slow_disk_and_an_interruption() {
     let member = member();
-    let directory = tempfile::tempdir().expect("a directory");
-    let file = directory.path().join("snapshot.db");
-    let part = directory.path().join("snapshot.db.part");
-    assert!(Command::new("mkfifo").arg(&part).status().expect("mkfifo runs").success());
-    let mut saving = Running::start(&ours(), &member.endpoint, &format!("snapshot save {}", file.display()));
-    let mut pipe = fs::File::open(&part).expect("a pipe");
+    let directory = Scratch::new("snapshots");
+    let file = directory.join("snapshot.db");
+    let part = directory.join("snapshot.db.part");
+    mkfifoat(CWD, &part, Mode::RWXU).expect("a FIFO");
+    let pipe = rustix::fs::open(&part, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty());
+    let mut pipe = fs::File::from(pipe.expect("the FIFO opens"));
+    let saving = Running::start(&ours(), &member.endpoint, &format!("snapshot save {}", file.display()));
     // The download continues until all buffers are full.
-    pipe.read_exact(&mut [0; 100]).expect("the first bytes");
-    let resident = stable_memory(saving.id());
+    poll(|| pipe.read(&mut [0; 100]).ok(), |count| matches!(count, Some(1..)));
+    let resident = stable_memory(saving.pid());
     assert!(resident < VALUES * VALUE_BYTES / 1000, "{resident} kB of memory for {VALUES} MB");
-    saving.interrupt();
-    let outcome = saving.end();
+    let outcome = saving.stop();
     // 130 is the code that a shell reports for SIGINT.
     assert_eq!((outcome.text().as_str(), outcome.stderr.as_str(), outcome.exit), ("", "", Some(130)));
-    assert_eq!(names(directory.path()), [""; 0]);
+    assert_eq!(names(&directory), [""; 0]);
 }
 
 /// Waits until the resident memory of a process is stable, and returns it in kB.
@@ -159,7 +146,7 @@ fn stable_memory(pid: u32) -> usize {
 }
 
 /// Starts a proxy to a member. `change` can modify response bytes, and closes the connection by returning false.
-fn proxy(member: &Member, change: fn(&mut [u8], usize) -> bool) -> String {
+fn proxy(member: &Etcd, change: fn(&mut [u8], usize) -> bool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let endpoint = listener.local_addr().expect("a local address").to_string();
     let member = member.endpoint.clone();
@@ -194,7 +181,7 @@ fn forward_responses(mut server: TcpStream, mut client: TcpStream, change: fn(&m
 #[test]
 fn a_damaged_download_is_not_saved() {
     let member = member();
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = Scratch::new("snapshots");
     let endpoint = proxy(&member, |bytes, _| {
         // Corrupt one byte per read, inside a value.
         if let Some(at) = bytes.windows(21).position(|window| window == b"quoratequoratequorate") {
@@ -202,21 +189,21 @@ fn a_damaged_download_is_not_saved() {
         }
         true
     });
-    let damaged = save(&ours(), &endpoint, &directory.path().join("snapshot.db"));
+    let damaged = save(&ours(), &endpoint, &directory.join("snapshot.db"));
     assert_eq!((damaged.text().as_str(), damaged.exit), ("", Some(5)));
     assert!(
         damaged.stderr.starts_with("Error: the snapshot was corrupted in transit and was not saved: "),
         "{damaged:?}"
     );
-    assert_eq!(names(directory.path()), [""; 0]);
+    assert_eq!(names(&directory), [""; 0]);
 }
 
 #[test]
 fn a_lost_connection_leaves_nothing() {
     let member = member();
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = Scratch::new("snapshots");
     let endpoint = proxy(&member, |_, passed| passed < 10_000_000);
-    let file = directory.path().join("snapshot.db");
+    let file = directory.join("snapshot.db");
     fs::write(&file, "old").expect("a file");
     let lost = save(&ours(), &endpoint, &file);
     assert_eq!((lost.text().as_str(), lost.exit), ("", Some(5)));
@@ -224,6 +211,6 @@ fn a_lost_connection_leaves_nothing() {
         format!("Error: could not write snapshot: rpc error: code = Unavailable desc = connection error: {endpoint}");
     assert!(lost.stderr.starts_with(&expected), "{lost:?}");
     // The existing file is intact.
-    assert_eq!(names(directory.path()), ["snapshot.db"]);
+    assert_eq!(names(&directory), ["snapshot.db"]);
     assert_eq!(fs::read(&file).expect("the file exists"), b"old");
 }

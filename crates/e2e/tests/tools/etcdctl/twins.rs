@@ -1,44 +1,67 @@
 //! Two identical members, one for each etcdctl.
 
-use crate::support::{Member, Outcome, free_ports, ours, real, run, run_until};
+use crate::support::{Etcd, Outcome, closed_port, ours, run_until, run_with, theirs};
+use std::path::PathBuf;
+use testkit::etcd_3_7;
 
 /// Two single-member clusters with the same ids.
 pub struct Twins {
-    pub for_ours: Member,
-    pub for_real: Member,
+    pub for_ours: Etcd,
+    pub for_real: Etcd,
 }
 
 impl Twins {
     pub fn new() -> Self {
-        let [client, peer] = free_ports();
-        Self { for_ours: Member::single((client, peer)), for_real: Member::single((client, peer)) }
+        // The advertised URLs determine the ids. Nothing listens at them.
+        let [client, peer] = [1, 2].map(|number| format!("http://127.0.0.1:{}", closed_port(number)));
+        let pair = format!("m1={peer}");
+        let flags =
+            ["--advertise-client-urls", &client, "--initial-advertise-peer-urls", &peer, "--initial-cluster", &pair];
+        let mut twins = [(); 2].map(|()| Etcd::plan(etcd_3_7("etcd"), 1, &flags));
+        twins.iter_mut().for_each(|etcd| etcd.cluster.start_all());
+        let [for_ours, for_real] = twins.map(Etcd::start);
+        Self { for_ours, for_real }
     }
 
-    pub fn both(&self, arguments: &[&str], input: &str) -> (Outcome, Outcome) {
-        (
-            run(&ours(), &self.for_ours.endpoint, arguments, input),
-            run(&real("etcdctl"), &self.for_real.endpoint, arguments, input),
-        )
+    /// Twins whose cluster version is set.
+    pub fn with_versions() -> Self {
+        let mut twins = Twins::new();
+        twins.for_ours.wait_for_versions();
+        twins.for_real.wait_for_versions();
+        twins
+    }
+
+    /// Each etcdctl with the endpoint of its member. Ours is first.
+    pub fn sides(&self) -> [(PathBuf, &str); 2] {
+        [(ours(), &self.for_ours.endpoint), (theirs(), &self.for_real.endpoint)]
+    }
+
+    pub fn both(&self, line: &str) -> [Outcome; 2] {
+        self.both_with(&line.split(' ').collect::<Vec<_>>(), "")
+    }
+
+    pub fn both_with(&self, arguments: &[&str], input: &str) -> [Outcome; 2] {
+        self.sides().map(|(program, endpoint)| run_with(&program, endpoint, arguments, input, &[]))
     }
 
     /// Asserts that both etcdctls have the same outcome.
+    #[track_caller]
     pub fn same(&self, line: &str) -> Outcome {
-        let words: Vec<&str> = line.split(' ').collect();
-        self.same_with(&words, "")
+        self.same_with(&line.split(' ').collect::<Vec<_>>(), "")
     }
 
+    #[track_caller]
     pub fn same_with(&self, arguments: &[&str], input: &str) -> Outcome {
-        let (ours, theirs) = self.both(arguments, input);
+        let [ours, theirs] = self.both_with(arguments, input);
         assert_eq!(ours.text(), theirs.text(), "{arguments:?}");
         assert_eq!(ours, theirs, "{arguments:?}");
         ours
     }
 
     /// Both must write the same lines before they are stopped.
+    #[track_caller]
     pub fn same_until(&self, line: &str, input: &str, lines: usize) -> String {
-        let words: Vec<&str> = line.split(' ').collect();
-        let ours = run_until(&ours(), &self.for_ours.endpoint, &words, input, lines);
-        let theirs = run_until(&real("etcdctl"), &self.for_real.endpoint, &words, input, lines);
+        let [ours, theirs] = self.sides().map(|(program, endpoint)| run_until(&program, endpoint, line, input, lines));
         assert_eq!(ours, theirs, "{line}");
         ours
     }

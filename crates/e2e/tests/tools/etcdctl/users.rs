@@ -69,10 +69,7 @@ fn invalid_arguments_and_unknown_names() {
 #[test]
 fn sources_of_passwords() {
     let twins = Twins::new();
-    let exit = |line: &str, input| {
-        let words: Vec<&str> = line.split(' ').chain(["--dial-timeout=60s", "--command-timeout=60s"]).collect();
-        twins.same_with(&words, input).exit
-    };
+    let exit = |line: &str, input| twins.same_with(&line.split(' ').collect::<Vec<_>>(), input).exit;
     for input in ["", "\n", "one\n", "one\ntwo\n"] {
         assert_eq!(exit("user add root", input), Some(128));
     }

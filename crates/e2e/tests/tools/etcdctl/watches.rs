@@ -1,7 +1,7 @@
 //! Watches: their output, the programs they run, the environment they read.
 
-use crate::support::{Member, Running, free_ports, ours, real, run, run_with};
 use super::twins::Twins;
+use crate::support::{Etcd, Running, both, ours, run_with};
 
 #[test]
 fn watches() {
@@ -43,22 +43,17 @@ fn watches() {
 /// A member without a leader cancels the watch, and the command reports it.
 #[test]
 fn a_watch_without_a_leader_ends() {
-    let [client, peer, other_client, other_peer] = free_ports();
-    let cluster = format!("m1=http://127.0.0.1:{peer},m2=http://127.0.0.1:{other_peer}");
-    let mut member = Member::start("m1", client, peer, (client, peer), &cluster);
-    let mut other = Member::start("m2", other_client, other_peer, (other_client, other_peer), &cluster);
-    member.wait();
-    other.wait();
+    let mut member = Etcd::several(2, &testkit::ELECTIONS);
     let watching = Running::start(&ours(), &member.endpoint, "watch a --progress-notify");
-    drop(other);
+    member.wait_for_watcher();
+    member.cluster.members[1].kill();
     let outcome = watching.end();
     assert_eq!((outcome.exit, outcome.text().as_str()), (Some(5), ""));
     let expected = "watch was canceled (etcdserver: no leader)\nError: watch is canceled by the server";
     assert_eq!(outcome.stderr, expected);
     for format in ["simple", "json", "fields", "protobuf", "table"] {
-        let words = ["watch", "a", "-w", format];
-        let theirs = run(&real("etcdctl"), &member.endpoint, &words, "");
-        assert_eq!(run(&ours(), &member.endpoint, &words, ""), theirs, "{format}");
+        let [ours, theirs] = both(&member.endpoint, &format!("watch a -w {format}"));
+        assert_eq!(ours, theirs, "{format}");
     }
 }
 
@@ -73,8 +68,8 @@ fn watch_runs_programs_and_reads_the_environment() {
     assert_eq!(outcome.text(), "PUT\na\n1\n2 \"PUT\" \"a\" \"1\"\n");
 
     let with = |environment: &[(&str, &str)], words: &[&str]| {
-        let ours = run_with(&ours(), &twins.for_ours.endpoint, words, "", environment);
-        let theirs = run_with(&real("etcdctl"), &twins.for_real.endpoint, words, "", environment);
+        let [ours, theirs] =
+            twins.sides().map(|(program, endpoint)| run_with(&program, endpoint, words, "", environment));
         assert_eq!(ours, theirs, "{words:?} with {environment:?}");
         ours
     };

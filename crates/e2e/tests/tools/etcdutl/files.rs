@@ -1,74 +1,56 @@
-//! Files written by the real etcd, created once for all tests.
+//! Files written by the real etcd 3.7, and runs of the programs that read them.
 
-use crate::support::{Member, free_ports, real, run};
+use crate::support::Etcd;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::sync::LazyLock;
-use tempfile::TempDir;
+use testkit::{Scratch, command};
 
-/// Files written by the real etcd 3.7.
+/// Standard output, standard error without log lines, and the exit code.
+pub type Outcome = (String, String, Option<i32>);
+
+/// A stopped member and its backup. Each test has its own, because etcd's etcdutl locks and changes a database.
 pub struct Files {
-    directory: TempDir,
+    member: Etcd,
 }
 
 impl Files {
-    /// A backup written by `etcdctl snapshot save`.
+    pub fn new() -> Files {
+        let mut member = Etcd::single();
+        member.wait_for_versions();
+        let ctl = |line: &str| member.ctl(&line.split(' ').collect::<Vec<_>>());
+        for number in 0..60 {
+            ctl(&format!("put key{} value{number}", number % 20));
+        }
+        for line in ["del key3", "compaction 30 --physical", "del key4 key7", "lease grant 1000", "put last one"] {
+            ctl(line);
+        }
+        member.ctl(&["snapshot", "save", &member.path("backup.db")]);
+        member.stop();
+        Files { member }
+    }
+
+    /// The backup, written by `etcdctl snapshot save`.
     pub fn backup(&self) -> PathBuf {
-        self.directory.path().join("backup.db")
+        self.member.path("backup.db").into()
     }
 
-    /// The data directory of a stopped member, with the same state as the backup.
-    pub fn data(&self) -> PathBuf {
-        self.directory.path().join("data")
+    /// Runs a program in a directory. The words `BACKUP` and `DATABASE` stand for the two files.
+    #[track_caller]
+    pub fn run(&self, directory: &Path, program: &Path, line: &str) -> Outcome {
+        let arguments = line.split_whitespace().map(|word| match word {
+            "BACKUP" => self.backup(),
+            "DATABASE" => self.member.data().join("member/snap/db"),
+            _ => word.into(),
+        });
+        let output = command::run(command::new(program).args(arguments).current_dir(directory), b"");
+        let is_log =
+            |line: &&str| line.starts_with("{\"level\"") || line.contains("\tinfo\t") || line.contains("\twarn\t");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let errors: Vec<&str> = errors.lines().filter(|line| !is_log(line)).collect();
+        (String::from_utf8_lossy(&output.stdout).into_owned(), errors.join("\n"), output.status.code())
     }
 }
 
-pub static FILES: LazyLock<Files> = LazyLock::new(|| {
-    let directory = TempDir::new().expect("a temporary directory");
-    let files = Files { directory };
-    let [client, peer] = free_ports();
-    let member = Member::single((client, peer));
-    // etcd sets this in the background, which must not change the database while it is copied.
-    member.wait_for_page("/version", r#""storage":"3.7.0""#);
-    let ctl = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        let done = run(&real("etcdctl"), &member.endpoint, &words, "");
-        assert_eq!(done.exit, Some(0), "{line}: {done:?}");
-    };
-    for number in 0..60 {
-        ctl(&format!("put key{} value{number}", number % 20));
-    }
-    ctl("del key3");
-    ctl("compaction 30 --physical");
-    ctl("del key4 key7");
-    ctl("lease grant 1000");
-    ctl("put last one");
-    ctl(&format!("snapshot save {}", files.backup().display()));
-    copy(member.data(), &files.data());
-    files
-});
-
-/// Copies the data directory of an idle member.
-fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("cp runs");
-    assert!(copied.success());
-}
-
-pub fn ours() -> PathBuf {
-    PathBuf::from(env!("CARGO_BIN_EXE_etcdutl"))
-}
-
-/// Runs an etcdutl in a directory until it exits.
-pub fn utl_in(directory: &Path, program: &Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new(program);
-    command.args(arguments).current_dir(directory).stdin(Stdio::null());
-    command.output().expect("etcdutl starts")
-}
-
-/// Standard output, standard error without log lines, and the exit code.
-pub fn outcome(output: &Output) -> (String, String, Option<i32>) {
-    let is_log = |line: &&str| line.starts_with("{\"level\"") || line.contains("\tinfo\t") || line.contains("\twarn\t");
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    let errors: Vec<&str> = errors.lines().filter(|line| !is_log(line)).collect();
-    (String::from_utf8_lossy(&output.stdout).into_owned(), errors.join("\n"), output.status.code())
+/// An empty working directory.
+pub fn directory() -> Scratch {
+    Scratch::new("etcdutl")
 }

@@ -1,41 +1,22 @@
 //! Compares etcdctl's offline commands with 3.5, the last version that has them.
 
+use super::files::{Files, Outcome, directory};
 use std::fs;
-use std::path::{Path, PathBuf};
-
-use tempfile::TempDir;
-
-use super::files::{self, FILES, outcome, utl_in};
-use crate::support;
-
-type Outcome = (String, String, Option<i32>);
-
-fn etcdctl_35() -> PathBuf {
-    let directory = std::env::var_os("QUORATE_ETCD_BIN");
-    PathBuf::from(directory.expect("set QUORATE_ETCD_BIN to the directory that contains etcdctl 3.5")).join("etcdctl")
-}
-
-fn directory() -> TempDir {
-    TempDir::new().expect("a temporary directory")
-}
-
-fn run(directory: &Path, program: &Path, line: &str) -> Outcome {
-    let line = line.replace("BACKUP", &FILES.backup().display().to_string());
-    outcome(&utl_in(directory, program, &line.split(' ').collect::<Vec<_>>()))
-}
+use testkit::{etcd_3_5, ours};
 
 /// Asserts that both programs have the same outcome. Each runs in its own directory.
 #[track_caller]
-fn same(line: &str) -> Outcome {
-    let [ours, theirs] = [support::ours(), etcdctl_35()].map(|program| run(directory().path(), &program, line));
+fn same(files: &Files, line: &str) -> Outcome {
+    let [ours, theirs] = [ours("etcdctl"), etcd_3_5("etcdctl")].map(|program| files.run(&directory(), &program, line));
     assert_eq!(ours, theirs, "etcdctl {line}");
     ours
 }
 
 #[test]
 fn the_status_in_each_format() {
+    let files = Files::new();
     for format in ["simple", "json", "fields", "table"] {
-        let (output, hint, exit) = same(&format!("snapshot status BACKUP -w {format}"));
+        let (output, hint, exit) = same(&files, &format!("snapshot status BACKUP -w {format}"));
         assert!(!output.is_empty(), "{format}");
         assert_eq!(
             (hint.as_str(), exit),
@@ -47,6 +28,7 @@ fn the_status_in_each_format() {
 
 #[test]
 fn misuse() {
+    let files = Files::new();
     for (line, exit) in [
         ("snapshot status", 128),
         ("snapshot status a b", 128),
@@ -60,7 +42,7 @@ fn misuse() {
         ("snapshot restore BACKUP --name m1", 1),
         ("snapshot restore BACKUP --initial-cluster default=localhost:2380", 1),
     ] {
-        let refused = same(line);
+        let refused = same(&files, line);
         assert!(refused.1.starts_with("Deprecated: ") && refused.1.contains("\nError: "), "{line}: {refused:?}");
         assert_eq!(refused.2, Some(exit), "{line}");
     }
@@ -68,17 +50,18 @@ fn misuse() {
 
 #[test]
 fn both_restore_the_same_history() {
-    let hashes = [support::ours(), etcdctl_35()].map(|program| {
+    let files = Files::new();
+    let hashes = [ours("etcdctl"), etcd_3_5("etcdctl")].map(|program| {
         let directory = directory();
         let line = "snapshot restore BACKUP --name m1 --data-dir m1 --initial-cluster m1=http://127.0.0.1:1 \
                     --initial-advertise-peer-urls http://127.0.0.1:1 --initial-cluster-token anew \
                     --wal-dir wal";
-        let restored = run(directory.path(), &program, line);
+        let restored = files.run(&directory, &program, line);
         assert_eq!(restored, deprecation_notice("snapshot restore"), "{program:?}");
-        assert!(directory.path().join("wal").is_dir(), "{program:?}");
-        let again = run(directory.path(), &program, line);
+        assert!(directory.join("wal").is_dir(), "{program:?}");
+        let again = files.run(&directory, &program, line);
         assert!(again.1.ends_with("Error: data-dir \"m1\" not empty or could not be read"), "{again:?}");
-        run(directory.path(), &files::ours(), "hashkv m1/member/snap/db")
+        files.run(&directory, &ours("etcdutl"), "hashkv m1/member/snap/db")
     });
     assert_eq!(hashes[0], hashes[1]);
     assert_eq!(hashes[0].2, Some(0));
@@ -90,8 +73,9 @@ fn deprecation_notice(command: &str) -> Outcome {
 
 #[test]
 fn a_data_directory_is_defragmented() {
+    let files = Files::new();
     let directory = directory();
-    let ctl = |line: &str| run(directory.path(), &support::ours(), line);
+    let ctl = |line: &str| files.run(&directory, &ours("etcdctl"), line);
     assert_eq!(ctl("snapshot restore BACKUP"), deprecation_notice("snapshot restore"));
     assert_eq!(ctl("defrag --data-dir default.etcd"), deprecation_notice("defrag"));
     let missing = ctl("defrag --data-dir nowhere");
@@ -104,13 +88,14 @@ fn a_data_directory_is_defragmented() {
 /// etcdctl 3.5 reports a status for some truncated files, and leaves a partial data directory behind.
 #[test]
 fn a_truncated_backup_is_refused() {
+    let files = Files::new();
     let directory = directory();
-    let backup = fs::read(FILES.backup()).expect("a backup");
-    fs::write(directory.path().join("half.db"), &backup[..backup.len() / 2]).expect("a file");
-    let status = run(directory.path(), &support::ours(), "snapshot status half.db");
+    let backup = fs::read(files.backup()).expect("a backup");
+    fs::write(directory.join("half.db"), &backup[..backup.len() / 2]).expect("a file");
+    let status = files.run(&directory, &ours("etcdctl"), "snapshot status half.db");
     assert!(status.1.contains("Error: snapshot file integrity check failed."), "{status:?}");
-    let restored = run(directory.path(), &support::ours(), "snapshot restore half.db");
+    let restored = files.run(&directory, &ours("etcdctl"), "snapshot restore half.db");
     assert!(restored.1.contains("Error: "), "{restored:?}");
     assert_eq!((status.2, restored.2), (Some(1), Some(1)));
-    assert!(!directory.path().join("default.etcd").exists());
+    assert!(!directory.join("default.etcd").exists());
 }

@@ -1,20 +1,13 @@
 //! Both etcdutls run the same command lines. Output, errors and exit codes must match byte for byte.
 
-use super::files::{FILES, ours, outcome, utl_in};
-use crate::support::real;
-use tempfile::TempDir;
+use super::files::{Files, Outcome, directory};
+use testkit::{etcd_3_7, ours};
 
 /// Asserts that both programs have the same outcome. Each runs in its own directory.
 #[track_caller]
-fn same(line: &str) -> (String, String, Option<i32>) {
-    let line = line.replace("BACKUP", &FILES.backup().display().to_string());
-    let line = line.replace("DATABASE", &FILES.data().join("member/snap/db").display().to_string());
-    let words: Vec<&str> = line.split(' ').filter(|word| !word.is_empty()).collect();
-    let run = |program| {
-        let directory = TempDir::new().expect("a temporary directory");
-        outcome(&utl_in(directory.path(), program, &words))
-    };
-    let (mut ours, theirs) = (run(&ours()), run(&real("etcdutl")));
+fn same(files: &Files, line: &str) -> Outcome {
+    let [mut ours, theirs] =
+        [ours("etcdutl"), etcd_3_7("etcdutl")].map(|program| files.run(&directory(), &program, line));
     // etcd's etcdutl has no `compare`.
     ours.0 = ours.0.split_inclusive('\n').filter(|line| !line.starts_with("  compare  ")).collect();
     assert_eq!(ours, theirs, "etcdutl {line}");
@@ -23,18 +16,21 @@ fn same(line: &str) -> (String, String, Option<i32>) {
 
 #[test]
 fn status_and_hash_match() {
+    let files = Files::new();
     for format in ["", "-w simple", "-w json", "-w fields", "-w table", "-w protobuf"] {
         for line in ["snapshot status BACKUP", "snapshot status DATABASE", "hashkv DATABASE"] {
-            same(&format!("{line} {format}"));
+            let outcome = same(&files, &format!("{line} {format}"));
+            assert!(format == "-w protobuf" || outcome.2 == Some(0), "{line} {format}: {outcome:?}");
         }
     }
     for revision in [0, 29, 30, 31, 45, 60, 61, 62, 63, 64, 65, 70] {
-        same(&format!("hashkv DATABASE --rev {revision}"));
+        same(&files, &format!("hashkv DATABASE --rev {revision}"));
     }
 }
 
 #[test]
 fn help_and_misuse() {
+    let files = Files::new();
     for line in [
         "",
         "--help",
@@ -77,6 +73,6 @@ fn help_and_misuse() {
         "completion foo",
         "--timeout 5 version",
     ] {
-        same(line);
+        same(&files, line);
     }
 }

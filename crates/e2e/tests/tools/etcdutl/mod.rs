@@ -1,8 +1,5 @@
 //! Compares our etcdutl with that of etcd 3.7, and etcdctl's offline commands with those of 3.5.
 
-#![cfg(feature = "real-etcd")]
-
-
 mod files;
 mod legacy;
 mod lines;

@@ -1,5 +1,5 @@
-//! Sends random requests of random users to etcd 3.7, whose binaries are in `QUORATE_ETCD_37_BIN`. Applying its log
-//! must give the same refusals and the same database.
+//! Sends random requests of random users to etcd 3.7. Applying its log must give the same refusals and the same
+//! database.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -116,13 +116,7 @@ impl Recorder {
 
 #[test]
 fn auth_entries_are_applied_as_in_etcd() {
-    let directory = Directory::new("auth");
-    let data = directory.path("etcd");
-    // The variable is not set where `cargo x check` could not build etcd 3.7.
-    let Some(binaries) = std::env::var_os("QUORATE_ETCD_37_BIN") else { return };
-    let peer = format!("http://127.0.0.1:{}", free_port());
-    let etcd = Etcd::start_program(&Path::new(&binaries).join("etcd"), &data, &peer);
-    let (mut client, mut dice) = (Recorder { etcd, token: None, sent: Vec::new() }, Dice(1));
+    let (mut client, mut dice) = (Recorder { etcd: Etcd::single(), token: None, sent: Vec::new() }, Dice(1));
 
     // This role passes through all the lengths for which Go sorts differently.
     client.send(("auth/role/add", json!({ "name": "long" })));
@@ -136,21 +130,23 @@ fn auth_entries_are_applied_as_in_etcd() {
         client.log_in(dice.pick(&["root", "root", "root", "ann", ""]));
         client.send(dice.management());
     }
-    let saved = directory.path("saved.db");
-    client.etcd.ctl(&["snapshot", "save", &saved, "--user", "root:p", "--dial-timeout=60s"]);
+    let saved = client.etcd.path("saved.db");
+    client.etcd.ctl(&["snapshot", "save", &saved, "--user", "root:p"]);
     let saved = fs::read(&saved).unwrap();
     // etcd writes the commit index of an entry to its log together with later entries.
     for _ in 0..2 {
         client.etcd.post("auth/user/list", "{}");
     }
 
-    let entries = committed(&format!("{data}/member/wal/0000000000000000-0000000000000000.wal"));
+    let entries = committed(&client.etcd);
     let new_store = || Store::create(SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap();
     let mut store = new_store();
     let mut outcomes = store.apply(&entries, &|_| true).unwrap().outcomes;
     // The health check at the start lists alarms.
     outcomes.retain(|(_, outcome)| !matches!(outcome, Ok(Reply::Done | Reply::Login(_) | Reply::Alarm(_))));
     assert!(outcomes.len() >= client.sent.len());
+    let refused = client.sent.iter().filter(|(_, error)| error.is_some()).count();
+    assert!((100..client.sent.len() - 100).contains(&refused), "{refused} of {} are refused", client.sent.len());
     for ((request, theirs), (_, ours)) in client.sent.iter().zip(outcomes) {
         assert_eq!(ours.err().map(store::Refusal::message), theirs.as_deref(), "{request}");
     }

@@ -1,23 +1,11 @@
 //! Tests against the real etcd: each side reads the other's images, and applying etcd's log gives the same state.
-//!
-//! Needs the binaries `etcd`, `etcdctl` and `etcdutl` in the directory that the environment variable `QUORATE_ETCD_BIN`
-//! names. Everything listens on loopback and lives in a directory of its own.
 
-#![allow(clippy::disallowed_methods, reason = "the files are those of another process")]
-
-#[path = "real_etcd/auth.rs"]
 mod auth;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
 
 use bolt::Image;
-use child::wait_for_exit;
 use disk::{SimDisk, SimFaults};
 use prost::Message;
 use proto::{raftpb, walpb};
@@ -26,149 +14,31 @@ use store::hash::KvHash;
 use store::roster::Member;
 use store::snapshot::{Metadata, Plan, Reader, hash};
 use store::{Entry, EntryKind, Record, Settings, Store};
+use testkit::{command, etcd_3_5};
 
-/// The path of an etcd binary.
-fn binary(name: &str) -> PathBuf {
-    let directory = std::env::var_os("QUORATE_ETCD_BIN")
-        .expect("set QUORATE_ETCD_BIN to the directory with the real etcd, etcdctl and etcdutl");
-    let path = Path::new(&directory).join(name);
-    assert!(path.exists(), "QUORATE_ETCD_BIN has no {name}: {}", path.display());
-    path
+use crate::support::Etcd;
+
+/// A member of etcd 3.5 that has not been started.
+fn plan() -> Etcd {
+    Etcd::plan(etcd_3_5("etcd"), 1, &[])
 }
 
-/// A temporary directory, removed on drop.
-struct Directory(PathBuf);
-
-impl Directory {
-    fn new(name: &str) -> Directory {
-        let path = std::env::temp_dir().join(format!("store-real-etcd-{name}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).unwrap();
-        Directory(path)
-    }
-
-    fn path(&self, name: &str) -> String {
-        self.0.join(name).to_str().unwrap().to_owned()
-    }
+/// A member's hash, and the compacted revision at which it was computed.
+fn their_hash_kv(etcd: &Etcd, revision: i64) -> (u32, i64) {
+    let response = etcd.json(&["endpoint", "hashkv", "--rev", &revision.to_string()]);
+    let hash = &response[0]["HashKV"];
+    let compacted = hash["compact_revision"].as_i64().unwrap_or(0);
+    (hash["hash"].as_u64().unwrap() as u32, compacted)
 }
 
-impl Drop for Directory {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
-/// A running single-member etcd cluster.
-struct Etcd {
-    child: Child,
-    client: String,
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// A port that stays reserved until the tests end.
-fn free_port() -> u16 {
-    Box::leak(Box::new(ports::Ports::reserve())).port(0)
-}
-
-impl Etcd {
-    fn start(data: &str, peer: &str) -> Etcd {
-        Etcd::start_program(&binary("etcd"), data, peer)
-    }
-
-    fn start_program(program: &Path, data: &str, peer: &str) -> Etcd {
-        let client = format!("http://127.0.0.1:{}", free_port());
-        let log = fs::File::create(format!("{data}.log")).unwrap();
-        let child = Command::new(program)
-            .args(["--name", "m", "--data-dir", data, "--initial-cluster", &format!("m={peer}")])
-            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            // Commands time out after a few seconds, and a sync can take longer on a busy disk.
-            .arg("--unsafe-no-fsync")
-            .args(["--bcrypt-cost", "4"])
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        let etcd = Etcd { child, client };
-        // Each attempt blocks for up to a second.
-        let healthy = (0..20).any(|_| {
-            let health = output(&mut etcd.command(&["endpoint", "health", "--command-timeout=1s"]));
-            health.status.success()
-        });
-        assert!(healthy, "etcd did not start: {}", fs::read_to_string(format!("{data}.log")).unwrap());
-        etcd
-    }
-
-    fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(binary("etcdctl"));
-        command.args(["--endpoints", &self.client]).args(args).stdin(Stdio::null());
-        command
-    }
-
-    fn ctl(&self, args: &[&str]) -> String {
-        run(&mut self.command(args))
-    }
-
-    fn json(&self, args: &[&str]) -> Value {
-        serde_json::from_str(&self.ctl(&[args, &["-w", "json"]].concat())).unwrap()
-    }
-
-    /// Returns the hash and the compacted revision at which it was computed.
-    fn hash_kv(&self, revision: i64) -> (u32, i64) {
-        let response = self.json(&["endpoint", "hashkv", "--rev", &revision.to_string()]);
-        let hash = &response[0]["HashKV"];
-        let compacted = hash["compact_revision"].as_i64().unwrap_or(0);
-        (hash["hash"].as_u64().unwrap() as u32, compacted)
-    }
-
-    /// Calls the JSON gateway, for requests that etcdctl cannot send.
-    fn post(&self, path: &str, body: &str) -> Value {
-        self.post_as(None, path, body)
-    }
-
-    fn post_as(&self, token: Option<&str>, path: &str, body: &str) -> Value {
-        let token = token.map_or(String::new(), |token| format!("Authorization: {token}\r\n"));
-        let mut stream = TcpStream::connect(self.client.trim_start_matches("http://")).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        let length = body.len();
-        write!(stream, "POST /v3/{path} HTTP/1.0\r\n{token}Content-Length: {length}\r\n\r\n{body}").unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        let (_, body) = response.split_once("\r\n\r\n").unwrap();
-        serde_json::from_str(body).unwrap()
-    }
-
-    /// The hash of the whole database.
-    fn hash(&self) -> u32 {
-        self.post("maintenance/hash", "{}")["hash"].as_u64().unwrap() as u32
-    }
-
-    fn keys(&self) -> Value {
-        self.json(&["get", "", "--prefix"])["kvs"].clone()
-    }
-}
-
-fn output(command: &mut Command) -> Output {
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    wait_for_exit(child, &format!("{command:?}"))
-}
-
-fn run(command: &mut Command) -> String {
-    let output = output(command);
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {error}");
-    String::from_utf8(output.stdout).unwrap()
+fn keys(etcd: &Etcd) -> Vec<Value> {
+    etcd.json(&["get", "", "--prefix"])["kvs"].as_array().expect("keys").clone()
 }
 
 /// The output of `etcdutl snapshot status`.
 fn status(file: &str) -> Value {
-    let status = run(Command::new(binary("etcdutl")).args(["snapshot", "status", file, "-w", "json"]));
+    let status =
+        command::succeed(command::new(etcd_3_5("etcdutl")).args(["snapshot", "status", file, "-w", "json"]), b"");
     serde_json::from_str(&status).unwrap()
 }
 
@@ -248,11 +118,9 @@ fn pairs(bytes: &[u8]) -> BTreeMap<Vec<u8>, Pairs> {
 
 #[test]
 fn images_are_compatible_in_both_directions() {
-    let directory = Directory::new("both-ways");
-    let peer = format!("http://127.0.0.1:{}", free_port());
-    let first = Etcd::start(&directory.path("first"), &peer);
+    let first = plan().start();
     let lease = write_history(&first);
-    let saved = directory.path("saved.db");
+    let saved = first.path("saved.db");
     first.ctl(&["snapshot", "save", &saved]);
 
     // Import: we read etcd's image and compute the same hashes.
@@ -263,7 +131,7 @@ fn images_are_compatible_in_both_directions() {
     assert!(current > 60);
     for revision in 31..=current {
         let ours = (hash_kv(&metadata, &rows, revision), metadata.compacted);
-        assert_eq!(ours, first.hash_kv(revision), "at revision {revision}");
+        assert_eq!(ours, their_hash_kv(&first, revision), "at revision {revision}");
     }
     let id = i64::from_str_radix(&lease, 16).unwrap();
     let attached: Vec<_> = metadata.leases.get(id).unwrap().keys().cloned().collect();
@@ -284,33 +152,28 @@ fn images_are_compatible_in_both_directions() {
     // Export: we write the same pairs, and etcd restores and serves them.
     let ours = image(&metadata, &rows);
     assert_eq!(pairs(&ours), pairs(&saved));
-    let file = directory.path("ours.db");
+    let file = first.path("ours.db");
     fs::write(&file, &ours).unwrap();
     let status = status(&file);
     assert_eq!(status["revision"].as_i64(), Some(current));
     assert_eq!(status["totalSize"].as_u64(), Some(ours.len() as u64));
-    assert_eq!(status["hash"], theirs["hash"]);
-    assert_eq!(status["totalKey"], theirs["totalKey"]);
-    assert_eq!(first.hash(), hash(&metadata, rows.iter().cloned().map(Ok)).unwrap());
+    for field in ["hash", "totalKey"] {
+        assert!(status[field].is_u64() && status[field] == theirs[field], "{field}: {status} {theirs}");
+    }
+    assert_eq!(first.post("maintenance/hash", "{}")["hash"], hash(&metadata, rows.iter().cloned().map(Ok)).unwrap());
 
-    let restored = directory.path("restored");
-    run(Command::new(binary("etcdutl"))
-        .args(["snapshot", "restore", &file, "--skip-hash-check", "--name", "m", "--data-dir", &restored])
-        .args(["--initial-cluster", &format!("m={peer}"), "--initial-advertise-peer-urls", &peer]));
-    let (keys, hash) = (first.keys(), first.hash_kv(current));
-    drop(first);
-    let second = Etcd::start(&restored, &peer);
-    assert_eq!(second.keys(), keys);
-    assert_eq!(second.hash_kv(current), hash);
+    let second = plan().restore(&file, &["--skip-hash-check"]);
+    assert_eq!(keys(&second), keys(&first));
+    assert_eq!(their_hash_kv(&second, current), their_hash_kv(&first, current));
     let attached = second.json(&["lease", "timetolive", &lease, "--keys"]);
     assert_eq!(attached["keys"].as_array().map(Vec::len), Some(1));
     second.ctl(&["put", "goes", "on"]);
     assert_eq!(second.ctl(&["get", "goes", "--print-value-only"]).trim(), "on");
 }
 
-/// The committed entries in the first file of a write-ahead log.
-fn committed(file: &str) -> Vec<Entry> {
-    let bytes = fs::read(file).unwrap();
+/// The committed entries in the first file of a member's write-ahead log.
+fn committed(etcd: &Etcd) -> Vec<Entry> {
+    let bytes = fs::read(etcd.data().join("member/wal/0000000000000000-0000000000000000.wal")).unwrap();
     let mut rest = &bytes[..];
     let (mut entries, mut commit) = (BTreeMap::new(), 0);
     while let Some((head, body)) = rest.split_first_chunk() {
@@ -390,17 +253,20 @@ fn write_every_command(etcd: &Etcd) {
     let learner = |port| format!(r#"{{"peerURLs":["http://127.0.0.1:{port}"],"isLearner":true}}"#);
     let added = change("add", learner(1));
     let id = added["member"]["ID"].as_str().expect("a learner was added").to_owned();
-    change("remove", format!(r#"{{"ID":{id}}}"#));
+    let removed = change("remove", format!(r#"{{"ID":{id}}}"#));
+    assert!(removed["members"].is_array(), "{removed}");
     let added = change("add", learner(3));
     let voter =
         added["members"].as_array().expect("another was added").iter().find(|member| member["isLearner"].is_null());
     let id = voter.expect("a voter")["ID"].as_str().unwrap().to_owned();
-    change("update", format!(r#"{{"ID":{id},"peerURLs":["http://127.0.0.1:2"]}}"#));
+    let updated = change("update", format!(r#"{{"ID":{id},"peerURLs":["http://127.0.0.1:2"]}}"#));
+    assert!(updated["members"].is_array(), "{updated}");
     change("remove", r#"{"ID":1}"#.into());
     change("add", learner(4));
     let alarm = |action, kind| {
         let body = format!(r#"{{"action":"{action}","memberID":"5","alarm":"{kind}"}}"#);
-        etcd.post("maintenance/alarm", &body);
+        let response = etcd.post("maintenance/alarm", &body);
+        assert_eq!(response["alarms"][0]["alarm"], kind, "{response}");
     };
     alarm("ACTIVATE", "NOSPACE");
     etcd.post("kv/put", &format!(r#"{{"key":"{a}"}}"#));
@@ -416,15 +282,13 @@ fn write_every_command(etcd: &Etcd) {
 
 #[test]
 fn applying_the_log_of_etcd_gives_the_same_state() {
-    let directory = Directory::new("same-store");
-    let data = directory.path("etcd");
-    let etcd = Etcd::start(&data, &format!("http://127.0.0.1:{}", free_port()));
+    let etcd = plan().start();
     write_every_command(&etcd);
-    let saved = directory.path("saved.db");
+    let saved = etcd.path("saved.db");
     etcd.ctl(&["snapshot", "save", &saved]);
     let saved = fs::read(&saved).unwrap();
 
-    let entries = committed(&format!("{data}/member/wal/0000000000000000-0000000000000000.wal"));
+    let entries = committed(&etcd);
     let mut store = Store::create(SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap();
     for batch in entries.chunks(7) {
         store.apply(batch, &|_| true).unwrap();
@@ -433,7 +297,7 @@ fn applying_the_log_of_etcd_gives_the_same_state() {
     let (revision, compacted) = (view.revision(), view.compacted());
     assert!(revision > 20 && compacted == revision - 1);
     let hash = view.hash_kv(revision).unwrap();
-    assert_eq!((hash.hash, hash.compact_revision), etcd.hash_kv(revision));
+    assert_eq!((hash.hash, hash.compact_revision), their_hash_kv(&etcd, revision));
 
     // etcd's member list, sorted by id.
     let mut members = etcd.post("cluster/member/list", "{}")["members"].as_array().unwrap().clone();

@@ -1,16 +1,12 @@
 //! Unreachable endpoints are logged with a reason. The last line and the exit code, which scripts use, match etcd's
 //! etcdctl.
 
-use std::io::{BufRead, BufReader, Read};
-use std::net::TcpListener;
-use std::process::{Command, Stdio};
-use std::sync::mpsc;
-use std::time::Duration;
-
+use crate::{closed, etcdctl};
 use serde_json::Value;
-
-/// How long a line of output may take.
-const LINE_TIMEOUT: Duration = Duration::from_secs(20);
+use std::io::Read;
+use std::net::TcpListener;
+use std::process::Stdio;
+use testkit::{Process, TIMEOUT, command};
 
 /// A command's standard error, split into log lines and other lines, and its exit code.
 struct Outcome {
@@ -22,20 +18,14 @@ struct Outcome {
 impl Outcome {
     /// The logged endpoints, each with its reason.
     fn troubles(&self) -> Vec<(&str, &str)> {
-        let text = |value: &'_ Value| value.as_str().is_some();
-        assert!(self.log.iter().all(|line| text(&line["target"]) && text(&line["error"])), "{:?}", self.log);
-        self.log.iter().map(|line| (line["target"].as_str().unwrap(), line["error"].as_str().unwrap())).collect()
+        let fields = self.log.iter().map(|line| line["target"].as_str().zip(line["error"].as_str()));
+        fields.collect::<Option<_>>().unwrap_or_else(|| panic!("a line lacks a field: {:?}", self.log))
     }
 }
 
+/// Runs a command until its timeout. That is long enough for an attempt to connect, also on a busy machine.
 fn run(endpoints: &str, line: &str) -> Outcome {
-    let arguments = line.split(' ').chain(["--command-timeout=1s", "--dial-timeout=1s"]);
-    let output = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
-        .args(arguments)
-        .env("ETCDCTL_ENDPOINTS", endpoints)
-        .stdin(Stdio::null())
-        .output()
-        .expect("etcdctl runs");
+    let output = command::run(etcdctl(endpoints, line).args(["--command-timeout=3s", "--dial-timeout=3s"]), b"");
     let text = String::from_utf8(output.stderr).expect("valid UTF-8");
     let (log, rest): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.starts_with('{'));
     Outcome {
@@ -45,17 +35,19 @@ fn run(endpoints: &str, line: &str) -> Outcome {
     }
 }
 
-/// A closed port, at a separate address so that no other test reuses it.
-fn closed() -> String {
-    let listener = TcpListener::bind("127.0.0.2:0").expect("a free port");
-    listener.local_addr().expect("a local address").to_string()
+/// Runs the commands concurrently, because each only waits.
+fn run_all<const N: usize>(endpoints: &str, lines: [&str; N]) -> [Outcome; N] {
+    std::thread::scope(|scope| {
+        let threads = lines.map(|line| scope.spawn(move || run(endpoints, line)));
+        threads.map(|thread| thread.join().expect("the command exits"))
+    })
 }
 
 #[test]
 fn each_command_names_a_closed_endpoint() {
     let deadline = "context deadline exceeded";
     let closed = closed();
-    for (line, exit, last) in [
+    let cases = [
         ("get a", 1, format!("Error: {deadline}")),
         ("get a --stream", 1, format!("Error: {deadline}")),
         ("put a b", 1, format!("Error: {deadline}")),
@@ -70,9 +62,15 @@ fn each_command_names_a_closed_endpoint() {
             1,
             format!("Error: failed to fetch endpoints from etcd cluster member list: {deadline}"),
         ),
-    ] {
-        let outcome = run(&closed, line);
-        assert_eq!(outcome.troubles(), [(&*closed, "Connection refused (os error 111)")], "{line}");
+    ];
+    let outcomes = run_all(&closed, cases.each_ref().map(|(line, ..)| *line));
+    for ((line, exit, last), outcome) in cases.into_iter().zip(outcomes) {
+        let mut troubles = outcome.troubles();
+        if line == "endpoint health" {
+            // After a stall, the periodic report can repeat the line. A timed test in `tools` counts the lines.
+            troubles.dedup();
+        }
+        assert_eq!(troubles, [(&*closed, "Connection refused (os error 111)")], "{line}");
         assert_eq!((outcome.rest.last(), outcome.exit), (Some(&last), Some(exit)), "{line}: {:?}", outcome.rest);
     }
 }
@@ -92,8 +90,8 @@ fn every_endpoint_is_named_with_its_own_reason() {
 fn each_command_names_a_silent_endpoint() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let silent_at = silent.local_addr().expect("a local address").to_string();
-    for line in ["get a", "get a --stream", "get a --user root:x"] {
-        let outcome = run(&silent_at, line);
+    let lines = ["get a", "get a --stream", "get a --user root:x"];
+    for (line, outcome) in lines.into_iter().zip(run_all(&silent_at, lines)) {
         assert_eq!(outcome.troubles(), [(&*silent_at, "no answer in time")], "{line}");
     }
 }
@@ -108,8 +106,8 @@ fn a_failed_handshake_suggests_tls() {
             drop(stream.read(&mut [0; 16]));
         }
     });
-    for line in ["get a", "put a b"] {
-        let outcome = run(&endpoint, line);
+    let lines = ["get a", "put a b"];
+    for (line, outcome) in lines.into_iter().zip(run_all(&endpoint, lines)) {
         let [(target, reason)] = outcome.troubles()[..] else { panic!("not one endpoint: {:?}", outcome.log) };
         assert_eq!(target, endpoint, "{line}");
         assert!(reason.ends_with("; is it etcd, or does it expect TLS (https://)?"), "{line}: {reason}");
@@ -122,23 +120,9 @@ fn a_failed_handshake_suggests_tls() {
 #[test]
 fn a_watch_logs_unreachable_endpoints() {
     let closed = closed();
-    let mut child = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
-        .args(["watch", "a", "--command-timeout=100ms", "--endpoints", &closed])
-        .stdin(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("etcdctl starts");
-    let mut stderr = BufReader::new(child.stderr.take().expect("a pipe"));
-    let (sender, receiver) = mpsc::channel();
-    // The thread exits with the child.
-    std::thread::spawn(move || {
-        let mut line = String::new();
-        sender.send(stderr.read_line(&mut line).map(|_| line))
-    });
-    let line = receiver.recv_timeout(LINE_TIMEOUT);
-    drop(child.kill());
-    drop(child.wait());
-    let line = line.expect("a line arrives in time").expect("the line is readable");
+    let mut watch = etcdctl(&closed, "watch a --command-timeout=100ms");
+    let mut watch = Process::spawn(watch.stdin(Stdio::null()).stderr(Stdio::piped())).expect("etcdctl starts");
+    let line = command::read_lines(watch.child.stderr.take()).recv_timeout(TIMEOUT).expect("a line arrives");
     let line: Value = serde_json::from_str(&line).expect("a line of JSON");
     assert_eq!(line["target"].as_str(), Some(&*closed));
 }
