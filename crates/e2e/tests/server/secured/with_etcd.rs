@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use testkit::certificates::Certificates;
 use testkit::{Cluster, Scratch, appears, etcd_3_5, etcd_3_7, our_program};
 
-/// Until the streams are established, each heartbeat starts a TLS handshake. On a busy machine, etcd 3.5.1 cannot
-/// complete ten per second and peer within the dial timeout, which grows with the election timeout.
+/// On a busy machine, the TLS handshakes of etcd 3.5.1 exceed the dial timeout, and each new attempt adds to its load.
+/// Rare heartbeats cause fewer attempts.
 const TIMING: [&str; 4] = ["--heartbeat-interval", "1000", "--election-timeout", "5000"];
 
 /// Turns all peer URLs into `https`.
