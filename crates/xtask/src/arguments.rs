@@ -12,10 +12,12 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 pub enum Task {
-    /// Runs all checks: format, lints, structure, tests, comparison with etcd, simulation, fault injection,
-    /// documentation
+    /// Checks format, structure, lints and documentation, and runs the tests that need only Rust
     Check {
-        /// Run only the steps whose name contains this
+        /// Also compare with etcd, run foreign clients, and test scale, small disks, time bounds and injected faults
+        #[arg(long)]
+        all: bool,
+        /// Run only the step with this name, or else those whose name contains it
         #[arg(long)]
         only: Option<String>,
     },

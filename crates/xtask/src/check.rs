@@ -1,9 +1,8 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
-use crate::{build, chaos, clients, compat, go, real_etcd, shell, tests, tidy};
+use crate::{build, chaos, clients, compat, e2e, real_etcd, shell, tidy};
 use anyhow::{Context, Result, bail};
 use std::process::Command;
-use std::thread;
 use std::time::Instant;
 
 /// Simulated clusters in each check.
@@ -54,34 +53,51 @@ const REQUIRED_FAULTS: [&str; 22] = [
 
 type Step = (&'static str, fn() -> Result<()>);
 
-const STEPS: [Step; 10] = [
+/// The steps that need only Rust and a C compiler. Cheap ones come first.
+const BASIC: [Step; 8] = [
     ("format", || shell::run(shell::cargo(&["fmt", "--all", "--check"])).context("`cargo x fix` formats")),
     ("tidy", tidy::tidy),
-    ("lints", lints),
-    ("build", build_all),
-    ("tests", tests::run),
-    ("compat", || compat::differential(compat::Options::default())),
-    ("clients", || clients::run(None)),
-    ("sim", simulate),
-    // The schedule is fixed, like the simulator's seeds. `cargo x chaos` generates other schedules.
-    ("chaos", || chaos::run(&CHAOS)),
+    ("lints", || shell::run(clippy(&["--", "-D", "warnings"]))),
     ("documentation", documentation),
+    ("build", build_all),
+    ("tests", || shell::run(shell::cargo(&["test", "-q", "--no-fail-fast"]))),
+    ("sim", simulate),
+    ("e2e", e2e::basic),
 ];
 
-/// Runs every step, or those whose name contains `only`. Stops at the first failure.
-pub fn check(only: Option<&str>) -> Result<()> {
-    let chosen = STEPS.iter().filter(|(name, _)| only.is_none_or(|part| name.contains(part)));
-    let mut ran = 0;
-    for (name, step) in chosen {
+/// The steps that `--all` adds. docs/testing.md lists their prerequisites.
+const FURTHER: [Step; 9] = [
+    ("with-tools", e2e::with_tools),
+    ("small-disks", e2e::small_disks),
+    ("with-etcd", e2e::with_etcd),
+    ("tools", e2e::tools),
+    ("timed", e2e::timed),
+    ("scale", e2e::scale),
+    ("compat", || compat::differential(compat::Options::default())),
+    ("clients", || clients::run(None)),
+    ("chaos", inject_faults),
+];
+
+/// The step named `only`, or else those whose name contains it. Without `only`, the basic steps or all.
+fn choose(all: bool, only: Option<&str>) -> Result<Vec<Step>> {
+    let steps = || BASIC.into_iter().chain(FURTHER);
+    let Some(part) = only else { return Ok(if all { steps().collect() } else { BASIC.to_vec() }) };
+    let is_exact = steps().any(|(name, _)| name == part);
+    let chosen: Vec<Step> = steps().filter(|(name, _)| *name == part || !is_exact && name.contains(part)).collect();
+    if chosen.is_empty() {
+        let names: Vec<&str> = steps().map(|(name, _)| name).collect();
+        bail!("no step matches {part:?}; available: {}", names.join(", "));
+    }
+    Ok(chosen)
+}
+
+/// Runs the chosen steps. Stops at the first failure.
+pub fn check(all: bool, only: Option<&str>) -> Result<()> {
+    for (name, step) in choose(all, only)? {
         println!("── {name}");
         let started = Instant::now();
         step().with_context(|| format!("step \"{name}\" failed; `cargo x check --only {name}` repeats it"))?;
         println!("── {name}: {:.0} s", started.elapsed().as_secs_f64());
-        ran += 1;
-    }
-    if ran == 0 {
-        let names: Vec<&str> = STEPS.iter().map(|(name, _)| *name).collect();
-        bail!("no step matches; available: {}", names.join(", "));
     }
     println!("all checks passed");
     Ok(())
@@ -90,7 +106,7 @@ pub fn check(only: Option<&str>) -> Result<()> {
 /// Formats the code and applies clippy's fixes.
 pub fn fix() -> Result<()> {
     shell::run(shell::cargo(&["fmt", "--all"]))?;
-    shell::run(shell::cargo(&["clippy", "--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
+    shell::run(clippy(&["--fix", "--allow-dirty", "--allow-staged"]))?;
     shell::run(shell::cargo(&["fmt", "--all"]))
 }
 
@@ -123,10 +139,11 @@ pub fn sim_beyond(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
 
 /// Benchmarks Quorate and the real etcd under the same load.
 pub fn bench(rest: &[String]) -> Result<()> {
-    let real =
-        real_etcd::build_3_7("the comparison")?.with_context(|| format!("{} is needed to build etcd", go::NEEDED))?;
-    shell::run(shell::cargo(&["build", "-q", "--release", "-p", "etcd", "-p", "etcdctl", "-p", "bench"]))?;
-    let bin = shell::target().join("release");
+    let real = real_etcd::build_3_7()?;
+    let mut build = shell::cargo(&["build", "--profile", "dist"]);
+    build.args(["etcd", "etcdutl", "bench"].iter().flat_map(|name| ["--bin", name]));
+    shell::run(build)?;
+    let bin = shell::target().join("dist");
     let mut command = Command::new(bin.join("bench"));
     command.arg("compare").arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd")).args(rest);
     command.current_dir(shell::root());
@@ -139,34 +156,49 @@ fn simulate() -> Result<()> {
     sim_beyond(None, Some(CHECK_SEEDS_BEYOND))
 }
 
-fn lints() -> Result<()> {
-    let mut command = build::cargo("clippy");
-    command.args(["--all-targets", "--", "-D", "warnings"]);
-    shell::run(command)
+/// The schedule is fixed, like the simulator's seeds. `cargo x chaos` generates other schedules.
+fn inject_faults() -> Result<()> {
+    chaos::run(&CHAOS)?;
+    shell::run(shell::cargo(&["test", "-q", "--test", "cleanup"]))
 }
 
-/// Builds everything that later steps run. External dependencies are fetched in parallel, which mostly waits for the
-/// network.
+fn clippy(arguments: &[&str]) -> Command {
+    let mut command = shell::cargo(&["clippy", "-q", "--lib", "--benches"]);
+    command.args(build::ALL_TARGETS).args(arguments);
+    command
+}
+
 fn build_all() -> Result<()> {
-    thread::scope(|scope| {
-        scope.spawn(fetch);
-        build::all()
-    })
-}
-
-/// Ignores errors: the step that needs a missing dependency retries and reports it.
-fn fetch() {
-    let _packages = chaos::install();
-    let _real = real_etcd::fetch_3_5();
-    if go::is_installed() {
-        let _real = real_etcd::build_3_7("");
-    }
-    clients::prepare();
+    let mut command = shell::cargo(&["build", "-q"]);
+    command.args(build::ALL_TARGETS);
+    shell::run(command)
 }
 
 fn documentation() -> Result<()> {
-    let mut command = build::cargo("doc");
-    command.args(["--no-deps", "--document-private-items"]);
+    let mut command = shell::cargo(&["doc", "-q", "--no-deps", "--document-private-items"]);
     command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
     shell::run(command)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(all: bool, only: Option<&str>) -> Vec<&'static str> {
+        choose(all, only).unwrap().into_iter().map(|(name, _)| name).collect()
+    }
+
+    #[test]
+    fn further_steps_run_only_on_request() {
+        assert_eq!(names(false, None).last(), Some(&"e2e"));
+        assert_eq!(names(true, None).len(), BASIC.len() + FURTHER.len());
+        assert_eq!(names(false, Some("chaos")), ["chaos"]);
+    }
+
+    #[test]
+    fn an_exact_name_selects_one_step() {
+        assert_eq!(names(false, Some("tools")), ["tools"]);
+        assert_eq!(names(false, Some("with")), ["with-tools", "with-etcd"]);
+        assert!(choose(false, Some("nothing")).unwrap_err().to_string().contains("available: format, tidy"));
+    }
 }

@@ -31,7 +31,7 @@ pub fn run(minutes: u64, only: Option<&str>) -> Result<()> {
     build.arg("--manifest-path").arg(shell::root().join("fuzz").join("Cargo.toml"));
     build.env("CARGO_TARGET_DIR", &target_dir).env("RUSTFLAGS", COVERAGE);
     shell::run(build)?;
-    let mut seeds = shell::cargo(&["run", "-q", "-p", "fuzz", "--"]);
+    let mut seeds = shell::cargo(&["run", "-q", "--bin", "fuzz", "--"]);
     seeds.arg(shell::root().join(".cache").join("fuzz").join("corpus"));
     shell::run(seeds)?;
     let bin = target_dir.join(target).join("release");

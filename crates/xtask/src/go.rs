@@ -1,17 +1,19 @@
 //! Runs `go` with project-local caches.
 
 use crate::shell;
+use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::Command;
 
-/// The release that `compat/*/go.mod` require, for messages.
-pub const NEEDED: &str = "go 1.26 or later";
-
-/// Whether an installed `go` accepts our modules.
-pub fn is_installed() -> bool {
+/// Fails unless an installed `go` accepts our modules.
+pub fn require() -> Result<()> {
     let module = shell::root().join("compat").join("etcd-3.7");
     let listed = command(&module, "list").arg("-m").output();
-    listed.is_ok_and(|listed| listed.status.success())
+    ensure!(
+        listed.is_ok_and(|listed| listed.status.success()),
+        "Go 1.26 or later is missing. Install it from https://go.dev/dl, or with `conda install -c conda-forge go`"
+    );
+    Ok(())
 }
 
 /// `go VERB` in this directory, using the versions pinned by the module's lock file.

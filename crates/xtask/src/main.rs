@@ -9,7 +9,7 @@ mod chaos;
 mod check;
 mod clients;
 mod compat;
-mod debian;
+mod e2e;
 mod fuzz;
 mod go;
 mod imports;
@@ -18,7 +18,6 @@ mod pages;
 mod real_etcd;
 mod rules;
 mod shell;
-mod tests;
 mod tidy;
 
 use anyhow::Result;
@@ -27,7 +26,7 @@ use clap::Parser;
 
 fn main() -> Result<()> {
     match Arguments::parse().task {
-        Task::Check { only } => check::check(only.as_deref()),
+        Task::Check { all, only } => check::check(all, only.as_deref()),
         Task::Fix => check::fix(),
         Task::Tidy => tidy::tidy(),
         Task::Sim { seed, seeds, beyond: true, .. } => check::sim_beyond(seed, seeds),
@@ -42,10 +41,7 @@ fn main() -> Result<()> {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])
         }
         Task::RealEtcd => {
-            println!("{}", real_etcd::fetch_3_5()?.display());
-            if let Some(newest) = real_etcd::build_3_7("etcd 3.7.4")? {
-                println!("{}", newest.display());
-            }
+            real_etcd::both()?.iter().for_each(|directory| println!("{}", directory.display()));
             Ok(())
         }
     }

@@ -6,17 +6,13 @@ mod built;
 mod distro;
 mod programs;
 
+pub use built::build as build_3_7;
+pub use distro::fetch as fetch_3_5;
+
 use anyhow::Result;
 use std::path::PathBuf;
 
-/// The directory with etcd 3.5.1. It is fetched once.
-pub fn fetch_3_5() -> Result<PathBuf> {
-    distro::fetch()
-}
-
-/// The directory with etcd 3.7.4. It is built once, which takes a minute.
-///
-/// Without a suitable `go`, prints that `skipped` is skipped and returns None. With `CI=true` that is an error.
-pub fn build_3_7(skipped: &str) -> Result<Option<PathBuf>> {
-    built::build(skipped)
+/// The directories with etcd 3.5.1 and 3.7.4. Each is fetched once.
+pub fn both() -> Result<[PathBuf; 2]> {
+    Ok([fetch_3_5()?, build_3_7()?])
 }

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 
 const TABLE: &str = "docs/rules.md";
-const SCRIPTS: &str = "crates/etcd/testdata";
+const SCRIPTS: &str = "crates/e2e/testdata";
 /// The placeholder for a rule that is not implemented.
 const NOT_IMPLEMENTED: &str = "not there yet";
 

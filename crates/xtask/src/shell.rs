@@ -63,17 +63,11 @@ pub fn capture(mut command: Command) -> Result<Captured> {
     Ok(Captured { status: child.wait()?, output: String::from_utf8_lossy(&output).into_owned() })
 }
 
-/// Whether a program of this name is in `PATH`.
-pub fn is_installed(tool: &str) -> bool {
+/// Fails unless a program of this name is in `PATH`. The error names its Debian package.
+pub fn require(tool: &str, package: &str) -> Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder: PathBuf| folder.join(tool).is_file())
-}
-
-/// Prints that `what` is skipped because a tool is missing. With `CI=true` that is an error.
-pub fn skip(tool: &str, what: &str) -> Result<()> {
-    if std::env::var("CI").is_ok_and(|value| value == "true") {
-        bail!("{tool} is missing, and CI must not skip {what}");
+    if !std::env::split_paths(&path).any(|folder: PathBuf| folder.join(tool).is_file()) {
+        bail!("{tool} is missing: apt-get install {package}");
     }
-    println!("skipped, because {tool} is missing: {what}");
     Ok(())
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on.
-const LAYERS: [(&str, &[&str]); 18] = [
+const LAYERS: [(&str, &[&str]); 20] = [
     ("raft", &[]),
     ("disk", &[]),
     ("proto", &[]),
@@ -24,9 +24,11 @@ const LAYERS: [(&str, &[&str]); 18] = [
     ("etcd", &["member", "store", "raft", "disk", "proto", "tls", "gateway", "etcdctl", "offline"]),
     ("client", &["proto", "tls"]),
     ("etcdctl", &["client", "proto", "tls", "offline"]),
-    ("bench", &["client", "proto", "tls"]),
-    ("compat", &["proto"]),
-    ("chaos", &["client", "proto", "sim"]),
+    ("testkit", &["client", "proto", "tls"]),
+    ("e2e", &[]),
+    ("bench", &["client", "proto", "tls", "testkit"]),
+    ("compat", &["proto", "tls", "testkit"]),
+    ("chaos", &["client", "proto", "sim", "testkit"]),
     ("fuzz", &["etcd", "member", "store", "raft", "disk", "bolt", "proto"]),
     ("xtask", &[]),
 ];
@@ -44,8 +46,12 @@ const LINES_MANY: usize = 600;
 const MEDIAN_MAX: usize = 250;
 
 /// Strings that no file may contain, with advice.
-const FORBIDDEN: [(&str, &str); 3] =
-    [("todo!(", "finish it"), ("unimplemented!(", "finish it"), ("#[ignore", "fix the test or delete it")];
+const FORBIDDEN: [(&str, &str); 4] = [
+    ("todo!(", "finish it"),
+    ("unimplemented!(", "finish it"),
+    ("#[ignore", "fix the test or delete it"),
+    ("#[path", "move shared test code to the crate testkit"),
+];
 
 /// Runs all checks and reports every problem.
 pub fn tidy() -> Result<()> {
@@ -74,6 +80,11 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
             problems.push(format!("crate {name} is not listed in crates/xtask/src/tidy.rs"));
             continue;
         };
+        for target in package["targets"].as_array().into_iter().flatten() {
+            if name == "e2e" && target["test"] == true {
+                problems.push(format!("crate e2e: {} starts servers, so it needs `test = false`", target["name"]));
+            }
+        }
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             let on = dependency["name"].as_str().unwrap_or_default();
             let shipped = dependency["kind"].is_null();

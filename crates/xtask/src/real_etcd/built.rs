@@ -7,18 +7,15 @@ use std::fs;
 use std::path::PathBuf;
 
 /// Builds etcd once, in `.cache/etcd-3.7`, and returns the directory with the binaries.
-pub fn build(skipped: &str) -> Result<Option<PathBuf>> {
+pub fn build() -> Result<PathBuf> {
     let module = shell::root().join("compat").join("etcd-3.7");
     let cache = shell::root().join(".cache").join("etcd-3.7");
     let (bin, stamp) = (cache.join("bin"), cache.join("made-from"));
     let sums = fs::read_to_string(module.join("go.sum")).context("the module of the real etcd")?;
     if is_complete(&bin) && fs::read_to_string(&stamp).is_ok_and(|text| text == sums) {
-        return Ok(Some(bin));
+        return Ok(bin);
     }
-    if !go::is_installed() {
-        shell::skip(go::NEEDED, skipped)?;
-        return Ok(None);
-    }
+    go::require()?;
     let built = cache.join("built");
     fs::create_dir_all(&built).with_context(|| format!("cannot create {}", built.display()))?;
     println!("building the real etcd 3.7.4, once");
@@ -32,5 +29,5 @@ pub fn build(skipped: &str) -> Result<Option<PathBuf>> {
     }
     fs::remove_dir_all(&built)?;
     fs::write(&stamp, sums)?;
-    Ok(Some(bin))
+    Ok(bin)
 }
