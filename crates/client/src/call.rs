@@ -335,41 +335,4 @@ mod tests {
         assert_eq!(error.code(), Some(Code::ResourceExhausted));
         assert!(error.to_string().ends_with("trying to send message larger than max (12 vs. 8)"));
     }
-
-    /// A closed port, at an address where no other test listens.
-    fn closed_endpoint() -> String {
-        let listener = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    }
-
-    fn with_short_timeout(endpoints: [String; 2]) -> Client {
-        let mut config = Config::to(endpoints);
-        config.timeout = Some(Duration::from_secs(1));
-        Client::new(config).unwrap()
-    }
-
-    #[tokio::test]
-    async fn a_deadline_names_every_endpoint_that_did_not_answer() {
-        let (closed_endpoint, silent) = (closed_endpoint(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let silent = silent.local_addr().map(|address| (address.to_string(), silent)).unwrap();
-        let client = with_short_timeout([closed_endpoint.clone(), silent.0.clone()]);
-        let error = client.put(proto::etcdserverpb::PutRequest::default()).await.unwrap_err();
-        assert_eq!(error.to_string(), "context deadline exceeded");
-        let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
-        let [first, second] = troubles.as_slice() else { panic!("not two: {troubles:?}") };
-        assert_eq!((&first.endpoint, &second.endpoint), (&closed_endpoint, &silent.0));
-        assert!(first.reason.contains("refused"), "{first:?}");
-        assert_eq!(second.reason, "no answer in time");
-    }
-
-    #[tokio::test]
-    async fn a_login_retries_until_its_deadline() {
-        let closed_endpoint = closed_endpoint();
-        let mut config = Config::to([closed_endpoint.clone()]);
-        config.credentials = Some(Credentials::User { name: "root".into(), password: "x".into() });
-        config.timeout = Some(Duration::from_secs(1));
-        let error = Client::new(config).unwrap().log_in().await.unwrap_err();
-        let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
-        assert_eq!(troubles[0].endpoint, closed_endpoint);
-    }
 }

@@ -215,7 +215,6 @@ impl Wake for InlineConnection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
     use tokio::sync::mpsc;
 
     /// A connection that records the thread on which it receives each message.
@@ -256,7 +255,7 @@ mod tests {
 
         let ((), woken) = woken_by(|| drop(sender));
         woken.iter().for_each(InlineConnection::poll_inline);
-        let ended = tokio::time::timeout(Duration::from_secs(10), running).await.expect("the task is woken at the end");
+        let ended = testkit::in_time("the task to be woken at the end", running).await;
         assert!(ended.unwrap().is_ok());
     }
 

@@ -2,7 +2,7 @@
 //! an endless loop, and accepted input must leave a consistent state.
 //!
 //! `cargo x fuzz` runs each [`Target`] under libFuzzer, guided by coverage
-//! (`fuzz/` holds the programs); `tests/corpus.rs` runs all of them in every
+//! (`fuzz/` holds the programs); `tests/fuzz` runs all of them in every
 //! check, over the stored corpus, the seeds, and mutations of both.
 
 mod framing;

@@ -223,12 +223,12 @@ mod tests {
     use crate::inline_poll::{InlineConnection, defer_poll, with_deferred_polls};
     use h2::client;
     use std::pin::Pin;
+    use testkit::TIMEOUT;
     use tokio::net::TcpStream;
     use tokio::runtime::{Builder, Runtime};
     use tokio::sync::{mpsc, oneshot};
     use tokio::task::yield_now;
 
-    const TIMEOUT: Duration = Duration::from_secs(20);
     const WINDOW_BYTES: u32 = 16 << 20;
 
     /// A service that lets the test supply the response of each call.

@@ -147,20 +147,19 @@ mod tests {
         for _ in 0..3 * LINES_MAX {
             files.write(line(text.clone()));
         }
-        let dropped = files.dropped.load(Ordering::Relaxed);
-        assert!(dropped > 0);
-        let mut lines_read = 0;
-        let mut lines = BufReader::new(reader).lines().map(Result::unwrap);
-        let warning = lines.find(|line| {
-            lines_read += 1;
-            line.len() != 99
-        });
-        assert!(warning.unwrap().contains(r#""count":"#));
-        assert!(lines_read >= 1);
-        let reading = std::thread::spawn(move || lines.count());
+        let reading = std::thread::spawn(move || BufReader::new(reader).lines().map(Result::unwrap).collect());
         files.flush();
         drop(files);
-        assert!(reading.join().unwrap() + lines_read > LINES_MAX);
+        let lines: Vec<String> = reading.join().unwrap();
+        let (written, warnings): (Vec<_>, Vec<_>) = lines.iter().partition(|line| *line == text.trim_end());
+        let count = |warning: &&String| {
+            let warning: serde_json::Value = serde_json::from_str(warning).unwrap();
+            warning["count"].as_u64().unwrap() as usize
+        };
+        let dropped: usize = warnings.iter().map(count).sum();
+        assert!(dropped > 0);
+        assert!(written.len() >= LINES_MAX);
+        assert_eq!(written.len() + dropped, 3 * LINES_MAX, "each line is written or counted");
     }
 
     #[test]

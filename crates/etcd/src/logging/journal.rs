@@ -159,9 +159,10 @@ mod tests {
     #[test]
     fn a_missing_journal_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(Journal::open(&directory.path().join("socket")).is_err());
+        let error = Journal::open(&directory.path().join("socket")).map(drop).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::NotFound);
         let (directory, listener, journal) = listen();
         drop((listener, directory));
-        assert!(journal.send(&line(Level::Info, "lost")).is_err());
+        assert_eq!(journal.send(&line(Level::Info, "lost")).unwrap_err().kind(), io::ErrorKind::NotFound);
     }
 }

@@ -21,6 +21,7 @@ async fn serve(records: &'static [(&'static str, &'static str)]) -> ResolvConf {
     });
     let mut servers = ResolvConf::new();
     servers.servers.push(ServerConf::new(address, Transport::UdpTcp));
+    servers.options.timeout = testkit::TIMEOUT;
     servers.options.search = "test".parse::<Name<_>>().unwrap().into();
     servers
 }
@@ -77,7 +78,8 @@ async fn an_address_without_a_ptr_record_matches_by_forward_lookup() {
     assert_eq!(check_address(&names, "10.0.0.7", &["node1.example"]).await, Ok(()));
     // `node2` resolves through the search domain.
     assert_eq!(check_address(&names, "fd00::2", &["none.example", "node2"]).await, Ok(()));
-    assert!(check_address(&names, "10.0.0.8", &["node1.example", "node2"]).await.is_err());
+    let reason = check_address(&names, "10.0.0.8", &["node1.example", "node2"]).await.unwrap_err();
+    assert!(reason.ends_with("its names are []"), "{reason}");
 }
 
 #[tokio::test]

@@ -177,7 +177,7 @@ mod tests {
             let idle = executor.wait(Duration::from_secs(3_600)).is_none();
             sender.send(idle)
         });
-        let idle = receiver.recv_timeout(Duration::from_secs(10)).expect("the wait ends early");
+        let idle = receiver.recv_timeout(testkit::TIMEOUT).expect("the wait ends early");
         assert!(idle, "no job was queued");
     }
 }

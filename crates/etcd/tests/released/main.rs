@@ -13,10 +13,11 @@ use member::core::{Applied, Apply, Input, Outputs};
 use member::log::Identity;
 use prost::Message;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use store::auth::{Caller, Operation};
 use store::{Header, Refusal, View};
+use testkit::{Scratch, command};
 
 const REVISION: i64 = 184;
 const COMPACTED: i64 = 124;
@@ -27,17 +28,14 @@ const LEASE: i64 = 0x4168_8615_4f4f_a804;
 const LEASED_KEYS: usize = 10;
 
 /// An unpacked archive, removed when dropped.
-struct Unpacked(PathBuf);
+struct Unpacked(Scratch);
 
 impl Unpacked {
     fn new(name: &str) -> Unpacked {
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name);
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("released-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the target directory can be written");
-        let unpacked = Unpacked(directory);
-        let tar = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&unpacked.0).status();
-        assert!(tar.expect("tar starts").success());
-        unpacked
+        let directory = Scratch::new("released");
+        command::succeed(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&*directory), b"");
+        Unpacked(directory)
     }
 
     fn open(&self, member: &str) -> Opened<OsDisk> {
@@ -50,12 +48,6 @@ impl Unpacked {
         };
         let opened = boot::open(disk, identity, Start::Join, config(identity), settings);
         opened.unwrap_or_else(|fault| panic!("{member} does not open: {fault}"))
-    }
-}
-
-impl Drop for Unpacked {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 

@@ -138,7 +138,7 @@ mod tests {
 
     /// The recorded requests of etcd 3.5.1 and Quorate are accepted, so their mutations reach the code after
     /// validation.
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn recorded_requests_are_accepted() {
         let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/corpus/peer_requests/");
         let replay =

@@ -5,10 +5,10 @@ use crate::logging::Note;
 use std::time::Duration;
 
 const SAMPLES: [&str; 4] = [
-    include_str!("../../../tests/start/files/every-key.yml"),
-    include_str!("../../../tests/start/files/k3s.yml"),
-    include_str!("../../../tests/start/files/role.yml"),
-    include_str!("../../../tests/start/files/operator.json"),
+    include_str!("../../../../e2e/tests/server/start/files/every-key.yml"),
+    include_str!("../../../../e2e/tests/server/start/files/k3s.yml"),
+    include_str!("../../../../e2e/tests/server/start/files/role.yml"),
+    include_str!("../../../../e2e/tests/server/start/files/operator.json"),
 ];
 
 fn read(content: impl AsRef<[u8]>) -> Result<(Config, Vec<Note>), String> {
@@ -88,6 +88,7 @@ fn encoding_and_whitespace_do_not_matter() {
 #[test]
 fn a_damaged_file_is_read_or_refused_with_its_name() {
     const LETTERS: &[u8] = b"\t:{}[]\"'#&*!|>-?,%@`\n\0\xFF";
+    let mut refused = 0;
     for sample in SAMPLES.map(with_ports) {
         // Testing every offset would take half a minute.
         for at in (0..sample.len()).step_by(13) {
@@ -96,10 +97,12 @@ fn a_damaged_file_is_read_or_refused_with_its_name() {
             for content in [&sample.as_bytes()[..at], &damaged] {
                 if let Err(message) = read(content) {
                     assert!(message.starts_with("etcd.yml:"), "{message}");
+                    refused += 1;
                 }
             }
         }
     }
+    assert!(refused > 100, "{refused} files are refused");
 }
 
 #[test]

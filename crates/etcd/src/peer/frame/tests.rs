@@ -182,12 +182,13 @@ fn truncated_and_corrupt_streams_do_not_panic() {
     for end in 0..bytes.len() {
         assert!(decode_all(StreamKind::MsgApp, &bytes[..end], 3).unwrap().len() < 2, "cut at {end}");
     }
+    let intact = decode_all(StreamKind::MsgApp, &bytes, 11).unwrap();
     // Flip every byte once: an error, or another message, but never a panic.
     for at in 0..bytes.len() {
         let mut corrupt = bytes.clone();
         corrupt[at] ^= 0x55;
         let outcome = decode_all(StreamKind::MsgApp, &corrupt, 11);
-        assert!(outcome.is_err() || outcome.is_ok_and(|received| received.len() <= bytes.len()));
+        assert!(!outcome.is_ok_and(|received| received == intact), "the flip at {at} has no effect");
     }
 }
 

@@ -29,7 +29,7 @@ async fn serve(mut stream: TcpStream, posts: mpsc::UnboundedSender<Message>) {
         }
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap().parse().unwrap();
         while body.len() < length {
-            stream.read_buf(&mut body).await.unwrap();
+            assert!(stream.read_buf(&mut body).await.unwrap() > 0, "the body is complete");
         }
         // The receiver is dropped when the test ends.
         let _ = posts.send(wire::decode(body.into()).unwrap());
@@ -57,7 +57,7 @@ impl LossyPeer {
     /// The next message of this kind.
     async fn next(&mut self, kind: MessageKind) -> Message {
         loop {
-            let message = tokio::time::timeout(TIMEOUT, self.posts.recv()).await.expect("a POST in time").unwrap();
+            let message = in_time("a POST", self.posts.recv()).await.unwrap();
             if message.kind == kind {
                 return message;
             }

@@ -9,7 +9,7 @@ use crate::http_client;
 async fn the_read_only_endpoints_respond_like_etcd() {
     let two = node(2).await;
     assert_eq!(
-        send_request(&two, "GET /members", "", "").await,
+        send_request(&two, "GET /members", &[], "").await,
         (
             200,
             "[{\"id\":9372538179322589801,\"peerURLs\":[\"http://a:1\"],\"name\":\"m1\",\"clientURLs\":[\"http://a:2\"]},\
@@ -18,24 +18,24 @@ async fn the_read_only_endpoints_respond_like_etcd() {
         )
     );
     assert_eq!(
-        send_request(&two, "GET /version", "", "").await.1,
+        send_request(&two, "GET /version", &[], "").await.1,
         "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}"
     );
-    assert_eq!(send_request(&two, "GET /downgrade/enabled", "", "").await, (200, "true".to_owned()));
+    assert_eq!(send_request(&two, "GET /downgrade/enabled", &[], "").await, (200, "true".to_owned()));
     two.local.removed.lock().unwrap().insert(9);
     let failed = "failed linearized read: etcdserver: request timed out\n".to_owned();
-    assert_eq!(send_request(&two, "GET /downgrade/enabled", "", "").await, (500, failed));
+    assert_eq!(send_request(&two, "GET /downgrade/enabled", &[], "").await, (500, failed));
     two.local.removed.lock().unwrap().clear();
-    let (status, body) = send_request(&two, "GET /raft/probing", "", "").await;
+    let (status, body) = send_request(&two, "GET /raft/probing", &[], "").await;
     assert!(status == 200 && body.starts_with("{\"OK\":true,\"Now\":\"20") && body.ends_with("Z\"}\n"), "{body}");
 
-    let (status, body) = send_request(&two, "GET /members/hashkv", "", "{\"revision\":5}").await;
+    let (status, body) = send_request(&two, "GET /members/hashkv", &[], "{\"revision\":5}").await;
     assert_eq!(status, 200);
     let hash: serde_json::Value = serde_json::from_str(&body).unwrap();
     assert_eq!(hash, serde_json::json!({"header": {"revision": 5}, "hash": 77, "hash_revision": 5}));
     let future = "mvcc: required revision is a future revision\n".to_owned();
-    assert_eq!(send_request(&two, "GET /members/hashkv", "", "{\"revision\":6}").await, (400, future));
-    let other = send_request(&two, "GET /members/hashkv", "x-etcd-cluster-id: c2\r\n", "{}").await;
+    assert_eq!(send_request(&two, "GET /members/hashkv", &[], "{\"revision\":6}").await, (400, future));
+    let other = send_request(&two, "GET /members/hashkv", &[("x-etcd-cluster-id", "c2")], "{}").await;
     assert_eq!(other, (412, "cluster ID mismatch\n".to_owned()));
 }
 
@@ -44,7 +44,7 @@ async fn the_read_only_endpoints_respond_like_etcd() {
 async fn a_promotion_is_forwarded_to_the_leader() {
     let (one, two) = (node(1).await, node(2).await);
     one.set_peers(&[&two]);
-    let members = send_request(&two, "GET /members", "", "").await.1;
+    let members = send_request(&two, "GET /members", &[], "").await.1;
     for (id, status, body_text) in [
         ("2", 200, members.as_str()),
         ("3", 412, "membership: can only promote a learner member\n"),
@@ -55,12 +55,12 @@ async fn a_promotion_is_forwarded_to_the_leader() {
         ("2/3", 404, "member 2/3 not found in cluster\n"),
     ] {
         assert_eq!(
-            send_request(&two, &format!("POST /members/promote/{id}"), "", "").await,
+            send_request(&two, &format!("POST /members/promote/{id}"), &[], "").await,
             (status, body_text.to_owned()),
             "{id}"
         );
     }
-    assert_eq!(send_request(&two, "GET /members/promote/2", "", "").await, (405, "Method Not Allowed\n".to_owned()));
+    assert_eq!(send_request(&two, "GET /members/promote/2", &[], "").await, (405, "Method Not Allowed\n".to_owned()));
 
     assert_eq!(one.peers.promote(2, 2, None).await, Ok(two.local.members()));
     assert_eq!(one.peers.promote(2, 3, None).await, Err(PromoteError::NotLearner));

@@ -5,9 +5,6 @@ use super::*;
 /// In the mock's member list, the first member has run before, and the second has only been added.
 const HAS_RUN: u64 = 9372538179322589801;
 const ADDED: u64 = 2;
-/// Valid headers without peer URLs, so that the sender cannot be checked.
-const VALID_HEADERS: &str =
-    "x-server-from: 1\r\nx-server-version: 3.5.1\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: c1\r\n";
 
 #[tokio::test]
 async fn a_new_member_accepts_messages_from_checked_peers() {
@@ -20,12 +17,7 @@ async fn a_new_member_accepts_messages_from_checked_peers() {
     assert_eq!(send_request(&two, "POST /raft/snapshot", VALID_HEADERS, snapshot).await.0, 503);
     two.set_peers(&[&one]);
     one.set_peers(&[&two]);
-    let checked = async {
-        while !two.peers.transport.sender_filter.accepts(1) {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, checked).await.expect("the peer is checked");
+    until("the peer is checked", async || two.peers.transport.sender_filter.accepts(1).then_some(())).await;
     one.wait_for_streams(&two).await;
     one.send(message(MessageKind::Heartbeat, 1, ADDED, 5));
     assert_eq!(two.delivered().await.index, 5, "the earlier messages were dropped");

@@ -3,22 +3,26 @@
 use super::*;
 use crate::peer::links::UNLISTED_MAX;
 
-const VALID_HEADERS: &str =
-    "x-server-from: 1\r\nx-server-version: 3.5.1\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: c1\r\n";
+type Headers = [(&'static str, &'static str)];
+
+/// The valid headers, with one value replaced.
+fn replacing(old: &str, new: &'static str) -> Box<Headers> {
+    VALID_HEADERS.iter().map(|&(name, value)| (name, if value == old { new } else { value })).collect()
+}
 
 #[tokio::test]
 async fn refused_peers_get_etcds_responses() {
     let (one, two) = (node(1).await, node(2).await);
     two.set_peers(&[&one]);
     two.local.removed.lock().unwrap().insert(9);
-    let other_cluster = VALID_HEADERS.replace("c1", "c2");
-    let too_new = VALID_HEADERS.replace("3.0.0", "3.8.0");
-    let to_me = format!("{VALID_HEADERS}x-raft-to: 2\r\n");
-    let sender = format!("{to_me}x-peerurls: http://127.0.0.1:1\r\n");
-    let cases: [(&str, &str, u16, &str); 12] = [
+    let other_cluster = replacing("c1", "c2");
+    let too_new = replacing("3.0.0", "3.8.0");
+    let to_me = [VALID_HEADERS, &[("x-raft-to", "2")]].concat();
+    let sender = [&to_me[..], &[("x-peerurls", "http://127.0.0.1:1")]].concat();
+    let cases: [(&str, &Headers, u16, &str); 12] = [
         ("GET /raft/stream/message/1", &other_cluster, 412, "cluster ID mismatch\n"),
         ("GET /raft/stream/message/1", &too_new, 412, "incompatible version\n"),
-        ("GET /raft/stream/message/1", "", 412, "incompatible version\n"),
+        ("GET /raft/stream/message/1", &[], 412, "incompatible version\n"),
         ("GET /raft/stream/message/1", VALID_HEADERS, 412, "to field mismatch\n"),
         ("GET /raft/stream/other/1", &to_me, 404, "invalid path\n"),
         ("GET /raft/stream/message/xyz", &to_me, 404, "invalid from\n"),

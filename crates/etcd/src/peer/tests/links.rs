@@ -83,16 +83,16 @@ async fn a_bound_proposal_is_sent_only_to_a_peer_that_respects_its_term() {
 
 #[tokio::test]
 async fn a_restarted_member_is_reconnected() {
-    let (mut one, two) = (node(1).await, node(2).await);
+    let ports = Ports::reserve();
+    let (mut one, two) = (node(1).await, node_at(2, ports.port(0), None, test_timeouts()).await);
     one.set_peers(&[&two]);
     two.set_peers(&[&one]);
     one.wait_for_streams(&two).await;
-    let address = two.url.strip_prefix("http://").unwrap().to_owned();
     two.stop().await;
     // Its streams have ended, so raft is notified that messages may be lost.
     one.expect(Event::Unreachable(2)).await;
 
-    let mut two = node_at(2, &address, None, test_timeouts()).await;
+    let mut two = node_at(2, ports.port(0), None, test_timeouts()).await;
     two.set_peers(&[&one]);
     one.wait_for_streams(&two).await;
     two.wait_for_streams(&one).await;
@@ -117,8 +117,8 @@ async fn a_full_queue_drops_and_reports() {
     assert_eq!(remote.counters.sent_failures.load(Ordering::Relaxed), 1);
     // The port is closed: the pipeline fails and reports it.
     drop(two);
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    one.peers.set_remotes(vec![(3, vec![format!("http://{gone}")])]);
+    let ports = Ports::reserve();
+    one.peers.set_remotes(vec![(3, vec![format!("http://127.0.0.1:{}", ports.port(0))])]);
     one.send(message(MessageKind::Heartbeat, 1, 3, 0));
     one.expect(Event::Unreachable(3)).await;
     // Messages to an unknown member are dropped. A snapshot must be reported as failed, or raft would wait for it.
@@ -132,13 +132,18 @@ async fn a_silent_stream_is_dialled_again() {
     let timeouts = Timeouts { read: Duration::from_millis(60), ..test_timeouts() };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let one = node_at(1, "127.0.0.1:0", None, timeouts).await;
+    let one = node_at(1, 0, None, timeouts).await;
     one.peers.set_remotes(vec![(2, vec![url])]);
     // Each connection gets response headers and no data. The member must reconnect.
     let mut paths = Vec::new();
     let mut open = Vec::new();
-    while paths.iter().filter(|path: &&String| path.contains("msgapp")).count() < 2 {
-        let (mut stream, _) = tokio::time::timeout(TIMEOUT, listener.accept()).await.expect("redialled").unwrap();
+    let deadline = Instant::now() + TIMEOUT;
+    let dials = |paths: &[String], kind| {
+        paths.iter().filter(|path| **path == format!("get /raft/stream/{kind}/1 http/1.1")).count()
+    };
+    while dials(&paths, "msgapp") < 2 || dials(&paths, "message") < 2 {
+        assert!(Instant::now() < deadline, "a stream is not dialled again: {paths:?}");
+        let (mut stream, _) = in_time("a connection", listener.accept()).await.unwrap();
         let mut head = vec![0; 2048];
         let read = stream.read(&mut head).await.unwrap();
         let head = String::from_utf8_lossy(&head[..read]).to_lowercase();
@@ -158,7 +163,6 @@ async fn a_silent_stream_is_dialled_again() {
         }
         open.push(stream);
     }
-    assert!(paths.contains(&"get /raft/stream/message/1 http/1.1".to_owned()), "{paths:?}");
 }
 
 #[tokio::test]
@@ -168,16 +172,17 @@ async fn a_corrupt_stream_is_closed_and_counted() {
     one.peers.set_remotes(vec![(2, vec![format!("http://{}", listener.local_addr().unwrap())])]);
     let remote = one.peers.transport.member(2).unwrap();
     let failures = || remote.counters.received_failures.load(Ordering::Relaxed);
+    let deadline = Instant::now() + TIMEOUT;
     while failures() < 2 {
-        let (mut stream, _) = tokio::time::timeout(TIMEOUT, listener.accept()).await.expect("redialled").unwrap();
+        assert!(Instant::now() < deadline, "the corrupt streams are not counted");
+        let (mut stream, _) = in_time("a connection", listener.accept()).await.unwrap();
         let mut head = vec![0; 2048];
         assert!(stream.read(&mut head).await.unwrap() > 0);
         stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff").await.unwrap();
         // The member closes the connection.
         let mut rest = Vec::new();
-        let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.expect("closed in time");
+        let _ = in_time("the end of the connection", stream.read_to_end(&mut rest)).await;
     }
-    assert!(failures() >= 2);
 }
 
 #[tokio::test]

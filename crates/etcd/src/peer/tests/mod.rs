@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use proto::etcdserverpb::Member;
 use raft::{Entry, Snapshot, SnapshotMeta};
+use testkit::{Ports, TIMEOUT, http1, in_time, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -22,8 +23,14 @@ mod links;
 mod snapshots;
 mod stalled_disk;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER: u64 = 0xc1;
+/// The headers of member 1. They have no peer URLs, so the sender cannot be checked.
+const VALID_HEADERS: &[(&str, &str)] = &[
+    ("x-server-from", "1"),
+    ("x-server-version", "3.5.1"),
+    ("x-min-cluster-version", "3.0.0"),
+    ("x-etcd-cluster-id", "c1"),
+];
 
 #[derive(Debug, PartialEq)]
 #[allow(clippy::large_enum_variant, reason = "few, and short-lived")]
@@ -209,6 +216,7 @@ impl Local for Recorder {
 /// A member with its listener.
 struct Node {
     id: u64,
+    port: u16,
     url: String,
     local: Arc<Recorder>,
     peers: Peers,
@@ -216,22 +224,26 @@ struct Node {
     serving: tokio::task::JoinHandle<()>,
 }
 
+/// No connection times out before the test does.
 fn test_timeouts() -> Timeouts {
-    Timeouts { redial: Duration::from_millis(10), ..Timeouts::new(Duration::from_secs(1)) }
+    let never = 10 * TIMEOUT;
+    Timeouts { redial: Duration::from_millis(10), read: never, write: never, ..Timeouts::new(never) }
 }
 
 async fn node(id: u64) -> Node {
-    node_at(id, "127.0.0.1:0", Some(vec![5; 1_000_000]), test_timeouts()).await
+    node_at(id, 0, Some(vec![5; 1_000_000]), test_timeouts()).await
 }
 
-async fn node_at(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeouts) -> Node {
+/// A member that stops early needs a reserved port. Otherwise its peers could dial a member of another test.
+async fn node_at(id: u64, port: u16, state: Option<Vec<u8>>, timeouts: Timeouts) -> Node {
     let runtime = tokio::runtime::Handle::current();
-    node_on(id, address, state, timeouts, runtime.into()).await
+    node_on(id, port, state, timeouts, runtime.into()).await
 }
 
-async fn node_on(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeouts, runtimes: Runtimes) -> Node {
-    let listener = TcpListener::bind(address).await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+async fn node_on(id: u64, port: u16, state: Option<Vec<u8>>, timeouts: Timeouts, runtimes: Runtimes) -> Node {
+    let listener = TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let url = format!("http://127.0.0.1:{port}");
     let (sender, events) = mpsc::unbounded_channel();
     let local = Arc::new(Recorder {
         events: sender,
@@ -243,7 +255,7 @@ async fn node_on(id: u64, address: &str, state: Option<Vec<u8>>, timeouts: Timeo
     let identity = Identity { member_id: id, cluster_id: CLUSTER, peer_urls: vec![url.clone()] };
     let peers = Peers::new(identity, timeouts, local.clone(), runtimes, Dialer::default());
     let serving = tokio::spawn(peers.clone().serve(tls::Listener::Tcp(listener), None));
-    Node { id, url, local, peers, events, serving }
+    Node { id, port, url, local, peers, events, serving }
 }
 
 impl Node {
@@ -256,7 +268,7 @@ impl Node {
     }
 
     async fn next(&mut self) -> Event {
-        tokio::time::timeout(TIMEOUT, self.events.recv()).await.expect("an event in time").unwrap()
+        in_time("an event", self.events.recv()).await.unwrap()
     }
 
     /// The next message for raft; reports about reachability in between are skipped.
@@ -289,12 +301,8 @@ impl Node {
     /// Waits until both streams to the other member are open.
     async fn wait_for_streams(&self, to: &Node) {
         let remote = self.peers.transport.member(to.id).unwrap();
-        let wait = async {
-            while !StreamKind::ALL.into_iter().all(|kind| remote.has_stream(kind)) {
-                tokio::task::yield_now().await;
-            }
-        };
-        tokio::time::timeout(TIMEOUT, wait).await.expect("streams in time");
+        let are_open = || StreamKind::ALL.into_iter().all(|kind| remote.has_stream(kind));
+        until("both streams are open", async || are_open().then_some(())).await;
     }
 }
 
@@ -311,21 +319,11 @@ fn append(from: u64, to: u64, index: u64, data: usize) -> Message {
     message
 }
 
-/// Sends raw request bytes and reads the whole response.
-async fn raw(node: &Node, request: &[u8]) -> String {
-    let mut stream = TcpStream::connect(node.url.strip_prefix("http://").unwrap()).await.unwrap();
-    stream.write_all(request).await.unwrap();
-    let mut response = Vec::new();
-    tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut response)).await.expect("a response in time").unwrap();
-    String::from_utf8_lossy(&response).into_owned()
-}
-
-async fn send_request(node: &Node, line: &str, headers: &str, body: impl AsRef<[u8]>) -> (u16, String) {
-    let (body, length) = (body.as_ref(), body.as_ref().len());
-    let head = format!("{line} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n{headers}\r\n");
-    let response = raw(node, &[head.as_bytes(), body].concat()).await;
-    let status = response.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-    let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    assert!(status == 404 || status == 405 || response.contains("x-etcd-cluster-id: c1\r\n"), "{response}");
-    (status, body.to_owned())
+/// Sends a request such as `GET /members`. Returns the status and the body.
+async fn send_request(node: &Node, line: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> (u16, String) {
+    let (method, path) = line.split_once(' ').unwrap();
+    let answer = http1::ask(node.port, http1::request(method, path, headers, body)).await;
+    let status = answer.status.as_u16();
+    assert!(status == 404 || status == 405 || answer.header("x-etcd-cluster-id") == "c1", "{answer:?}");
+    (status, answer.text())
 }

@@ -25,7 +25,9 @@ async fn a_snapshot_is_stored_before_its_message_is_delivered() {
 
 #[tokio::test]
 async fn a_truncated_snapshot_is_never_delivered() {
-    let (mut one, mut two) = (node_at(1, "127.0.0.1:0", None, test_timeouts()).await, node(2).await);
+    let ports = Ports::reserve();
+    let mut one = node_at(1, 0, None, test_timeouts()).await;
+    let mut two = node_at(2, ports.port(0), None, test_timeouts()).await;
     one.set_peers(&[&two]);
     one.send(message(MessageKind::Snap, 1, 2, 0));
     one.expect(Event::SnapshotSent(2, false)).await;
@@ -36,26 +38,26 @@ async fn a_truncated_snapshot_is_never_delivered() {
     one.expect(Event::SnapshotSent(2, false)).await;
 }
 
-/// Sends a complete snapshot with index 42 as a raw request.
-async fn send_snapshot(to: &Node) -> TcpStream {
+/// The body of a request with a complete snapshot at index 42.
+fn snapshot_body(to: &Node) -> Vec<u8> {
     let mut snap = message(MessageKind::Snap, 1, to.id, 0);
     let meta = SnapshotMeta { index: 42, term: 3, ..SnapshotMeta::default() };
     snap.snapshot = Some(Snapshot { meta, data: Bytes::from_static(b"v2") });
-    let body = [&frame::framed(&snap)[..], b"state"].concat();
-    let head = format!(
-        "POST /raft/snapshot HTTP/1.1\r\nHost: m\r\nConnection: close\r\nX-Server-From: 1\r\n\
-         X-Server-Version: 3.7.0\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: c1\r\nContent-Length: {}\r\n\r\n",
-        body.len()
-    );
-    let mut stream = TcpStream::connect(to.url.strip_prefix("http://").unwrap()).await.unwrap();
-    stream.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
-    stream
+    [&frame::framed(&snap)[..], b"state"].concat()
 }
 
-async fn status_line(mut stream: TcpStream) -> String {
-    let mut response = String::new();
-    tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut response)).await.expect("a response in time").unwrap();
-    response.lines().next().unwrap_or_default().to_owned()
+async fn send_snapshot(to: &Node) -> u16 {
+    send_request(to, "POST /raft/snapshot", VALID_HEADERS, snapshot_body(to)).await.0
+}
+
+/// Writes the same request by hand, so that the test can close one direction of the connection.
+async fn begin_snapshot(to: &Node) -> TcpStream {
+    let body = snapshot_body(to);
+    let headers: String = VALID_HEADERS.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+    let head = format!("POST /raft/snapshot HTTP/1.1\r\nhost: m\r\n{headers}content-length: {}\r\n\r\n", body.len());
+    let mut stream = http1::connect(to.port).await.unwrap();
+    stream.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
+    stream
 }
 
 /// The sender disconnects while the snapshot is synced. The snapshot is never delivered, so its files are deleted.
@@ -65,16 +67,16 @@ async fn a_snapshot_is_discarded_if_its_sender_disconnects() {
     let mut node = node(2).await;
     let (resume, slow_disk) = std::sync::mpsc::channel();
     *node.local.slow_disk.lock().unwrap() = Some(slow_disk);
-    let mut first = send_snapshot(&node).await;
+    let mut first = begin_snapshot(&node).await;
     assert_eq!(node.next().await, Event::SnapshotComplete(42));
     first.shutdown().await.unwrap();
-    assert_eq!(status_line(first).await, "", "the connection is closed, and the request with it");
-    let refused = status_line(send_snapshot(&node).await).await;
-    assert_eq!(refused, "HTTP/1.1 503 Service Unavailable", "the first snapshot is still being stored");
+    let read = in_time("the end of the connection", first.read(&mut [0])).await.unwrap();
+    assert_eq!(read, 0, "the connection is closed, and the request with it");
+    assert_eq!(send_snapshot(&node).await, 503, "the first snapshot is still being stored");
     resume.send(()).unwrap();
     assert_eq!(node.next().await, Event::SnapshotStored(42, b"state".to_vec()));
     assert_eq!(node.next().await, Event::SnapshotDiscarded(42));
-    assert_eq!(status_line(send_snapshot(&node).await).await, "HTTP/1.1 204 No Content");
+    assert_eq!(send_snapshot(&node).await, 204);
     assert_eq!(node.next().await, Event::SnapshotStored(42, b"state".to_vec()));
     let delivered = node.next().await;
     assert!(matches!(&delivered, Event::Delivered(message) if message.kind == MessageKind::Snap), "{delivered:?}");

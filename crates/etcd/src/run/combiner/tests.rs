@@ -4,8 +4,7 @@ use super::*;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
+use testkit::TIMEOUT;
 
 /// The component sends each job to a channel.
 type Echo = Combiner<Vec<u32>, Sender<u32>>;

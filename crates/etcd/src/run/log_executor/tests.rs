@@ -167,7 +167,7 @@ fn after_a_panic_the_member_stops() {
             panic!("on purpose");
         });
     }));
-    assert!(panics.is_err());
+    assert_eq!(panics.unwrap_err().downcast_ref(), Some(&"on purpose"));
     assert_eq!(executor.put(append(2, 100)), Err(Closed));
     assert_eq!(drain(executor, &disk), [1]);
 }

@@ -60,7 +60,9 @@ fn previous_values_are_sent_if_requested_and_present() {
             "1: watch 0 at 6: DELETE a@6 was 3",
         ]
     );
-    assert!(received.iter().all(|line| !line.contains("watch 1") || !line.contains("was")), "{received:?}");
+    let plain: Vec<&String> = received.iter().filter(|line| line.contains("watch 1 at")).collect();
+    assert_eq!(plain.len(), asked.len(), "{received:?}");
+    assert!(plain.iter().all(|line| !line.contains("was")), "{received:?}");
 }
 
 #[test]

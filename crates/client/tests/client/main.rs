@@ -1,0 +1,9 @@
+//! Tests of the client against scripted servers on loopback. The client has timeouts even for connecting, so every
+//! test that connects starts [`support::clock`].
+
+mod goaway;
+mod retries;
+mod silent;
+mod support;
+mod tls;
+mod tokens;

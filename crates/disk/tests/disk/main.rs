@@ -1,0 +1,6 @@
+//! Tests of the two disks and of segments.
+
+mod crashes;
+mod disks_agree;
+mod segments;
+mod simulated_disk;

@@ -1,0 +1,55 @@
+//! Runs every target on the stored corpus, the seeds, and mutations of both.
+
+use fuzz::{ALL, Mutator, Target};
+use std::path::Path;
+
+/// Mutated inputs per target.
+const MUTATIONS: u64 = 3_000;
+/// Fewer for `services`, whose inputs are dozens of calls each.
+const SERVICE_MUTATIONS: u64 = 1_000;
+/// The only target that may have seeds alone.
+const WITHOUT_CORPUS: &str = "tokens";
+
+/// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
+fn corpus(target: Target) -> Vec<Vec<u8>> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
+    if target.name == WITHOUT_CORPUS && !folder.exists() {
+        return Vec::new();
+    }
+    let files = std::fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
+    let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();
+    paths.sort();
+    paths.iter().map(|path| std::fs::read(path).expect("the file can be read")).collect()
+}
+
+fn run(name: &str) {
+    let target = fuzz::target(name);
+    let mut inputs = (target.seeds)();
+    assert!(!inputs.is_empty(), "{name} has seeds");
+    inputs.extend(corpus(target));
+    for input in &inputs {
+        (target.run)(input);
+    }
+    let mut mutator = Mutator::new(name.len() as u64);
+    for number in 0..if name == "services" { SERVICE_MUTATIONS } else { MUTATIONS } {
+        let from = mutator.below(inputs.len());
+        let mutated = mutator.mutate(&inputs[from], &inputs);
+        let outcome = std::panic::catch_unwind(|| (target.run)(&mutated));
+        assert!(outcome.is_ok(), "{name}: mutation {number} failed: {mutated:?}");
+    }
+}
+
+macro_rules! each {
+    ($($name:ident)*) => {
+        $(#[test] fn $name() { run(stringify!($name)); })*
+
+        #[test]
+        fn every_target_has_a_test() {
+            assert_eq!(ALL.map(|target| target.name), [$(stringify!($name)),*]);
+        }
+    };
+}
+
+each! {
+    wal_file wal_frames revisions_file revisions_frames snapshot peer_stream entries services peer_requests flags tokens
+}

@@ -1,0 +1,4 @@
+//! Tests of the generated messages and their descriptors.
+
+mod descriptors;
+mod wire;

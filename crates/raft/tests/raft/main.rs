@@ -1,0 +1,12 @@
+//! Tests of raft in a simulated cluster.
+
+mod change;
+mod cluster;
+mod election;
+mod invalid_messages;
+mod read;
+mod replication;
+mod safety;
+mod snapshot;
+mod storage;
+mod transfer;

@@ -1,0 +1,4 @@
+//! Tests of TLS connections and of certificate verification.
+
+mod connections;
+mod verify;
