@@ -10,6 +10,7 @@ pub mod queues;
 pub mod raft;
 pub mod reads;
 pub mod revocations;
+mod verdict;
 pub mod watch;
 pub mod writes;
 
@@ -21,6 +22,8 @@ use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::BTreeMap;
 use store::{Entry, EntryKind, Refusal, View};
+
+pub use verdict::{guarantee, violated};
 
 /// Checks everything. Returns the counts of decisions about permissions.
 ///
@@ -49,6 +52,7 @@ pub fn responses(record: &Record) -> (Model, Decisions) {
     for (index, model) in [(0, &Model::default()), (index, &model)] {
         reads.at(index, model);
         permissions.at(index, model);
+        agree::held_at(record, index, model);
     }
     for (&index, entry) in &record.committed {
         if let Some(request) = request_of(entry) {
@@ -56,6 +60,7 @@ pub fn responses(record: &Record) -> (Model, Decisions) {
         }
         reads.at(index, &model);
         permissions.at(index, &model);
+        agree::held_at(record, index, &model);
     }
     reads.finish();
     writes::all_committed(record);
@@ -73,19 +78,22 @@ pub fn model_at(record: &Record, index: u64) -> Model {
 }
 
 /// Checks a cluster that may be unable to recover. All responses must be correct. Each running member must match the
-/// model at its applied index, or fail the read.
+/// model at its applied index. Only the members in `damaged` may fail the read.
 ///
 /// # Panics
 /// If a guarantee is violated.
-pub fn served(record: &Record, views: Vec<View<SimDisk>>) -> Decisions {
+pub fn served(record: &Record, intact: Vec<View<SimDisk>>, damaged: Vec<View<SimDisk>>) -> Decisions {
     let (_, decisions) = responses(record);
-    let mut waiting: BTreeMap<u64, Vec<View<SimDisk>>> = BTreeMap::new();
-    views.into_iter().for_each(|view| waiting.entry(view.applied()).or_default().push(view));
+    let mut waiting: BTreeMap<u64, Vec<(View<SimDisk>, bool)>> = BTreeMap::new();
+    for (views, is_damaged) in [(intact, false), (damaged, true)] {
+        views.into_iter().for_each(|view| waiting.entry(view.applied()).or_default().push((view, is_damaged)));
+    }
     let mut model = Model::default();
     for (&index, entry) in &record.committed {
         execute(&mut model, entry);
-        for view in waiting.remove(&index).unwrap_or_default() {
-            agree::compare_if_readable(&view, &model);
+        for (view, is_damaged) in waiting.remove(&index).unwrap_or_default() {
+            let is_readable = agree::compare_if_readable(&view, &model);
+            assert!(is_readable || is_damaged, "a member with an intact disk cannot read its keys at index {index}");
         }
     }
     assert!(waiting.keys().all(|index| *index == 0), "members have applied uncommitted indexes: {:?}", waiting.keys());

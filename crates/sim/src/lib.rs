@@ -16,11 +16,13 @@
 //! ```
 //!
 //! `scenario` reproduces known bugs as scripted runs. `mutant` breaks the driver on purpose to test the checkers.
+//! `failure` distinguishes their verdicts from other panics.
 //!
 //! A run has three phases. First, faults and load run together. Then the faults end, and the cluster must quiesce and
 //! converge. Finally, the record is checked.
 
 pub mod check;
+pub mod failure;
 pub mod faults;
 pub mod ledger;
 pub mod load;
@@ -32,7 +34,9 @@ pub mod random;
 pub mod record;
 pub mod scenario;
 pub mod time;
+mod totals;
 pub mod trace;
 pub mod world;
 
+pub use totals::Totals;
 pub use world::{Outcome, Settings, World, run};

@@ -1,18 +1,20 @@
 //! `sim replay SEED`, `sim seeds N`, `sim minutes N`, `sim beyond N`, `sim mutants N`, `sim matrix N`; see `usage`.
 
 use sim::check::auth::Decisions;
-use sim::check::queues::QueueSizes;
 use sim::faults::{HEAL, KINDS, NAMES, can_overlap};
 use sim::ledger::FaultStats;
 use sim::load::Mix;
-use sim::mutant::{ALL, Detector, Mutant};
+use sim::mutant::{ALL, Detection, Detector};
 use sim::record::Counts;
 use sim::scenario::Variant;
-use sim::{Outcome, Settings, World, run, scenario};
+use sim::{Settings, Totals, World, run, scenario};
 use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+/// In this many seeds, every kind of fault must have an effect.
+const SEEDS_FOR_COVERAGE: u64 = 1_000;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -43,7 +45,7 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
         ["replay", seed] => replay(world(seed.parse().ok()?)),
         ["seeds", count] => run_many(world, from..from.saturating_add(count.parse().ok()?), None),
         ["minutes", minutes] => run_many(world, from..u64::MAX, Some(minutes.parse().ok()?)),
-        ["beyond", count] => beyond(from..from.saturating_add(count.parse().ok()?)),
+        ["beyond", count] => beyond(world, from..from.saturating_add(count.parse().ok()?)),
         ["beyond", "replay", seed] => replay(Settings { beyond: true, ..world(seed.parse().ok()?) }),
         ["scenario", name, seed] => run_scenario(name, seed.parse().ok()?, None),
         ["scenario", name, seed, mutant] => run_scenario(name, seed.parse().ok()?, Some(mutant)),
@@ -77,62 +79,23 @@ fn run_scenario(name: &str, seed: u64, mutant: Option<&str>) -> ExitCode {
         |wanted: &str| ALL.into_iter().map(|(mutant, ..)| mutant).find(|mutant| format!("{mutant:?}") == wanted);
     let broken = mutant.and_then(known);
     let Some((_, scenario)) = scenario::ALL.into_iter().find(|(known, _)| *known == name) else {
-        eprintln!("unknown scenario {name:?}");
-        return ExitCode::from(2);
+        return unknown("scenario", Some(name));
     };
     if broken.is_none() && mutant.is_some() {
-        eprintln!("unknown mutant {mutant:?}");
-        return ExitCode::from(2);
+        return unknown("mutant", mutant);
     }
     println!("{name} passed: {:?}", scenario(Variant { seed, mutant: broken }));
     ExitCode::SUCCESS
 }
 
-/// The totals of all runs.
-#[derive(Default)]
-struct Total {
-    runs: u64,
-    simulated_seconds: f64,
-    seconds_under_faults: f64,
-    counts: Counts,
-    kinds: FaultStats,
-    most: QueueSizes,
-    halted: u64,
-    failed: Vec<u64>,
-}
-
-impl Total {
-    fn add(&mut self, outcome: &Outcome) {
-        self.runs += 1;
-        self.halted += u64::from(outcome.halted);
-        self.simulated_seconds += outcome.simulated as f64 / 1e6;
-        self.seconds_under_faults += outcome.under_faults as f64 / 1e6;
-        let (sum, one) = (&mut self.counts, outcome.counts);
-        sum.asked += one.asked;
-        sum.answered += one.answered;
-        sum.faults += one.faults;
-        sum.crashes += one.crashes;
-        sum.partitions += one.partitions;
-        sum.snapshots += one.snapshots;
-        sum.elections += one.elections;
-        sum.events += one.events;
-        sum.progress += one.progress;
-        sum.renewals += one.renewals;
-        sum.revoked += one.revoked;
-        sum.limit_hits.add(&one.limit_hits);
-        sum.decisions.add(&one.decisions);
-        sum.watches_revoked += one.watches_revoked;
-        sum.replaced += one.replaced;
-        self.kinds.add(&outcome.kinds);
-        self.most.merge_max(&outcome.peak_queues);
-    }
-}
+/// The totals of the runs that passed, and the seeds that failed.
+type Results = (Totals, Vec<u64>);
 
 /// Runs the seeds on one thread per core until all are done or the deadline passes. One seed in fifty runs twice and
 /// must produce the same trace.
-fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: impl Fn() -> bool + Sync) -> Total {
+fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: impl Fn() -> bool + Sync) -> Results {
     let next = AtomicU64::new(seeds.start);
-    let total = Mutex::new(Total::default());
+    let results = Mutex::new(Results::default());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..cores {
@@ -142,12 +105,12 @@ fn run_all(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, deadline: 
                     if seed >= seeds.end || deadline() {
                         return;
                     }
-                    run_one(world(seed), &total);
+                    run_one(world(seed), &results);
                 }
             });
         }
     });
-    total.into_inner().expect("workers have exited")
+    results.into_inner().expect("workers have exited")
 }
 
 /// Runs a range of seeds, optionally with a time limit, and prints statistics.
@@ -157,7 +120,7 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
     let started = std::time::Instant::now();
     let members = world(0).members;
     let limit = minutes.map(|minutes| std::time::Duration::from_secs(60 * minutes));
-    let total = run_all(world, seeds, || limit.is_some_and(|limit| started.elapsed() > limit));
+    let (total, failed) = run_all(world, seeds, || limit.is_some_and(|limit| started.elapsed() > limit));
     let elapsed = started.elapsed().as_secs_f64();
     let counts = total.counts;
     let size = members.map_or("1 to 7".to_owned(), |members| members.to_string());
@@ -181,17 +144,26 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
         counts.snapshots,
         counts.elections,
         counts.replaced,
-        total.failed.len(),
+        failed.len(),
     );
-    println!("peak queue sizes: {:?}; limits reached: {:?}", total.most, counts.limit_hits);
+    println!("peak queue sizes: {:?}; limits reached: {:?}", total.peak_queues, counts.limit_hits);
     print_decisions(&counts);
     print_fault_stats(&total.kinds, false);
-    report_failures(&total, "")
+    // Fewer seeds, or those of one cluster size, need not cover everything.
+    if members.is_none() && total.runs >= SEEDS_FOR_COVERAGE {
+        let ineffective = (0..KINDS).filter(|&kind| kind != HEAL && total.kinds.effective[kind] == 0);
+        let missing: Vec<&str> = ineffective.map(|kind| NAMES[kind]).chain(total.never_happened()).collect();
+        if !missing.is_empty() && failed.is_empty() {
+            println!("these never happened, so the seeds check too little: {}", missing.join(", "));
+            return ExitCode::FAILURE;
+        }
+    }
+    report_failures(&failed, "")
 }
 
 /// Runs seeds that corrupt the disks of any number of members.
-fn beyond(seeds: Range<u64>) -> ExitCode {
-    let total = run_all(|seed| Settings { beyond: true, ..Settings::of(seed) }, seeds, || false);
+fn beyond(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>) -> ExitCode {
+    let (total, failed) = run_all(|seed| Settings { beyond: true, ..world(seed) }, seeds, || false);
     let counts = total.counts;
     println!(
         "{} seeds with corrupt disks on any number of members: {} halted, {} could continue; {} requests, {} answered, \
@@ -204,11 +176,11 @@ fn beyond(seeds: Range<u64>) -> ExitCode {
         counts.events,
         counts.faults,
         counts.crashes,
-        total.failed.len(),
+        failed.len(),
     );
     print_decisions(&counts);
     print_fault_stats(&total.kinds, true);
-    report_failures(&total, " --beyond")
+    report_failures(&failed, " --beyond")
 }
 
 fn print_decisions(counts: &Counts) {
@@ -255,37 +227,39 @@ fn print_fault_stats(kinds: &FaultStats, beyond: bool) {
     }
 }
 
-fn report_failures(total: &Total, how: &str) -> ExitCode {
-    if total.failed.is_empty() {
+fn report_failures(failed: &[u64], how: &str) -> ExitCode {
+    if failed.is_empty() {
         return ExitCode::SUCCESS;
     }
-    for seed in &total.failed {
+    for seed in failed {
         println!("  seed {seed} failed; `cargo x sim {seed}{how}` replays it");
     }
     ExitCode::FAILURE
 }
 
-/// Prints the first seed below `seeds` that detects each mutant.
+/// Prints the first seed below `seeds` that detects each mutant, or only one, and how.
 fn mutants(seeds: u64, name: Option<&str>) -> ExitCode {
-    std::panic::set_hook(Box::new(|_| {}));
+    let is_chosen = |mutant| name.is_none_or(|name| format!("{mutant:?}") == name);
+    let chosen: Vec<_> = ALL.into_iter().filter(|&(mutant, ..)| is_chosen(mutant)).collect();
+    if chosen.is_empty() {
+        return unknown("mutant", name);
+    }
     let mut all = true;
-    for (mutant, detector, _) in
-        ALL.into_iter().filter(|(mutant, ..)| name.is_none_or(|name| format!("{mutant:?}") == name))
-    {
+    for (mutant, detector, _) in chosen {
         // The runner may read the real clock. Simulations may not.
         #[allow(clippy::disallowed_methods)]
         let started = std::time::Instant::now();
-        let caught = (0..seeds).find_map(|seed| Some((seed, detector.catches(mutant, seed)?)));
-        all &= caught.is_some();
-        match caught {
-            Some((seed, message)) => {
-                let seconds = started.elapsed().as_secs_f64();
-                println!("{mutant:?} | {} | {seed} | {seconds:.1} | {}", detector.name(), summarize(&message));
-            }
-            None => println!("{mutant:?} | {} | not caught by {seeds} seeds", detector.name()),
-        }
+        let detection = detector.detect(mutant, seeds);
+        let seconds = started.elapsed().as_secs_f64();
+        all &= matches!(detection, Detection::Caught(..));
+        println!("{mutant:?} | {} | {seconds:.1} s | {}", detector.name(), summarize(&detection.to_string()));
     }
     if all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn unknown(what: &str, name: Option<&str>) -> ExitCode {
+    eprintln!("unknown {what} {:?}", name.unwrap_or_default());
+    ExitCode::from(2)
 }
 
 /// Generates one long history and measures how long checking it takes.
@@ -311,13 +285,14 @@ fn history(requests: u64) -> ExitCode {
 
 /// Prints which mutants each scenario, or only one, detects within `seeds` seeds.
 fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
-    std::panic::set_hook(Box::new(|_| {}));
-    for (name, scenario) in scenario::ALL.into_iter().filter(|(name, _)| only.is_none_or(|only| only == *name)) {
-        let progress_notify =
-            |mutant: Mutant| (0..seeds).find_map(|seed| Detector::Scenario(scenario).catches(mutant, seed));
+    let chosen: Vec<_> = scenario::ALL.into_iter().filter(|(name, _)| only.is_none_or(|only| only == *name)).collect();
+    if chosen.is_empty() {
+        return unknown("scenario", only);
+    }
+    for (name, scenario) in chosen {
         let noticed: Vec<String> = ALL
             .into_iter()
-            .filter(|&(mutant, ..)| progress_notify(mutant).is_some())
+            .filter(|&(mutant, ..)| matches!(Detector::Scenario(scenario).detect(mutant, seeds), Detection::Caught(..)))
             .map(|(mutant, ..)| format!("{mutant:?}"))
             .collect();
         println!("{name}: {}", noticed.join(", "));
@@ -327,7 +302,7 @@ fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
 
 /// Returns the first line of a message, truncated.
 fn summarize(message: &str) -> String {
-    message.lines().next().unwrap_or_default().chars().take(140).collect()
+    message.lines().next().unwrap_or_default().chars().take(240).collect()
 }
 
 /// Returns the user and system CPU time of this process, if available.
@@ -340,7 +315,7 @@ fn processor_seconds() -> Option<f64> {
     Some(ticks as f64 / 100.0)
 }
 
-fn run_one(settings: Settings, total: &Mutex<Total>) {
+fn run_one(settings: Settings, results: &Mutex<Results>) {
     let seed = settings.seed;
     let outcome = std::panic::catch_unwind(|| {
         let outcome = run(settings);
@@ -350,12 +325,12 @@ fn run_one(settings: Settings, total: &Mutex<Total>) {
         }
         outcome
     });
-    let mut total = total.lock().expect("a worker counts without panicking");
+    let (total, failed) = &mut *results.lock().expect("a worker counts without panicking");
     match outcome {
         Ok(outcome) => total.add(&outcome),
         Err(_) => {
             eprintln!("seed {seed} failed (see above)");
-            total.failed.push(seed);
+            failed.push(seed);
         }
     }
 }

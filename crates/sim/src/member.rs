@@ -163,7 +163,8 @@ pub struct Member {
     /// The View that clients read.
     published: View<SimDisk>,
     before: View<SimDisk>,
-    tuning: Tuning,
+    /// The tuning at the start of this incarnation.
+    pub tuning: Tuning,
     /// For a mutant: appends that are acknowledged but not written.
     unwritten: Vec<Append>,
     /// For a mutant: an effect that is executed after its successor.
@@ -395,16 +396,10 @@ impl Member {
             mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark)));
             return Ok(());
         }
-        for append in &mut batch {
-            if self.tuning.mutant == Some(Mutant::SkipsSync) {
-                append.must_sync = false;
-            }
-            if self.tuning.mutant == Some(Mutant::ForgetsVotes) {
-                append.hard_state = None;
-            }
-        }
         check::raft::writes(&mut record.raft, id, &batch);
-        let written = self.log.append(&batch);
+        // The checker sees what Core has requested, so it must find a mutation on the disk.
+        let mutated = self.mutate_appends(&batch);
+        let written = self.log.append(mutated.as_ref().unwrap_or(&batch));
         if !written.as_ref().is_err_and(|fault| !fault.is_full()) {
             check::raft::wrote(&mut record.raft, id, &batch, written.is_ok());
         }

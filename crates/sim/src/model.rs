@@ -74,7 +74,7 @@ pub struct Model {
     changes_of: BTreeMap<Key, Vec<usize>>,
     txn_changed: bool,
     /// Active alarms: kind and member.
-    alarms: BTreeSet<(i32, u64)>,
+    pub alarms: BTreeSet<(i32, u64)>,
     /// Users and roles.
     pub accounts: Accounts,
 }

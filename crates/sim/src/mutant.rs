@@ -2,11 +2,11 @@
 //!
 //! A passing simulation is meaningful only if the simulator can detect bugs. Each mutant breaks one rule of
 //! ARCHITECTURE.md in the simulator's own driver, never in production code. A test requires that a random run or a
-//! specific scenario detects it within a few seeds.
+//! specific scenario detects it within a few seeds, through a checker or an assertion of the product.
 
 mod detection;
 
-pub use detection::{ALL, Detector};
+pub use detection::{ALL, Detection, Detector};
 
 /// One broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

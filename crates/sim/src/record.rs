@@ -7,11 +7,12 @@ use crate::check::raft::{self, Logs};
 use crate::check::revocations::Revocations;
 use crate::model::Model;
 use bytes::Bytes;
+use disk::SimDisk;
 use prost::Message;
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use store::chain::Link;
-use store::{Entry, EntryKind, Header, Refusal};
+use store::{Entry, EntryKind, Header, Refusal, View};
 
 /// The history of a run.
 #[derive(Debug, Default)]
@@ -52,6 +53,8 @@ pub struct Record {
     pub ended_early: BTreeSet<i64>,
     /// The users, roles and decisions of the members.
     pub auth: Observations,
+    /// By index: what members held after a start, after a snapshot, and when the faults ended.
+    pub held: BTreeMap<u64, Vec<Held>>,
     /// The state of the raft checker.
     pub raft: Logs,
     /// The state of the revocation checker.
@@ -97,6 +100,8 @@ pub struct Counts {
     pub decisions: Decisions,
     /// Watches that were cancelled because their user lost a permission.
     pub watches_revoked: u64,
+    /// Watches that were cancelled because of a compaction.
+    pub watches_compacted: u64,
     /// Limits that were reached.
     pub limit_hits: LimitHits,
 }
@@ -125,6 +130,25 @@ impl LimitHits {
         self.tails += tails;
         self.held += held;
         self.slices += slices;
+    }
+}
+
+/// The leases and alarms of a member, in the form of the model.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Held {
+    /// The TTL of each lease in seconds.
+    pub leases: BTreeMap<i64, i64>,
+    /// The kind and member of each alarm.
+    pub alarms: BTreeSet<(i32, u64)>,
+}
+
+impl Held {
+    /// Returns those of a View.
+    pub fn of(view: &View<SimDisk>) -> Held {
+        Held {
+            leases: view.leases().map(|(id, lease)| (id, lease.ttl_seconds())).collect(),
+            alarms: view.alarms().iter().map(|alarm| (alarm.kind.0, alarm.member)).collect(),
+        }
     }
 }
 
@@ -223,6 +247,12 @@ impl Record {
             }
         }
         self.committed.insert(entry.index, entry.clone());
+    }
+
+    /// Records the leases, alarms, users and roles of a member.
+    pub fn holds(&mut self, view: &View<SimDisk>) {
+        self.held.entry(view.applied()).or_default().push(Held::of(view));
+        self.auth.holds(view);
     }
 
     /// Records that a member is the leader of a term.

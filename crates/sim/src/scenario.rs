@@ -1,5 +1,6 @@
 //! Scripted runs that reproduce known bugs. Each ends with the same checks as a random run. Its own assertions verify
-//! that the intended situation occurred.
+//! that the intended situation occurred, and never count as the detection of a mutant. It checks further guarantees
+//! with [`crate::check::guarantee`].
 
 pub mod alarm_of_nobody;
 pub mod alarm_then_power;

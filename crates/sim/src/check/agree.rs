@@ -2,6 +2,7 @@
 
 use super::auth::accounts_of;
 use crate::model::Model;
+use crate::record::{Held, Record};
 use disk::SimDisk;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
@@ -11,16 +12,13 @@ use store::{Header, View};
 pub fn check(views: &[View<SimDisk>]) {
     let first = views.first().expect("a cluster has members");
     let hash = first.hash_kv(0).expect("a healthy disk is readable");
-    let leases: Vec<_> = first.leases().map(|(id, lease)| (id, lease.ttl_seconds())).collect();
     for view in views {
         assert_eq!(view.applied(), first.applied(), "members have applied the same entries");
         assert_eq!(view.revision(), first.revision(), "members are at the same revision");
         assert_eq!(view.compacted(), first.compacted(), "members have compacted to the same revision");
         assert_eq!(view.hash_kv(0).expect("a healthy disk is readable"), hash, "members hold the same keys");
-        let own: Vec<_> = view.leases().map(|(id, lease)| (id, lease.ttl_seconds())).collect();
-        assert_eq!(own, leases, "members hold the same leases");
+        assert_eq!(Held::of(view), Held::of(first), "members hold the same leases and alarms");
         assert_eq!(view.roster(), first.roster(), "members know the same roster");
-        assert_eq!(view.alarms(), first.alarms(), "members know the same alarms");
     }
 }
 
@@ -32,14 +30,23 @@ pub fn with_model(views: &[View<SimDisk>], model: &Model) {
     assert!(model.orphans().is_empty(), "keys are deleted with their leases");
 }
 
+/// Compares the leases and alarms that members held at `index` with the model at that index. The end of a run cannot
+/// show a wrong lease, because all have expired by then.
+pub fn held_at(record: &Record, index: u64, model: &Model) {
+    record.held.get(&index).into_iter().flatten().for_each(|held| compare_held(held, index, model));
+}
+
+fn compare_held(held: &Held, index: u64, model: &Model) {
+    assert_eq!(held.leases, model.leases, "a member's leases match the committed log at index {index}");
+    assert_eq!(held.alarms, model.alarms, "a member's alarms match the committed log at index {index}");
+}
+
 /// Compares a member's state with the model. Returns false if its keys cannot be read.
 pub fn compare_if_readable(view: &View<SimDisk>, model: &Model) -> bool {
     let everything =
         RangeRequest { key: (&b"\0"[..]).into(), range_end: (&b"\0"[..]).into(), ..RangeRequest::default() };
     let expected = model.range(&everything).expect("the current revision is readable");
-    let leases: Vec<i64> = view.leases().map(|(id, _)| id).collect();
-    let promised: Vec<i64> = model.leases.keys().copied().collect();
-    assert_eq!(leases, promised, "a member's leases match the committed log");
+    compare_held(&Held::of(view), view.applied(), model);
     assert_eq!(accounts_of(view.auth()), model.accounts, "a member's users and roles match the committed log");
     let Ok(reply) = view.range(&everything) else { return false };
     let held = RangeResponse::decode(&reply.encode(&Header::default())[..]).expect("the response decodes");

@@ -2,7 +2,9 @@
 //! files leak.
 
 use disk::{Disk, SimDisk};
+use member::core::{self, Core};
 use member::{boot, limits};
+use std::io::ErrorKind;
 
 /// The sizes of a member's queues and of its data in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,12 +105,26 @@ pub fn check(peak: &mut QueueSizes, bounds: &Bounds, waiting: &QueueSizes) {
     peak.merge_max(waiting);
 }
 
+/// Checks the proposals that Core still holds after its outputs were taken, against the limits of this run.
+///
+/// # Panics
+/// If there are too many. A single proposal may exceed the byte limit.
+pub fn held(core: &Core, bounds: &core::Bounds) {
+    let status = core.status();
+    let (count, bytes) = (status.held, status.held_bytes);
+    assert!(count <= bounds.held, "{count} proposals are held, {} are allowed", bounds.held);
+    assert!(count <= 1 || bytes <= bounds.held_bytes, "{bytes} bytes are held, {} are allowed", bounds.held_bytes);
+}
+
 /// Checks that a member of a quiescent cluster has installed or discarded every received snapshot.
 ///
 /// # Panics
 /// If a snapshot file remains.
 pub fn quiesced(member: usize, disk: &SimDisk) {
-    // The directory is missing if no snapshot was received.
-    let left = disk.list(boot::dirs::SNAPSHOTS).unwrap_or_default();
+    let left = match disk.list(boot::dirs::SNAPSHOTS) {
+        // No snapshot was received.
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        listed => listed.expect("a healthy disk is readable"),
+    };
     assert!(left.is_empty(), "member {member} leaks snapshot files: {left:?}");
 }

@@ -161,7 +161,7 @@ pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
 /// # Panics
 /// If it has a vote or acknowledgement that is not durable.
 pub fn sends(logs: &Logs, member: u64, message: &Message) {
-    let Some(durable) = logs.durable.get(&member) else { return };
+    let durable = logs.durable.get(&member).expect("the sender has started");
     let voted = match message.kind {
         MessageKind::VoteResp if !message.reject => message.to,
         MessageKind::Vote => member,

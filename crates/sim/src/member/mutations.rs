@@ -10,13 +10,23 @@ use prost::Message as _;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest};
-use raft::MessageKind;
+use raft::{Append, MessageKind};
 use store::{Entry, EntryKind};
 
 impl Member {
     /// Mutants that cause divergence affect only members with an even id.
     pub(super) fn is_even(&self) -> bool {
         self.log.identity().member_id.is_multiple_of(2)
+    }
+
+    /// Returns the batch that a mutant writes to the log instead.
+    pub(super) fn mutate_appends(&self, batch: &[Append]) -> Option<Vec<Append>> {
+        let appends = batch.iter().cloned();
+        match self.tuning.mutant? {
+            Mutant::SkipsSync => Some(appends.map(|append| Append { must_sync: false, ..append }).collect()),
+            Mutant::ForgetsVotes => Some(appends.map(|append| Append { hard_state: None, ..append }).collect()),
+            _ => None,
+        }
     }
 
     /// Mutates the entries that this member is about to apply.

@@ -2,6 +2,7 @@
 
 use super::job::{Done, Job, request_id};
 use super::{Member, mutations};
+use crate::check::guarantee;
 use crate::mutant::Mutant;
 use crate::time::Micros;
 use disk::{DiskFile as _, SimDisk};
@@ -194,7 +195,8 @@ impl Publisher<SimDisk> for Member {
     }
 
     fn show_to_readers(&mut self, view: View<SimDisk>) {
-        assert_eq!(view.applied(), self.hub_notified, "Hub is notified before readers see a View");
+        let index = view.applied();
+        guarantee(index == self.hub_notified, format_args!("readers see the View at {index} before Hub is notified"));
         let before = std::mem::replace(&mut self.before, view.clone());
         self.published = if self.has_mutant(Mutant::PublishesLate) { before } else { view };
     }

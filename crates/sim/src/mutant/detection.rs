@@ -1,8 +1,10 @@
 //! Where each mutant must be detected, and within how many seeds.
 
 use super::Mutant;
+use crate::failure::{self, Cause, Failure};
 use crate::scenario::{self, Scenario, Variant};
-use crate::world::{Settings, run};
+use crate::world::{Outcome, Settings, run};
+use std::fmt;
 
 /// The kind of run that must detect a mutant.
 #[derive(Clone, Copy)]
@@ -97,17 +99,50 @@ pub const ALL: [(Mutant, Detector, u64); 78] = [
     (Mutant::ExpiresAsNobody, Detector::WorldWithAuth, 12),
 ];
 
+/// The result of running a mutant. All but `Escaped` have the seed that panicked.
+#[derive(Debug)]
+pub enum Detection {
+    /// A checker or an assertion of the product has failed, and the seed passes without the mutant.
+    Caught(u64, Failure),
+    /// This many seeds have passed.
+    Escaped(u64),
+    /// The run has panicked for another reason.
+    Accident(u64, Failure),
+    /// The seed also fails without the mutant, in this way.
+    FailsWithoutMutant(u64, Failure),
+}
+
+impl fmt::Display for Detection {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Detection::Caught(seed, failure) => write!(f, "caught by seed {seed}: {failure}"),
+            Detection::Escaped(seeds) => write!(f, "not caught by {seeds} seeds"),
+            Detection::Accident(seed, failure) => write!(f, "seed {seed} panics without a verdict: {failure}"),
+            Detection::FailsWithoutMutant(seed, failure) => write!(f, "seed {seed} fails without it: {failure}"),
+        }
+    }
+}
+
 impl Detector {
-    /// Runs a seed with a mutant. Returns the panic message, or `None` if the mutant was not detected.
-    pub fn catches(self, mutant: Mutant, seed: u64) -> Option<String> {
-        let outcome = std::panic::catch_unwind(|| match self {
-            Detector::World => run(Settings { mutant: Some(mutant), auth: false, ..Settings::of(seed) }),
-            Detector::WorldWithAuth => run(Settings { mutant: Some(mutant), auth: true, ..Settings::of(seed) }),
-            Detector::Scenario(scenario) => scenario(Variant { seed, mutant: Some(mutant) }),
-        });
-        let panic = outcome.err()?;
-        let message = panic.downcast_ref::<String>().cloned();
-        Some(message.or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned())).unwrap_or_default())
+    /// Runs the seeds below `seeds` with a mutant, up to the first one that panics.
+    pub fn detect(self, mutant: Mutant, seeds: u64) -> Detection {
+        let failed = (0..seeds).find_map(|seed| Some((seed, self.run(seed, Some(mutant)).err()?)));
+        match failed {
+            None => Detection::Escaped(seeds),
+            Some((seed, failure)) if failure.cause == Cause::Accident => Detection::Accident(seed, failure),
+            Some((seed, failure)) => match self.run(seed, None) {
+                Ok(_) => Detection::Caught(seed, failure),
+                Err(failure) => Detection::FailsWithoutMutant(seed, failure),
+            },
+        }
+    }
+
+    fn run(self, seed: u64, mutant: Option<Mutant>) -> Result<Outcome, Failure> {
+        failure::catch(|| match self {
+            Detector::World => run(Settings { mutant, auth: false, ..Settings::of(seed) }),
+            Detector::WorldWithAuth => run(Settings { mutant, auth: true, ..Settings::of(seed) }),
+            Detector::Scenario(scenario) => scenario(Variant { seed, mutant }),
+        })
     }
 
     /// The name for output.

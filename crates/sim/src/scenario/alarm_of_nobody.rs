@@ -4,6 +4,7 @@
 
 use super::Variant;
 use super::setup::busy;
+use crate::check::{guarantee, violated};
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::{Outcome, World};
@@ -16,7 +17,8 @@ pub fn run(variant: Variant) -> Outcome {
         set(&mut world, round, true);
         world.inject(Fault::AllPowerLoss);
         world.run_for(4 * SECOND);
-        assert!((0..3).all(|slot| world.named_corrupt(slot) == [None]), "an alarm survives a power loss");
+        let survives = (0..3).all(|slot| world.named_corrupt(slot) == [None]);
+        guarantee(survives, format_args!("an alarm is lost in a power loss"));
         set(&mut world, round, false);
         world.run_for(2 * SECOND);
     }
@@ -35,8 +37,6 @@ fn set(world: &mut World, slot: usize, on: bool) {
             return;
         }
     }
-    panic!(
-        "after ten attempts the members have the alarms {:?}",
-        (0..3).map(|slot| world.named_corrupt(slot)).collect::<Vec<_>>()
-    );
+    let alarms: Vec<_> = (0..3).map(|slot| world.named_corrupt(slot)).collect();
+    violated(format_args!("after ten attempts the members have the alarms {alarms:?}"));
 }

@@ -5,6 +5,7 @@
 
 use super::Variant;
 use super::setup::busy;
+use crate::check::guarantee;
 use crate::time::SECOND;
 use crate::world::Outcome;
 
@@ -30,8 +31,8 @@ pub fn run(variant: Variant) -> Outcome {
         world.run_for(TIMEOUT);
         let (open, accepted, refused) = world.changes_asked();
         assert_eq!(world.leader(), Some(leader), "the leader does not change");
-        assert_eq!(open, 0, "{open} of {asked} changes have no response after {} s", TIMEOUT / SECOND);
-        assert_eq!(accepted + refused, asked, "each has one response");
+        guarantee(open == 0, format_args!("{open} of {asked} changes have no response after {} s", TIMEOUT / SECOND));
+        guarantee(accepted + refused == asked, format_args!("{asked} changes have {} responses", accepted + refused));
     }
     let (_, accepted, _) = world.changes_asked();
     // The simulator's own operator may have removed the learner first.

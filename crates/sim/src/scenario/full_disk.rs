@@ -4,6 +4,7 @@
 
 use super::Variant;
 use super::setup::{await_leader, busy};
+use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::time::SECOND;
@@ -31,9 +32,9 @@ pub fn run(variant: Variant) -> Outcome {
     world.run_for(6 * SECOND);
     let before = world.counts().answered;
     world.run_for(2 * SECOND);
-    assert!(world.counts().answered > before + 50, "the cluster recovers once there is free space");
+    guarantee(world.counts().answered > before + 50, format_args!("the cluster does not recover with free space"));
     let outcome = world.finish();
-    assert_eq!(outcome.counts.crashes, 0, "no process exits on a full disk: {outcome:?}");
+    guarantee(outcome.counts.crashes == 0, format_args!("a process exits on a full disk: {outcome:?}"));
     assert!(outcome.counts.answered > 100 && outcome.counts.snapshots > 0, "{outcome:?}");
     outcome
 }

@@ -4,6 +4,7 @@
 
 use super::Variant;
 use super::setup::busy_with_catch_up;
+use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::time::SECOND;
@@ -52,9 +53,9 @@ pub fn run(variant: Variant) -> Outcome {
     }
     let outcome = world.finish();
     let counts = outcome.counts;
-    assert!(counts.elections > ROUNDS / 2 && counts.answered > 1_000, "{outcome:?}");
     let failed = counts.asked - counts.answered;
-    assert_eq!(failed, 0, "requests to a healthy member failed or timed out");
+    guarantee(failed == 0, format_args!("{failed} requests to a healthy member failed or timed out"));
+    assert!(counts.elections > ROUNDS / 2 && counts.answered > 1_000, "{outcome:?}");
     outcome
 }
 

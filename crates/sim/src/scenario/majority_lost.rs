@@ -21,7 +21,6 @@ pub fn run(variant: Variant) -> Outcome {
     world.run_for(SECOND);
     let committed = world.committed();
     world.run_for(20 * SECOND);
-    assert_eq!(world.committed(), committed, "a cluster without a majority commits nothing");
-    assert_eq!(world.leader(), None, "a cluster without a majority has no leader");
+    world.check_halted(committed);
     world.end()
 }

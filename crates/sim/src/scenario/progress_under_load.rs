@@ -18,6 +18,6 @@ pub fn run(variant: Variant) -> Outcome {
         world.run_for(3 * SECOND);
     }
     let outcome = world.finish();
-    assert!(outcome.counts.events > 100, "{outcome:?}");
+    assert!(outcome.counts.events > 100 && outcome.counts.progress > 0, "{outcome:?}");
     outcome
 }

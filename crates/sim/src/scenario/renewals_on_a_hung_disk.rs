@@ -5,6 +5,7 @@
 
 use super::Variant;
 use super::setup::await_leader;
+use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::time::{REQUEST_TIMEOUT, SECOND};
@@ -40,7 +41,7 @@ pub fn run(variant: Variant) -> Outcome {
         world.grant(leader, first + 9, 60);
         world.run_for(10 * SECOND);
         let ended: Vec<i64> = leases.filter(|&lease| world.has_ended(lease)).collect();
-        assert!(ended.is_empty(), "leases {ended:?} expired despite renewals");
+        guarantee(ended.is_empty(), format_args!("leases {ended:?} expired despite renewals"));
         world.run_for(4 * SECOND);
     }
     let outcome = world.finish();

@@ -19,6 +19,6 @@ pub fn run(variant: Variant) -> Outcome {
         world.run_for(4 * SECOND);
     }
     let outcome = world.finish();
-    assert!(outcome.counts.events > 0, "{outcome:?}");
+    assert!(outcome.counts.events > 0 && outcome.counts.watches_compacted > 0, "{outcome:?}");
     outcome
 }

@@ -4,6 +4,7 @@
 
 use super::Variant;
 use super::setup::{await_leader, busy};
+use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
@@ -11,9 +12,12 @@ use crate::world::Outcome;
 /// The disk of each leader stalls for twenty seconds.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, mut leader) = busy(variant, 3);
-    for _ in 0..3 {
+    for round in 0..3 {
         world.inject(Fault::Stall(leader, 20 * SECOND));
         world.run_for(8 * SECOND);
+        // In later rounds the disks of a majority are stalled.
+        let is_replaced = world.leader().is_some_and(|next| next != leader);
+        guarantee(round > 0 || is_replaced, format_args!("m{leader} is not replaced although its disk is stalled"));
         leader = await_leader(&mut world);
     }
     let outcome = world.finish();

@@ -5,6 +5,7 @@
 
 use super::Variant;
 use super::setup::busy;
+use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::load::Mix;
 use crate::member::Tuning;
@@ -30,6 +31,6 @@ pub fn run(variant: Variant) -> Outcome {
     let before = world.counts().answered;
     world.inject(Fault::SlowStore((leader + 1) % 3, 10 * SECOND));
     world.run_for(8 * SECOND);
-    assert!(world.counts().answered > before + 200, "the others continue");
+    guarantee(world.counts().answered > before + 200, format_args!("a slow follower delays the others"));
     world.finish()
 }

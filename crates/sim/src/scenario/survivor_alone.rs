@@ -5,6 +5,7 @@
 
 use super::Variant;
 use super::setup::busy;
+use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::time::SECOND;
 use crate::world::Outcome;
@@ -23,11 +24,12 @@ pub fn run(variant: Variant) -> Outcome {
     assert!(world.holds_all(survivor), "a follower without faults catches up within a second");
     (0..members).filter(|slot| *slot != survivor).for_each(|slot| world.lose_disk(slot));
     world.run_for(5 * SECOND);
-    assert_eq!(world.leader(), None, "a cluster without a majority has no leader");
+    guarantee(world.leader().is_none(), format_args!("a cluster without a majority has a leader"));
     let before = world.committed();
     world.force_new_cluster(survivor);
     world.run_for(15 * SECOND);
-    assert!(world.leader().is_some() && world.committed() > before, "the new cluster has a leader and commits entries");
+    let works = world.leader().is_some() && world.committed() > before;
+    guarantee(works, format_args!("the new cluster has no leader or commits nothing"));
     // Removed members stay removed after a restart.
     world.inject(Fault::AllPowerLoss);
     world.run_for(5 * SECOND);

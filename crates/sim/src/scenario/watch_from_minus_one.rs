@@ -4,8 +4,11 @@
 
 use super::Variant;
 use super::setup::busy;
+use crate::check::guarantee;
 use crate::time::SECOND;
 use crate::world::Outcome;
+
+const REASON: &str = "etcdserver: mvcc: required revision has been compacted";
 
 /// Creates such a watch on every member while clients write.
 pub fn run(variant: Variant) -> Outcome {
@@ -14,9 +17,9 @@ pub fn run(variant: Variant) -> Outcome {
     world.run_for(3 * SECOND);
     for stream in streams {
         let responses = world.standalone_responses(stream);
-        assert_eq!(responses.len(), 1, "a watch from −1 receives only a rejection: {responses:?}");
-        assert!(responses[0].created && responses[0].canceled && responses[0].events.is_empty(), "{responses:?}");
-        assert_eq!(responses[0].cancel_reason, "etcdserver: mvcc: required revision has been compacted");
+        let is_rejected = matches!(responses, [only]
+            if only.created && only.canceled && only.events.is_empty() && only.cancel_reason == REASON);
+        guarantee(is_rejected, format_args!("a watch from −1 receives {responses:?}, expected only a rejection"));
     }
     world.finish()
 }

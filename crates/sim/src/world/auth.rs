@@ -112,9 +112,9 @@ impl World {
         }
     }
 
-    /// Records the users and roles of an installed snapshot.
+    /// Records the state of an installed snapshot.
     pub(super) fn observe_snapshot(&mut self, slot: usize, view: &View<SimDisk>) {
-        self.record.auth.holds(view);
+        self.record.holds(view);
         for watcher in self.watchers.iter_mut().filter(|watcher| watcher.at.is_some_and(|(at, _)| at == slot)) {
             // The member cannot know the permissions at the indexes that it has skipped.
             watcher.watches.iter_mut().for_each(|watch| watch.unchecked_from = view.applied());

@@ -34,11 +34,24 @@ impl World {
         let (halted, committed) = (self.has_halted(), self.committed());
         self.run_for(SETTLE_TIME);
         if halted {
-            assert_eq!(self.committed(), committed, "a cluster without a majority commits nothing");
-            assert_eq!(self.leader(), None, "a cluster without a majority has no leader");
+            self.check_halted(committed);
         }
-        self.record.counts.decisions = check::served(&self.record, self.views());
+        let views = |is_damaged: bool| {
+            let slots = self.slots.iter().filter(|slot| slot.corrupted_by.is_some() == is_damaged);
+            slots.filter_map(|slot| Some(slot.alive.as_ref()?.current_view())).collect()
+        };
+        self.record.counts.decisions = check::served(&self.record, views(false), views(true));
         self.outcome()
+    }
+
+    /// Checks a cluster that has had no majority since index `committed`.
+    ///
+    /// # Panics
+    /// If it has committed more, or has a leader.
+    pub fn check_halted(&self, committed: u64) {
+        let (now, leader) = (self.committed(), self.leader());
+        check::guarantee(now == committed, format_args!("a cluster without a majority commits {committed} to {now}"));
+        check::guarantee(leader.is_none(), format_args!("a cluster without a majority has the leader {leader:?}"));
     }
 
     /// Whether too many voters are permanently down for a quorum, in the configuration of every running member.

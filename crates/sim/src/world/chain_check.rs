@@ -1,6 +1,7 @@
 //! Collects the hash chains of reachable peers and executes the effects of the chain driver.
 
 use super::{Event, World};
+use crate::check::guarantee;
 use crate::time::Micros;
 use member::chain_driver::Effect;
 use member::limits;
@@ -35,7 +36,7 @@ impl World {
         while let Some(member) = self.running(slot, incarnation)
             && let Some(effect) = member.chains.next_effect(member.view().alarms())
         {
-            assert!(may_differ, "m{slot} wrongly reports a hash chain mismatch: {effect:?}");
+            guarantee(may_differ, format_args!("m{slot} wrongly reports a hash chain mismatch: {effect:?}"));
             match effect {
                 Effect::Adopt(_) => panic!("all simulated members have the same chain base"),
                 Effect::Corrupt { alarm: Some(alarm), .. } => drop(self.propose(slot, *alarm)),

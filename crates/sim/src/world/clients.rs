@@ -135,7 +135,7 @@ impl World {
         let header = self.header(slot);
         self.record.counts.revoked += u64::from(matches!(outcome, Ok(Reply::LeaseRevoke(_))));
         if let Ok(Reply::Login(login)) = &outcome {
-            assert_eq!(login.index, index, "a login reports the index of its entry");
+            check::guarantee(login.index == index, format_args!("the login at {index} reports {}", login.index));
             self.record.auth.add(index, Observation::Login(login.auth_revision));
         }
         let outcome = outcome.map(|reply| reply.encode(&header).into());

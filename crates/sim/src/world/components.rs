@@ -202,6 +202,7 @@ impl World {
         if let Some(member) = self.slots[slot].alive.as_mut() {
             let mut outputs = Outputs::default();
             member.core.take(&mut outputs);
+            check::queues::held(&member.core, &member.tuning.core);
             check::raft::commits(&mut self.record.raft, &member.core);
             if let Some(term) = member.update_leadership(monotonic) {
                 check::raft::leads(&self.record.raft, &member.core);
@@ -348,6 +349,6 @@ impl Executor for Dispatcher<'_> {
 
     fn invalid_message(&mut self, invalid_message: InvalidMessage) {
         // All simulated members are correct, so an invalid message is a bug.
-        panic!("m{} received an invalid message: {invalid_message:?}", self.slot);
+        check::violated(format_args!("m{} received an invalid message: {invalid_message:?}", self.slot));
     }
 }

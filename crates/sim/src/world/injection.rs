@@ -22,7 +22,7 @@ impl World {
     pub(super) fn failed(&mut self, slot: usize, message: &str) {
         let dead = self.slots[slot].disk.is_dead();
         let healthy = !self.slots[slot].has_io_errors() && self.slots[slot].corrupted_by.is_none();
-        assert!(dead || !healthy, "m{slot} stopped on a healthy disk: {message}");
+        check::guarantee(dead || !healthy, format_args!("m{slot} stopped on a healthy disk: {message}"));
         self.crash(slot, dead);
     }
 
@@ -84,18 +84,20 @@ impl World {
         }
         let identity = Identity { member_id: machine.id, cluster_id: super::CLUSTER };
         let start = if machine.joins { Start::Join } else { Start::New(self.first_changes.clone()) };
-        match self.tuning.mutant {
-            Some(Mutant::NamesUnsynced) => machine.disk.ignore_dir_syncs(member::boot::dirs::LOG),
-            Some(Mutant::SweepsUnsynced) => machine.disk.ignore_dir_syncs(member::boot::dirs::STORE),
-            _ => {}
+        if self.tuning.mutant == Some(Mutant::NamesUnsynced) {
+            machine.disk.ignore_dir_syncs(member::boot::dirs::LOG);
         }
         let seed = self.rngs.members.u64(..);
         let startup = Startup { now: machine.monotonic(self.now), id_seed: seed.rotate_left(32) };
         match Member::open(machine.disk.clone(), identity, start, seed, startup, self.tuning) {
             Ok(member) => {
+                // Only now, so that the first file of the revision log is durable.
+                if self.tuning.mutant == Some(Mutant::SweepsUnsynced) {
+                    machine.disk.ignore_dir_syncs(member::boot::dirs::STORE);
+                }
                 let held = member.current_view();
                 check::chain::applied(&mut self.record, slot, held.applied(), held.link());
-                self.record.auth.holds(&held);
+                self.record.holds(&held);
                 check::raft::restarted(&mut self.record.raft, machine.id, &member.core);
                 machine.alive = Some(Box::new(member));
                 let (incarnation, first) = (machine.incarnation, self.now + machine.tick);

@@ -65,6 +65,7 @@ impl World {
 
     /// Stops faults and load. All requests must complete, and all members must converge.
     fn quiesce(&mut self) {
+        self.views().iter().for_each(|view| self.record.holds(view));
         self.quiescing = true;
         self.net = Net::new(NetProfile::reliable());
         for slot in 0..self.slots.len() {
@@ -94,11 +95,11 @@ impl World {
         let leases: BTreeSet<i64> = self.views().iter().flat_map(|view| view.leases().map(|(id, _)| id)).collect();
         let states: Vec<String> = self.slots.iter().map(|slot| slot.describe()).collect();
         let open: Vec<&Client> = self.clients.iter().filter(|client| client.open.is_some()).collect();
-        panic!(
+        check::violated(format_args!(
             "the last fault ended {} s ago and the cluster has not quiesced: {states:#?}; open requests {open:?}; leases {leases:?}; watchers {:?}",
             QUIESCE_TIMEOUT / SECOND,
             self.watchers
-        );
+        ));
     }
 
     /// Returns the time at which all pauses and disk stalls are over. Pauses are not shortened, because the member

@@ -7,7 +7,7 @@ use crate::load::Mix;
 use crate::member::Tuning;
 use crate::net::NetProfile;
 use crate::random::Rngs;
-use crate::record::Counts;
+use crate::record::{Counts, Held};
 use crate::scenario::Variant;
 use crate::time::Micros;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
@@ -65,6 +65,11 @@ impl World {
         self.leases = leases.collect();
     }
 
+    /// Returns the leases and alarms of a running member.
+    pub fn held_by(&self, slot: usize) -> Held {
+        Held::of(&self.slots[slot].alive.as_ref().expect("the member is running").view())
+    }
+
     /// Whether any member has applied the revocation of a lease.
     pub fn has_ended(&self, lease: i64) -> bool {
         self.record.ended.contains(&lease)
@@ -78,6 +83,7 @@ impl World {
     /// Destroys a member's disk, even if the cluster cannot tolerate the loss.
     pub fn lose_disk(&mut self, slot: usize) {
         let by = self.ledger.begin(crate::faults::DISK_LOST);
+        self.ledger.record_effect(by, self.now);
         self.slots[slot].corrupted_by = Some(by);
         if self.slots[slot].alive.is_some() {
             self.crash(slot, true);

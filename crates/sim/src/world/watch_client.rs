@@ -241,6 +241,7 @@ impl Watcher {
         record.max_watch_revision = record.max_watch_revision.max(response.revision);
         if response.compact_revision > 0 {
             record.cancelled_for.insert(response.compact_revision);
+            record.counts.watches_compacted += 1;
         }
         if response.created {
             return self.created(record, &response, index);

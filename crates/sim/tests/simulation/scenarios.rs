@@ -1,11 +1,20 @@
 //! Runs each scenario with a few seeds.
 
+use sim::faults::NAMES;
 use sim::scenario::{self, Scenario, Variant};
 use sim::{Settings, run};
 
 fn run_seeds(scenario: Scenario) {
-    for seed in 0..2 {
-        scenario(Variant::of(seed));
+    run_many(2, scenario);
+}
+
+/// Runs the seeds below `seeds`. Each kind of fault that the scenario injects must have an effect.
+fn run_many(seeds: u64, scenario: Scenario) {
+    for seed in 0..seeds {
+        let kinds = scenario(Variant::of(seed)).kinds;
+        for (kind, name) in NAMES.iter().enumerate().filter(|&(kind, _)| kinds.drawn[kind] > 0) {
+            assert!(kinds.effective[kind] > 0, "{name} has no effect with seed {seed}");
+        }
     }
 }
 
@@ -112,9 +121,7 @@ fn a_renewal_is_not_confirmed_by_a_read_round_from_before_a_pause() {
 /// Uses enough seeds for the disk to stall at any point of an election timeout.
 #[test]
 fn renewed_leases_survive_a_stalled_leader_disk() {
-    for seed in 0..24 {
-        scenario::renewals_on_a_hung_disk::run(Variant::of(seed));
-    }
+    run_many(24, scenario::renewals_on_a_hung_disk::run);
 }
 
 #[test]
@@ -134,16 +141,12 @@ fn a_replacement_member_stays_promoted() {
 
 #[test]
 fn concurrent_membership_changes_all_get_responses() {
-    for seed in 0..4 {
-        scenario::changes_at_once::run(Variant::of(seed));
-    }
+    run_many(4, scenario::changes_at_once::run);
 }
 
 #[test]
 fn force_new_cluster_keeps_the_survivors_data() {
-    for seed in 0..4 {
-        scenario::survivor_alone::run(Variant::of(seed));
-    }
+    run_many(4, scenario::survivor_alone::run);
 }
 
 #[test]
@@ -173,9 +176,7 @@ fn a_lost_response_neither_loses_nor_repeats_a_write() {
 
 #[test]
 fn requests_to_a_follower_take_effect_once_while_leaders_come_and_go() {
-    for seed in 0..4 {
-        scenario::leaders_come_and_go::run(Variant::of(seed));
-    }
+    run_many(4, scenario::leaders_come_and_go::run);
 }
 
 #[test]
@@ -235,9 +236,7 @@ fn reads_that_wait_for_a_snapshot_are_not_answered_from_before_it() {
 
 #[test]
 fn a_restored_cluster_has_the_data_of_the_backup() {
-    for seed in 0..4 {
-        scenario::restored_from_backup::run(Variant::of(seed));
-    }
+    run_many(4, scenario::restored_from_backup::run);
 }
 
 #[test]
@@ -252,9 +251,7 @@ fn no_member_votes_twice_in_a_term() {
 
 #[test]
 fn a_cluster_without_a_majority_halts_without_wrong_responses() {
-    for seed in 0..4 {
-        scenario::majority_lost::run(Variant::of(seed));
-    }
+    run_many(4, scenario::majority_lost::run);
 }
 
 #[test]

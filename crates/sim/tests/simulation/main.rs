@@ -1,0 +1,6 @@
+//! The tests of the simulator: seeds, scenarios, and the mutants that test the checkers.
+
+mod canary;
+mod detection;
+mod scenarios;
+mod seeds;
