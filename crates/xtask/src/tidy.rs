@@ -27,7 +27,7 @@ const LAYERS: [(&str, &[&str]); 20] = [
     ("testkit", &["client", "proto", "tls"]),
     ("e2e", &[]),
     ("bench", &["client", "proto", "tls", "testkit"]),
-    ("compat", &["proto", "tls", "testkit"]),
+    ("compat", &["client", "proto", "testkit"]),
     ("chaos", &["client", "proto", "sim", "testkit"]),
     ("fuzz", &["etcd", "member", "store", "raft", "disk", "bolt", "proto"]),
     ("xtask", &[]),

@@ -7,7 +7,7 @@ use proto::mvccpb::event::EventType;
 use sim::check::watch::check_run;
 use sim::model::Model;
 use sim::record::{Run, WatchEvent as Event, WatchHistory};
-use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
+use std::panic::AssertUnwindSafe;
 
 /// Checks all watches; `last` is the last revision. Previous values may be missing up to the highest revision that may
 /// have been compacted when they arrived.
@@ -16,21 +16,17 @@ pub fn check(history: &History, model: &Model, last: i64, violations: &mut Vec<S
     // Whether a previous value is required depends on the time of arrival. `previous_values` checks that.
     rules.compacted = i64::MAX;
     // The simulator's checks panic. Their messages are reported with the other violations.
-    let hook = take_hook();
-    set_hook(Box::new(|_| {}));
     for watch in &history.watches {
         response_boundaries(watch, violations);
         reaches_last_revision(watch, last, violations);
         compactions(watch, history, violations);
         previous_values(watch, history, model, violations);
         let (watched, run) = as_run(watch);
-        if let Err(cause) = catch_unwind(AssertUnwindSafe(|| check_run(&watched, &run, &rules))) {
-            let message = cause.downcast_ref::<String>().cloned().unwrap_or_else(|| "a watch check failed".to_owned());
-            let message: String = message.chars().take(2_000).collect();
+        if let Err(failure) = sim::failure::catch(AssertUnwindSafe(|| check_run(&watched, &run, &rules))) {
+            let message: String = failure.message.chars().take(2_000).collect();
             violations.push(format!("{}: {message}", name(watch)));
         }
     }
-    set_hook(hook);
 }
 
 fn name(watch: &WatchRecord) -> String {
