@@ -34,7 +34,8 @@ const SEEDS: u64 = 20;
 /// A default run fails if it compares fewer requests.
 const REQUESTS_MIN: u64 = 200_000;
 /// Attempts for a mixed lane. Its election timeout is short, so a stall of the machine can change the leader and leave
-/// the outcome of a write unknown. Other lanes have a stable leader and one attempt. A difference is never retried.
+/// the outcome of a write unknown. Other lanes have a stable leader and one attempt. A difference never
+/// starts a lane again.
 const MIXED_ATTEMPTS: usize = 4;
 
 #[derive(Parser)]

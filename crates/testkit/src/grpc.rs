@@ -47,9 +47,26 @@ where
     M: Message + 'static,
     R: Message + Default + 'static,
 {
-    let mut requiring_leader = Request::new(message);
-    requiring_leader.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-    request(channel, path, requiring_leader).await
+    request(channel, path, with_hasleader(message)).await
+}
+
+/// Like [`stream`], with the `hasleader` metadata.
+pub async fn stream_requiring_leader<M, R>(
+    channel: &Channel,
+    path: &'static str,
+    message: M,
+) -> Result<Streaming<R>, Status>
+where
+    M: Message + 'static,
+    R: Message + Default + 'static,
+{
+    begin(channel, path, with_hasleader(message), ProstCodec::<M, R>::default()).await
+}
+
+fn with_hasleader<M>(message: M) -> Request<M> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    request
 }
 
 /// One request, any number of responses.

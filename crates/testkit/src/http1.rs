@@ -1,6 +1,5 @@
 //! An HTTP/1 client. Each request has a connection of its own.
 
-use crate::http2::Connection;
 use crate::wait::in_time;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response, StatusCode};
@@ -9,8 +8,12 @@ use hyper::body::{Body, Incoming};
 use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
 use std::io;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+/// A byte stream to a server, over any transport.
+pub trait Connection: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Connection for S {}
 
 /// A complete response.
 #[derive(Debug)]

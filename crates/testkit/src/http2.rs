@@ -1,16 +1,12 @@
 //! A gRPC client built directly on `h2`, so that it can send invalid requests. Every wait has a timeout.
 
+use crate::http1::Connection;
 use crate::wait::in_time;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::client::{self, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, Request, StatusCode};
 use prost::Message;
-use tokio::io::{AsyncRead, AsyncWrite};
-
-/// A byte stream to a server, over any transport.
-pub trait Connection: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Connection for S {}
 
 /// One connection.
 pub struct Client {

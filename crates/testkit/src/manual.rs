@@ -12,16 +12,18 @@ use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-/// Where commands find the programs of the system.
-const SYSTEM_PATH: &str = "/usr/bin:/bin";
 /// A busy machine can exceed the default timeouts of etcdctl.
 const ETCDCTL_TIMEOUTS: [(&str, &str); 2] = [("ETCDCTL_DIAL_TIMEOUT", "30s"), ("ETCDCTL_COMMAND_TIMEOUT", "30s")];
+
+fn system_path() -> String {
+    std::env::var("PATH").expect("PATH is set")
+}
 
 /// Fails a test whose commands need this program of this Debian package, if it is missing.
 #[track_caller]
 pub fn require(program: &str, package: &str) {
     tier::require("with_tools");
-    let is_installed = SYSTEM_PATH.split(':').any(|directory| Path::new(directory).join(program).is_file());
+    let is_installed = system_path().split(':').any(|directory| Path::new(directory).join(program).is_file());
     assert!(is_installed, "{program} is missing: run `apt-get install {package}`");
 }
 
@@ -137,7 +139,7 @@ impl Page {
                 commands = commands.replace(&format!("10.0.0.{number}:{port}"), &format!("127.0.0.1:{own}"));
             }
         }
-        let path = format!("{}:{SYSTEM_PATH}", self.directory.join("bin").display());
+        let path = format!("{}:{}", self.directory.join("bin").display(), system_path());
         let mut arguments = entry.iter().map(String::as_str).chain(["bash", "-e", "-o", "pipefail", "-c", &commands]);
         let mut shell = Command::new(arguments.next().expect("there is a program"));
         shell.args(arguments).current_dir(&self.directory).kill_on_drop(true);

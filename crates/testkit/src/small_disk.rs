@@ -18,7 +18,7 @@ pub struct SmallDisk {
 impl SmallDisk {
     /// Mounts a tmpfs with these options, such as `size=4m`.
     pub fn mount(directory: &Path, options: &str) -> SmallDisk {
-        tier::require("small_disks");
+        tier::require("privileged");
         std::fs::create_dir_all(directory).expect("the test's directory can be written");
         let mut command = Command::new("unshare");
         if !rustix::process::geteuid().is_root() {

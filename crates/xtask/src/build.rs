@@ -7,8 +7,9 @@ use crate::shell;
 use anyhow::Result;
 use std::path::PathBuf;
 
-/// The arguments that select all programs and all tests, including those with `test = false`.
-pub const ALL_TARGETS: [&str; 5] = ["--bins", "--examples", "--tests", "--test", "*"];
+/// Two selections that together cover all programs and tests. `--tests` omits those with `test = false`, and makes
+/// cargo ignore `--test`.
+pub const ALL_TARGETS: [&[&str]; 2] = [&["--bins", "--examples", "--tests"], &["--test", "*"]];
 
 /// Builds the programs with these names and returns the directory that holds them.
 pub fn programs(names: &[&str]) -> Result<PathBuf> {

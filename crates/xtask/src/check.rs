@@ -57,9 +57,9 @@ type Step = (&'static str, fn() -> Result<()>);
 const BASIC: [Step; 8] = [
     ("format", || shell::run(shell::cargo(&["fmt", "--all", "--check"])).context("`cargo x fix` formats")),
     ("tidy", tidy::tidy),
-    ("lints", || shell::run(clippy(&["--", "-D", "warnings"]))),
+    ("lints", || clippy(&["--", "-D", "warnings"])),
     ("documentation", documentation),
-    ("build", build_all),
+    ("build", || for_all_targets(&["build", "-q"], &[])),
     ("tests", || shell::run(shell::cargo(&["test", "-q", "--no-fail-fast"]))),
     ("sim", simulate),
     ("e2e", e2e::basic),
@@ -68,7 +68,7 @@ const BASIC: [Step; 8] = [
 /// The steps that `--all` adds. docs/testing.md lists their prerequisites.
 const FURTHER: [Step; 9] = [
     ("with-tools", e2e::with_tools),
-    ("small-disks", e2e::small_disks),
+    ("privileged", e2e::privileged),
     ("with-etcd", e2e::with_etcd),
     ("tools", e2e::tools),
     ("timed", e2e::timed),
@@ -106,7 +106,7 @@ pub fn check(all: bool, only: Option<&str>) -> Result<()> {
 /// Formats the code and applies clippy's fixes.
 pub fn fix() -> Result<()> {
     shell::run(shell::cargo(&["fmt", "--all"]))?;
-    shell::run(clippy(&["--fix", "--allow-dirty", "--allow-staged"]))?;
+    clippy(&["--fix", "--allow-dirty", "--allow-staged"])?;
     shell::run(shell::cargo(&["fmt", "--all"]))
 }
 
@@ -162,16 +162,12 @@ fn inject_faults() -> Result<()> {
     shell::run(shell::cargo(&["test", "-q", "--test", "cleanup"]))
 }
 
-fn clippy(arguments: &[&str]) -> Command {
-    let mut command = shell::cargo(&["clippy", "-q", "--lib", "--benches"]);
-    command.args(build::ALL_TARGETS).args(arguments);
-    command
+fn clippy(arguments: &[&str]) -> Result<()> {
+    for_all_targets(&["clippy", "-q", "--lib", "--benches"], arguments)
 }
 
-fn build_all() -> Result<()> {
-    let mut command = shell::cargo(&["build", "-q"]);
-    command.args(build::ALL_TARGETS);
-    shell::run(command)
+fn for_all_targets(before: &[&str], after: &[&str]) -> Result<()> {
+    build::ALL_TARGETS.iter().try_for_each(|targets| shell::run(shell::cargo(&[before, targets, after].concat())))
 }
 
 fn documentation() -> Result<()> {

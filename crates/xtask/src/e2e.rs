@@ -7,7 +7,7 @@ use std::process::Command;
 /// The modules whose tests need `--all`.
 const WITH_ETCD: &str = "with_etcd::";
 const WITH_TOOLS: &str = "with_tools::";
-const SMALL_DISKS: &str = "small_disks::";
+const PRIVILEGED: &str = "privileged::";
 const TIMED: &str = "timed::";
 
 /// The programs whose tests all need `--all`.
@@ -16,7 +16,7 @@ const SCALE: &str = "scale";
 
 /// The tests that need only Quorate's own programs.
 pub fn basic() -> Result<()> {
-    let skipped = [WITH_ETCD, WITH_TOOLS, SMALL_DISKS, TIMED].map(|module| ["--skip", module]);
+    let skipped = [WITH_ETCD, WITH_TOOLS, PRIVILEGED, TIMED].map(|module| ["--skip", module]);
     let mut command = command(&programs_except(&[TOOLS, SCALE])?, skipped.as_flattened())?;
     // With this variable, testkit fails a test that belongs in one of these modules.
     command.env("QUORATE_BASIC_TIER", "1");
@@ -34,9 +34,9 @@ pub fn with_tools() -> Result<()> {
     module(WITH_TOOLS)
 }
 
-/// The tests that mount file systems.
-pub fn small_disks() -> Result<()> {
-    module(SMALL_DISKS)
+/// The tests that need root, namespaces or raised limits.
+pub fn privileged() -> Result<()> {
+    module(PRIVILEGED)
 }
 
 /// Comparisons of `etcdctl`, `etcdutl` and database files with those of the real etcd.
@@ -68,7 +68,10 @@ fn concurrent_tests() -> usize {
 fn programs_except(excluded: &[&str]) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(shell::root().join("crates/e2e/tests"))? {
-        names.push(entry?.file_name().to_string_lossy().into_owned());
+        let entry = entry?;
+        if entry.path().join("main.rs").is_file() {
+            names.push(entry.file_name().to_string_lossy().into_owned());
+        }
     }
     names.retain(|name| !excluded.contains(&name.as_str()));
     Ok(names)

@@ -146,7 +146,7 @@ async fn start(title: &str, count: u16, options: &str) -> (Cluster, SmallDisk) {
     (cluster, disk)
 }
 
-mod small_disks {
+mod privileged {
     use super::*;
 
     #[tokio::test]

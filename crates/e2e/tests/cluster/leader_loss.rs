@@ -50,7 +50,7 @@ mod timed {
     use testkit::{ELECTION, POLL};
 
     /// A follower campaigns after a random silence of one to two election timeouts, in whole ticks, so the first of
-    /// several does so within two. This is the additional time for pre-vote and vote (two round trips, one with a sync)
+    /// several does so within two. This is the additional time for pre-vote and vote (two round trips)
     /// and for the status request that sees the result.
     const ROUND_TRIPS: Duration = Duration::from_millis(50);
 

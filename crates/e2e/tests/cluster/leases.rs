@@ -162,9 +162,10 @@ async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
     let renewals = futures_util::future::join_all(renewals);
     kept.lease_keep_alive_once(9).await.expect("renewed through a follower");
     cluster.members[leader].pause();
+    let is_renewed = tokio::sync::Notify::new();
     let resume = async {
         // Longer than the TTL, and shorter than the request timeout.
-        tokio::time::sleep(seconds(6)).await;
+        tokio::join!(tokio::time::sleep(seconds(6)), is_renewed.notified());
         is_resumed.store(true, Ordering::Relaxed);
         cluster.members[leader].signal(Signal::CONT);
         renewals.await
@@ -172,6 +173,7 @@ async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
     let keep_alive = async {
         loop {
             assert_eq!(kept.lease_keep_alive_once(9).await.expect("the next leader renews it").ttl, 4);
+            is_renewed.notify_one();
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };

@@ -23,7 +23,7 @@ async fn grant(client: &Client, id: i64) {
     client.lease_grant(LeaseGrantRequest { id, ttl: 600 }).await.expect("a lease");
 }
 
-/// The key's create revision in this member's local state.
+/// The key's create revision, read through this client.
 async fn created(client: &Client, key: &str) -> Option<i64> {
     let range = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
     let found = client.range(range).await.expect("a range");

@@ -42,15 +42,17 @@ impl Fixture {
         Fixture { directory, ports, member }
     }
 
-    /// Expects a refusal with one line that contains all these fragments, and that nothing is written.
+    /// Expects a refusal with one line that contains all these fragments, and that nothing is written to the fixture's
+    /// directory or to `member.data`.
     fn expect(&self, expected: &[&str]) {
-        let before = listing(&self.directory);
+        let listings = || [listing(&self.directory), listing(&self.member.data)];
+        let before = listings();
         let stderr = refused(&self.member.arguments);
         assert_eq!(stderr.len(), 1, "one plain line: {stderr:#?}");
         for fragment in expected {
             assert!(stderr[0].contains(fragment), "{fragment:?} is not in {:?}", stderr[0]);
         }
-        assert!(listing(&self.directory) == before, "something was written");
+        assert!(listings() == before, "something was written");
     }
 
     fn pair(&self, name: &str, port: u16) -> String {
@@ -156,6 +158,7 @@ async fn incomplete_directories() {
     cluster.members[0].ended().await;
     let data = cluster.members[0].data.clone();
     let mut fixture = Fixture::new("refused-part");
+    fixture.member.data.clone_from(&data);
     fixture.member.flags(&["--data-dir", &data.join("member").display().to_string()]);
     fixture.expect(&["--data-dir", "is a subdirectory of a data directory (log, store)", "the directory above it"]);
     assert!(!data.join("member/member").exists());

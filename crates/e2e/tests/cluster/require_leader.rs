@@ -6,12 +6,8 @@ use proto::methods::path;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, ELECTIONS, grpc};
-use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Status, Streaming};
-use tonic_prost::ProstCodec;
+use tonic::{Code, Status, Streaming};
 
 fn get() -> RangeRequest {
     RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() }
@@ -83,13 +79,8 @@ async fn calls_that_require_a_leader_fail_immediately_without_one() {
 
 /// Opens a watch that requires a leader.
 async fn watch_requiring_leader(channel: &Channel) -> Streaming<WatchResponse> {
-    let mut create = Request::new(WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) });
-    create.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-    let mut grpc = Grpc::new(channel.clone());
-    grpc.ready().await.expect("a connection");
-    let codec = ProstCodec::<WatchRequest, WatchResponse>::default();
-    let response = grpc.server_streaming(create, PathAndQuery::from_static(path::WATCH), codec).await;
-    response.expect("a stream").into_inner()
+    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) };
+    grpc::stream_requiring_leader(channel, path::WATCH, create).await.expect("a stream")
 }
 
 /// The Go client resumes a watch on another member after any error except "no leader".

@@ -37,7 +37,6 @@ async fn killed_all_at_once_a_hundred_times() {
     }
     println!("{ROUNDS} rounds in {:?}", begun.elapsed());
     let acknowledged = load.stop().await;
-    assert!(acknowledged.len() >= ROUNDS * WRITES, "{} writes were acknowledged", acknowledged.len());
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
 }

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::process::Stdio;
-use testkit::{Process, command};
+use testkit::command;
 
 const NO_SPACE: &str = "etcd: the output could not be written: No space left on device (os error 28)";
 /// The exit code that a shell reports for SIGPIPE.
@@ -11,11 +11,8 @@ const BROKEN_PIPE: i32 = 128 + 13;
 /// Runs the server with this stdout. Returns its exit code and stderr.
 fn run(arguments: &[&str], stdout: impl Into<Stdio>) -> (Option<i32>, String) {
     let mut server = command::new(testkit::our_program());
-    server.args(arguments).stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped());
-    let mut process = Process::spawn(&mut server).expect("the program starts");
-    let stderr = command::read_all(process.child.stderr.take());
-    let code = process.wait().expect("the process exits").code();
-    (code, String::from_utf8(stderr.recv().expect("the pipe is read")).expect("text"))
+    let output = command::run_redirected(server.args(arguments).stdout(stdout).stderr(Stdio::piped()), b"");
+    (output.status.code(), String::from_utf8(output.stderr).expect("text"))
 }
 
 fn full() -> File {

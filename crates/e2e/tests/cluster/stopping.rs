@@ -15,15 +15,24 @@ async fn stop_leaders() -> Duration {
         load.wait_for_writes(50).await;
         let leader = cluster.leader().await;
         let id = cluster.id(leader).await;
+        let followers: Vec<_> = cluster.others(leader).iter().map(|&other| cluster.members[other].client()).collect();
         cluster.members[leader].signal(Signal::TERM);
         let asked = Instant::now();
-        testkit::until("another member leads", async || {
-            let status = cluster.members[cluster.others(leader)[0]].status().await?;
-            (status.leader != 0 && status.leader != id).then_some(())
-        })
-        .await;
-        slowest = slowest.max(asked.elapsed());
-        let status = cluster.members[leader].ended().await;
+        let is_succeeded = async |follower: usize| {
+            followers[follower].status().await.is_ok_and(|status| status.leader != 0 && status.leader != id)
+        };
+        let succession = async {
+            testkit::until("another member leads", async || is_succeeded(0).await.then_some(())).await;
+            asked.elapsed()
+        };
+        let exit = async {
+            let status = cluster.members[leader].ended().await;
+            // Without a transfer, the followers would wait for an election timeout.
+            assert!(is_succeeded(0).await || is_succeeded(1).await, "the leader has exited without a successor");
+            status
+        };
+        let (took, status) = tokio::join!(succession, exit);
+        slowest = slowest.max(took);
         assert_eq!(status.signal(), Some(15), "{status}");
         assert!(!cluster.members[leader].output().contains("failed to transfer leadership"));
         cluster.members[leader].start();

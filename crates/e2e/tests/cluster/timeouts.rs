@@ -119,7 +119,7 @@ async fn stop_with_a_pending_put() -> Status {
 
 const STOPPED: (Code, &str) = (Code::Unavailable, "etcdserver: server stopped");
 
-/// A request that is pending at shutdown gets an error. Its outcome is unknown.
+/// A request that is pending at shutdown fails. Its outcome is unknown.
 #[tokio::test]
 async fn pending_requests_fail_at_shutdown() {
     let status = stop_with_a_pending_put().await;

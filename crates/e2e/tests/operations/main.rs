@@ -1,4 +1,4 @@
-//! What operators do: repairs, backups, and the migration from etcd. Also the lease checkpoints that they can enable.
+//! What operators do: repairs, backups, and the migration from etcd. Also lease checkpoints and etcd's peer protocol.
 
 mod guide;
 mod import;

@@ -117,7 +117,9 @@ impl fmt::Display for Detection {
         match self {
             Detection::Caught(seed, failure) => write!(f, "caught by seed {seed}: {failure}"),
             Detection::Escaped(seeds) => write!(f, "not caught by {seeds} seeds"),
-            Detection::Accident(seed, failure) => write!(f, "seed {seed} panics without a verdict: {failure}"),
+            Detection::Accident(seed, failure) => {
+                write!(f, "seed {seed} panics without a verdict, or its source has changed since the build: {failure}")
+            }
             Detection::FailsWithoutMutant(seed, failure) => write!(f, "seed {seed} fails without it: {failure}"),
         }
     }

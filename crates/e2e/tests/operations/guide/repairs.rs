@@ -72,7 +72,7 @@ async fn removed_by_mistake() {
     assert!(has(&cluster.members[2].client(), "before").await);
 }
 
-mod small_disks {
+mod privileged {
     use super::*;
     use testkit::small_disk::SmallDisk;
 

@@ -124,8 +124,7 @@ async fn the_gateway_is_served_over_http2_with_tls() {
     assert_eq!(refused.status, 400);
 }
 
-/// Too slow for `cargo x check`.
-mod timed {
+mod idle {
     use super::*;
     use http_body_util::{BodyExt, Full};
     use hyper::client::conn::http1;

@@ -2,8 +2,8 @@
 //!
 //! The expected behaviour was observed with etcd 3.7.4.
 
-mod crowd;
 mod members;
+mod privileged;
 mod refused;
 mod rejected;
 mod shared;

@@ -38,13 +38,13 @@ fn a_limit_on_locked_memory_fails_the_start() {
     assert!(output.contains("the limit on locked memory (RLIMIT_MEMLOCK) is 65536 bytes"), "{output}");
 }
 
-mod small_disks {
+mod privileged {
     use super::*;
     use rustix::process::{Resource, getrlimit};
 
     #[tokio::test]
     async fn memory_is_locked_where_the_limit_allows_it() {
-        testkit::tier::require("small_disks");
+        testkit::tier::require("privileged");
         let is_unlimited = getrlimit(Resource::Memlock).maximum.is_none();
         assert!(is_privileged() || is_unlimited, "run as root with CAP_IPC_LOCK, or with `ulimit -l unlimited`");
         let cluster = Cluster::start("locked-memory", 1, &["--memory-mlock"]).await;

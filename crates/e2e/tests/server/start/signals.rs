@@ -47,7 +47,7 @@ async fn a_signal_during_recovery_terminates_immediately() {
     }
 }
 
-mod small_disks {
+mod privileged {
     use super::*;
     use rustix::process::{Pid, kill_process};
     use std::path::PathBuf;
@@ -55,7 +55,7 @@ mod small_disks {
 
     /// Makes `member` process 1 of a namespace, as in a container.
     fn contain(member: &mut Member) {
-        testkit::tier::require("small_disks");
+        testkit::tier::require("privileged");
         let mut arguments = vec!["--pid", "--fork", "--kill-child"];
         if !rustix::process::geteuid().is_root() {
             arguments.push("--map-root-user");

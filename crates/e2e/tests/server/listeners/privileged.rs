@@ -1,4 +1,4 @@
-//! Ten thousand clients that connect and never finish a handshake.
+//! Ten thousand clients that connect and never finish a handshake. They need a high limit of open files.
 
 use crate::caller::{handshake, has, put, tcp};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
