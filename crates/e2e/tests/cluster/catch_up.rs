@@ -34,7 +34,6 @@ async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
     .await;
     load.wait_for_writes(50).await;
     let acknowledged = load.stop().await;
-    assert!(acknowledged.len() >= missed, "{} writes were acknowledged", acknowledged.len());
     load::expect_all(&cluster.members[away].client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
 

@@ -213,12 +213,13 @@ mod privileged {
         disk.fill();
         until_refused(&cluster.members[0].client()).await;
         load.wait_for_writes(300).await;
+        // Further writes would outgrow the small disk.
+        let acknowledged = load.stop().await;
         read_linearizable(&cluster.members[0]).await;
         expect_writes_refused(&cluster.members[0]).await;
         expect_full_disk_reported(&cluster.members[0]).await;
         disk.free();
         until_accepted(&cluster.members[0].client()).await;
-        let acknowledged = load.stop().await;
         cluster.wait_until_consistent().await;
         load::expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
     }
