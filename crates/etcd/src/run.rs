@@ -19,6 +19,7 @@ pub mod inbox;
 pub mod keeper_loop;
 mod local;
 mod log_executor;
+mod log_reader;
 mod raft_log;
 #[cfg(test)]
 pub(crate) mod scratch;

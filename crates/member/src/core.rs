@@ -6,6 +6,7 @@
 
 mod bounds;
 mod changes;
+mod compaction;
 mod config;
 mod dispatch;
 pub(crate) mod entry;
@@ -17,8 +18,10 @@ mod sent;
 
 use crate::ids::{IdGenerator, Index, MemberId, ReadId, RequestId, Term};
 use crate::limits;
+use crate::log::Release;
 use bytes::Bytes;
 use changes::{Change, Changes, VoterChange};
+use compaction::Compaction;
 use raft::{AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refused, Restored, Role, SnapshotMeta};
 use std::collections::VecDeque;
 
@@ -56,6 +59,8 @@ pub enum Input {
     ReadAsLeader(ReadId),
     /// Log is durable up to this mark.
     Appended(AppendMark),
+    /// The result of a fetch: its first entries, or none if they cannot be read.
+    Fetched(raft::Fetch, Vec<raft::Entry>),
     /// Store has applied a batch.
     Applied(Applied),
     /// The revision log is durable up to this index, so the write-ahead log may release these entries.
@@ -91,6 +96,8 @@ pub struct Applied {
     /// The configuration changes of the batch, in order, one per configuration entry. A refused entry yields the empty
     /// change.
     pub changes: Vec<ConfChange>,
+    /// The size of the data in use after the batch.
+    pub data_bytes: u64,
 }
 
 /// One job for Store, in order.
@@ -130,8 +137,10 @@ pub struct Outputs {
     pub rejected: Vec<(RequestId, Rejection)>,
     /// Proposals that are [superseded](Rejection::Superseded) unless they already have a response.
     pub superseded: Vec<RequestId>,
-    /// Log may release the entries up to this index.
-    pub release: Option<Index>,
+    /// Entries to read from the write-ahead log.
+    pub fetches: Vec<raft::Fetch>,
+    /// What Log may release.
+    pub release: Option<Release>,
     /// Invalid messages to report to the operator.
     pub invalid_messages: Vec<InvalidMessage>,
     /// The indexes of rejected snapshots, once for each received copy. Their files can be discarded.
@@ -150,6 +159,7 @@ impl Outputs {
             failed_reads,
             rejected,
             superseded,
+            fetches,
             release,
             invalid_messages,
             unwanted_snapshots,
@@ -161,6 +171,7 @@ impl Outputs {
             && failed_reads.is_empty()
             && rejected.is_empty()
             && superseded.is_empty()
+            && fetches.is_empty()
             && release.is_none()
             && invalid_messages.is_empty()
             && unwanted_snapshots.is_empty()
@@ -223,13 +234,11 @@ pub struct Core {
     forwarded: forwarded::ForwardedQueue,
     changes: Changes,
     reads: reads::Reads,
-    /// The sizes of the entries passed to Store and still in memory, to limit their total.
-    tail: VecDeque<(Index, u64)>,
-    tail_bytes: u64,
+    compaction: Compaction,
     /// The sizes of the entries that Store has received but not applied.
     backlog: VecDeque<(Index, u64)>,
     backlog_bytes: u64,
-    compacted: Index,
+    data_bytes: u64,
     synced: Index,
     batch: Vec<Bytes>,
     invalid_messages: Vec<InvalidMessage>,
@@ -248,14 +257,12 @@ impl Core {
     /// Creates Core from the state that was recovered from the two logs.
     pub fn new(config: Config, restored: Restored) -> Core {
         let applied = restored.applied;
-        let compacted = restored.snapshot.index;
-        let mut tail = VecDeque::new();
-        let mut tail_bytes = 0;
+        let mut compaction = Compaction::after(restored.snapshot.index);
         for entry in restored.entries.iter().take_while(|entry| entry.index <= applied) {
-            tail_bytes += entry.data.len() as u64;
-            tail.push_back((entry.index, entry.data.len() as u64));
+            compaction.push(entry.data.len() as u64);
         }
-        let raft = Raft::new(config.raft, restored);
+        let retain_ticks = if config.bounds.retained_bytes == 0 { 0 } else { config.raft.retain_ticks };
+        let raft = Raft::new(raft::Config { retain_ticks, ..config.raft }, restored);
         let conf_state = raft.conf_state();
         Core {
             reads: reads::Reads::new(IdGenerator::new(config.raft.id, config.incarnation), config.read_retry_ticks),
@@ -270,11 +277,10 @@ impl Core {
             leader_changes: 0,
             applied,
             dispatched: applied,
-            tail,
-            tail_bytes,
+            compaction,
             backlog: VecDeque::new(),
             backlog_bytes: 0,
-            compacted,
+            data_bytes: 0,
             synced: applied,
             output: raft::Output::default(),
             batch: Vec::new(),
@@ -308,6 +314,7 @@ impl Core {
             Input::Read(id) => self.reads.push(id, self.ticks),
             Input::ReadAsLeader(id) => self.reads.push_as_leader(id, self.ticks),
             Input::Appended(mark) => self.raft.appended(mark),
+            Input::Fetched(fetch, entries) => self.raft.fetched(fetch, entries),
             Input::Applied(applied) => self.applied(applied),
             Input::Synced(index) => {
                 assert!(index >= self.synced, "Store's durable position decreased: {} then {index}", self.synced);
@@ -362,7 +369,8 @@ impl Core {
         self.propose_waiting(outputs);
         self.reads.start(&mut self.raft, self.ticks);
         self.raft.take(&mut self.output);
-        let raft::Output { messages, appends, committed, restore, reads, .. } = &mut self.output;
+        let raft::Output { messages, appends, committed, restore, reads, fetches, .. } = &mut self.output;
+        outputs.fetches.append(fetches);
         outputs.messages.append(messages);
         defer_commits(&mut self.deferred, appends, &mut outputs.appends);
         if std::mem::take(&mut self.ticked) {
@@ -382,16 +390,16 @@ impl Core {
             self.dispatched = meta.index;
             self.conf_state = meta.conf_state.clone();
             self.sent.replaced(meta.term);
-            self.compacted = meta.index;
-            self.tail.clear();
-            self.tail_bytes = 0;
+            self.compaction = Compaction::after(meta.index);
             outputs.applies.push(Apply::Restore(meta));
         }
         let entries: Vec<raft::Entry> = std::mem::take(committed);
         self.dispatch_entries(entries, outputs);
         self.reads.release(self.applied, &mut outputs.reads);
         outputs.failed_reads.append(&mut self.reads.failed);
-        self.compact(outputs);
+        let positions = (self.synced.min(self.applied), self.applied);
+        let release = self.compaction.compact(&mut self.raft, &self.config, positions, self.data_bytes);
+        outputs.release = release.or(outputs.release);
         outputs.rejected.append(&mut self.proposals.rejected);
         outputs.superseded.append(&mut self.superseded);
         outputs.invalid_messages.append(&mut self.invalid_messages);
@@ -541,7 +549,7 @@ impl Core {
             applied.index,
             self.dispatched
         );
-        self.applied = applied.index;
+        (self.applied, self.data_bytes) = (applied.index, applied.data_bytes);
         while let Some((_, size)) = self.backlog.pop_front_if(|(index, _)| *index <= applied.index) {
             self.backlog_bytes -= size;
         }
@@ -641,8 +649,7 @@ impl Core {
             self.dispatched = entry.index;
             self.sent.dispatched(entry.index, entry.term);
             let size = entry.data.len() as u64;
-            self.tail.push_back((entry.index, size));
-            self.tail_bytes += size;
+            self.compaction.push(size);
             self.backlog.push_back((entry.index, size));
             self.backlog_bytes += size;
             bytes += entry.data.len();
@@ -655,41 +662,6 @@ impl Core {
         if !batch.is_empty() {
             outputs.applies.push(Apply::Entries(batch));
         }
-    }
-
-    /// Releases entries that are durable in Store and exceed `catch_up_entries` or the byte limit.
-    fn compact(&mut self, outputs: &mut Outputs) {
-        let durable = self.synced.min(self.applied);
-        let mut target = durable.min(self.applied.saturating_sub(self.config.catch_up_entries));
-        if self.tail_bytes > self.config.bounds.tail_bytes {
-            target = target.max(self.within_bytes(durable));
-        }
-        // Compaction is cheap per entry but not per call, so it runs in batches.
-        let step = (self.config.catch_up_entries / 8).clamp(1, 512);
-        if target < self.compacted + step {
-            return;
-        }
-        while self.tail.front().is_some_and(|&(index, _)| index <= target) {
-            let (_, size) = self.tail.pop_front().expect("the queue is not empty");
-            self.tail_bytes -= size;
-        }
-        self.raft.compact(target);
-        self.compacted = target;
-        outputs.release = Some(target);
-    }
-
-    /// Returns the lowest index, at most `durable`, to release so that the remaining tail fits its byte limit.
-    fn within_bytes(&self, durable: Index) -> Index {
-        let mut bytes = self.tail_bytes;
-        let mut target = 0;
-        for &(index, size) in &self.tail {
-            if bytes <= self.config.bounds.tail_bytes || index > durable {
-                break;
-            }
-            bytes -= size;
-            target = index;
-        }
-        target
     }
 }
 

@@ -59,6 +59,18 @@ pub const FLUSH_INTERVAL_MS: u64 = 100;
 /// Bytes of entries kept in memory for lagging members, regardless of their number.
 pub const TAIL_BYTES_MAX: u64 = 128 << 20;
 
+/// Bytes of the write-ahead log that a leader retains for members that catch up, whatever the size of the data.
+pub const RETAINED_BYTES_MAX: u64 = 16 << 30;
+
+/// The same limit for a store with `data_bytes` in use. It covers the writes during a snapshot and its installation,
+/// also at full load. For a member that is further behind, a snapshot costs less than the entries.
+pub const fn retained_bytes(data_bytes: u64) -> u64 {
+    data_bytes.saturating_mul(4).saturating_add(256 << 20)
+}
+
+/// How long a leader retains entries for a member that acknowledges none. This covers installing a large snapshot.
+pub const RETAIN_MS: u32 = 300_000;
+
 /// Responses in flight to one watch stream. Beyond this its watches fall behind and catch up from history (etcd: 128).
 pub const WATCH_RESPONSES_MAX: usize = 128;
 

@@ -8,20 +8,25 @@
 //! every byte.
 
 mod frame;
+mod reader;
 mod recover;
+mod retained;
 mod segment;
 mod terms;
 
 use crate::Fault;
 use crate::ids::{Index, Term};
-use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
+use disk::{Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentWriter};
 use frame::Frame;
 use raft::{Append, AppendMark, HardState};
-use segment::{Segment, path_of};
+use retained::Retained;
+use segment::{Segment, path_of, retained_path_of};
 use terms::Terms;
 
 pub use frame::Identity;
+pub use reader::LogReader;
 pub use recover::Recovered;
+pub use retained::Release;
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWTH_FACTOR_MAX: u64 = 16;
@@ -35,6 +40,7 @@ pub struct Log<D: Disk> {
     identity: Identity,
     segment_bytes: u64,
     segments: Vec<Segment>,
+    retained: Retained,
     writer: SegmentWriter<D::File>,
     hard_state: HardState,
     terms: Terms,
@@ -88,6 +94,7 @@ impl<D: Disk> Log<D> {
             identity,
             segment_bytes,
             segments: vec![Segment { sequence: 0, last_index: 0 }],
+            retained: Retained::default(),
             writer,
             hard_state,
             terms,
@@ -100,10 +107,15 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// If a disk operation fails or the log is corrupt.
     pub fn open(disk: D, dir: &str, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
+        if Log::exists(&disk, dir)? {
+            // This comes first, because recovery needs free space.
+            retained::remove_leftovers(&disk, dir)?;
+        }
         let recover::Reopened { segments, writer, terms, recovered } = recover::open(&disk, dir, segment_bytes)?;
         let Recovered { identity, hard_state, .. } = recovered;
-        let (dir, stats) = (dir.to_owned(), Stats::default());
-        Ok((Log { disk, dir, identity, segment_bytes, segments, writer, hard_state, terms, stats }, recovered))
+        let (dir, retained, stats) = (dir.to_owned(), Retained::default(), Stats::default());
+        let log = Log { disk, dir, identity, segment_bytes, segments, retained, writer, hard_state, terms, stats };
+        Ok((log, recovered))
     }
 
     /// Writes a batch and makes it durable. Returns the mark of its last
@@ -138,6 +150,10 @@ impl<D: Disk> Log<D> {
             let last_index;
             (self.terms, self.hard_state, last_index) = before;
             self.open_segment().last_index = last_index;
+            if disk::is_full(&source) {
+                // This member's own writes matter more than another snapshot.
+                self.retained.remove(&self.disk, &self.dir, usize::MAX)?;
+            }
             return Err(self.fault(source));
         }
         self.stats.written_bytes += self.writer.len() - length;
@@ -156,20 +172,41 @@ impl<D: Disk> Log<D> {
         Ok(Some(last.mark))
     }
 
-    /// Removes the segments that hold nothing above `index`. Each removal is synced before the next, so that a power
-    /// loss cannot leave a gap between segments.
+    /// Takes the segments that hold nothing above `release.index` out of the log, and retains or deletes them. Each step
+    /// is synced before the next, so that a power loss cannot leave a gap between segments.
+    ///
+    /// Deleting many retained segments at once would delay appends. Returns true if the call should be repeated to
+    /// delete more.
     ///
     /// # Errors
     /// If a disk operation fails.
-    pub fn release(&mut self, index: Index) -> Result<(), Fault> {
-        let open = self.segments.len() - 1;
-        let free = self.segments[..open].iter().take_while(|segment| segment.last_index <= index).count();
-        for segment in self.segments.drain(..free) {
-            let path = path_of(&self.dir, segment.sequence);
-            let gone = self.disk.remove(&path).and_then(|()| self.disk.sync_dir(&self.dir));
-            gone.map_err(|source| Fault::Log { path, source })?;
+    pub fn release(&mut self, release: Release) -> Result<bool, Fault> {
+        let Log { disk, dir, segments, retained, .. } = self;
+        let open = segments.len() - 1;
+        let free = segments[..open].iter().take_while(|segment| segment.last_index <= release.index).count();
+        for segment in segments.drain(..free) {
+            let path = path_of(dir, segment.sequence);
+            let retain = || {
+                let bytes = disk.open(&path, OpenMode::Read)?.len()?;
+                disk.rename(&path, &retained_path_of(dir, segment.sequence)).map(|()| bytes)
+            };
+            let fault = |source| Fault::Log { path: path.clone(), source };
+            // A segment that an overwrite has left with a low last index must not become a gap between retained ones.
+            let is_needed = segment.last_index > release.retained_after || retained.bytes() > 0;
+            match is_needed.then(retain) {
+                Some(Ok(bytes)) => retained.push(segment, bytes),
+                Some(Err(source)) if !disk::is_full(&source) => return Err(fault(source)),
+                _ => disk.remove(&path).map_err(fault)?,
+            }
+            disk.sync_dir(dir).map_err(fault)?;
         }
-        Ok(())
+        for _ in 0..=free {
+            if !retained.has_surplus(disk, dir, &release) {
+                return Ok(false);
+            }
+            retained.remove(disk, dir, 1)?;
+        }
+        Ok(true)
     }
 
     /// Closes the log cleanly. Later damage anywhere in it is detected as corruption and never mistaken for a torn
@@ -178,12 +215,18 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// If a disk operation fails. No acknowledged data is lost in that case.
     pub fn close(mut self) -> Result<(), Fault> {
-        self.writer.mark_durable().map_err(|source| self.fault(source))
+        self.writer.mark_durable().map_err(|source| self.fault(source))?;
+        self.retained.remove(&self.disk, &self.dir, usize::MAX)
     }
 
     /// Counters since start.
     pub fn stats(&self) -> Stats {
         self.stats
+    }
+
+    /// The size of the segments that only other members need.
+    pub fn retained_bytes(&self) -> u64 {
+        self.retained.bytes()
     }
 
     /// The member and cluster that this log belongs to.

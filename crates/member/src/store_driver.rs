@@ -186,12 +186,14 @@ impl<D: Disk> StoreDriver<D> {
             self.effects.push_back(Effect::Auth(applied.auth));
         }
         // Publish even without events: a compaction has none, but cancels watches of compacted revisions.
-        self.effects.push_back(Effect::Publish(self.store.view(), applied.events));
+        let view = self.store.view();
+        let data_bytes = view.size_in_use_bytes();
+        self.effects.push_back(Effect::Publish(view, applied.events));
         if !applied.leases.is_empty() {
             self.effects.push_back(Effect::Leases(applied.leases));
         }
         self.effects.push_back(Effect::Answer(applied.outcomes));
-        self.effects.push_back(Effect::Applied(Applied { index: applied.index, changes }));
+        self.effects.push_back(Effect::Applied(Applied { index: applied.index, changes, data_bytes }));
         if notifies {
             self.effects.push_back(Effect::Notify);
         }
@@ -202,9 +204,10 @@ impl<D: Disk> StoreDriver<D> {
     /// The store was replaced by a snapshot that ends at `index`, which is durable.
     pub fn replaced(&mut self, index: Index) {
         let view = self.store.view();
+        let data_bytes = view.size_in_use_bytes();
         self.effects.push_back(Effect::Replace(view.clone()));
         self.effects.push_back(Effect::ReplaceLeases(view));
-        self.effects.push_back(Effect::Applied(Applied { index, changes: Vec::new() }));
+        self.effects.push_back(Effect::Applied(Applied { index, changes: Vec::new(), data_bytes }));
         self.effects.push_back(Effect::Notify);
         self.report_durable();
     }

@@ -18,6 +18,7 @@ use crate::message::CAMPAIGN_TRANSFER;
 use crate::progress::Progress;
 use crate::quorum::Tally;
 use crate::read::Reads;
+use crate::retained::Retained;
 use crate::role::{Leader, State, Votes};
 use crate::{Entry, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
 
@@ -26,6 +27,7 @@ impl Raft {
     pub fn tick(&mut self) {
         self.election_elapsed = self.election_elapsed.saturating_add(1);
         if matches!(self.state, State::Leader(_)) {
+            self.tick_retained();
             self.tick_leader();
         } else if self.election_elapsed >= self.election_limit && self.is_promotable() {
             self.election_elapsed = 0;
@@ -187,6 +189,7 @@ impl Raft {
         self.state = State::Leader(Box::new(Leader {
             progress,
             reads: Reads::default(),
+            retained: Retained::default(),
             transferee: NO_MEMBER,
             // An earlier leader's entries may include an unapplied change. Waiting for all of them is simple and rare.
             pending_change: last,

@@ -27,10 +27,11 @@
 //!   term and creating two different entries with equal index and term.)
 //! * An entry counts as durable only while no write in flight could change it (see `writes`).
 //!
-//! The files: `message` (protocol types), `tail` (the log in memory), `writes` (writes in flight), `voters` and
-//! `quorum` (configurations and majorities), `role` (per-role state), `election`, `replication` (leader), `follower`,
-//! `change` (membership), `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (validation
-//! and dispatch of messages), `contradiction` (protocol violations), `error`, `output`, `status`.
+//! The files: `message` (protocol types), `tail` (the log in memory), `retained` (older entries for peers that catch
+//! up), `writes` (writes in flight), `voters` and `quorum` (configurations and majorities), `role` (per-role state),
+//! `election`, `replication` (leader), `follower`, `change` (membership), `progress` (one peer as the leader sees it),
+//! `read` (linearizable reads), `step` (validation and dispatch of messages), `contradiction` (protocol violations),
+//! `error`, `output`, `status`.
 
 mod change;
 mod contradiction;
@@ -43,6 +44,7 @@ mod progress;
 mod quorum;
 mod read;
 mod replication;
+mod retained;
 mod role;
 mod status;
 mod step;
@@ -59,7 +61,7 @@ pub use message::{
     CAMPAIGN_TRANSFER, ConfState, Entry, EntryKind, HardState, Index, MemberId, Message, MessageKind, NO_MEMBER,
     Snapshot, SnapshotMeta, Term, UnknownNumber,
 };
-pub use output::{Append, AppendMark, Output, ReadReady, SoftState};
+pub use output::{Append, AppendMark, Fetch, Output, ReadReady, SoftState};
 pub use progress::Stream;
 pub use read::READS_WAITING_MAX;
 pub use role::Role;
@@ -97,6 +99,9 @@ pub struct Config {
     /// [`Raft::flush_commits`]. They are not deferred for a member that forwarded the proposal, or while the leader's
     /// own disk lags.
     pub lazy_commits: bool,
+    /// Ticks for which a leader retains compacted entries for a peer that makes no progress. Zero retains none, so the
+    /// driver never gets a [`Fetch`].
+    pub retain_ticks: u32,
     /// The seed for election timeouts.
     pub seed: u64,
 }
@@ -116,6 +121,7 @@ impl Config {
             pre_vote: true,
             check_quorum: true,
             lazy_commits: false,
+            retain_ticks: 0,
             seed,
         }
     }
@@ -175,6 +181,7 @@ pub struct Raft {
     contexts: Contexts,
     messages: Vec<Message>,
     reads: Vec<ReadReady>,
+    fetches: Vec<Fetch>,
     reported_soft: SoftState,
 }
 
@@ -214,6 +221,7 @@ impl Raft {
             contexts: Contexts::default(),
             messages: Vec::new(),
             reads: Vec::new(),
+            fetches: Vec::new(),
             reported_soft: SoftState { leader: NO_MEMBER, role: Role::Follower },
         };
         raft.draw_election_limit();
@@ -299,12 +307,6 @@ impl Raft {
         self.restoring
     }
 
-    /// Forgets entries up to and including `index`, which must be applied. Members that still need them get a snapshot.
-    pub fn compact(&mut self, index: Index) {
-        assert!(index <= self.applied, "entry {index} is not applied and cannot be compacted");
-        self.tail.compact(index);
-    }
-
     /// Adds all pending work to `out`. The driver must empty `out` between calls.
     pub fn take(&mut self, out: &mut Output) {
         self.flush();
@@ -315,6 +317,7 @@ impl Raft {
         self.emit_committed(out);
         out.messages.append(&mut self.messages);
         out.reads.append(&mut self.reads);
+        out.fetches.append(&mut self.fetches);
         let soft = self.soft_state();
         if soft != self.reported_soft {
             self.reported_soft = soft;
@@ -326,6 +329,7 @@ impl Raft {
     pub fn has_work(&self) -> bool {
         !self.messages.is_empty()
             || !self.reads.is_empty()
+            || !self.fetches.is_empty()
             || self.wants_flush()
             || self.wants_append()
             || self.restore_is_ready()

@@ -22,6 +22,8 @@ pub struct Output {
     pub restore: Option<Snapshot>,
     /// Confirmed read rounds.
     pub reads: Vec<ReadReady>,
+    /// Entries to read from the Log, in any order.
+    pub fetches: Vec<Fetch>,
     /// Present when the role or the known leader has changed since the last output.
     pub soft: Option<SoftState>,
 }
@@ -34,6 +36,7 @@ impl Output {
             && self.committed.is_empty()
             && self.restore.is_none()
             && self.reads.is_empty()
+            && self.fetches.is_empty()
             && self.soft.is_none()
     }
 
@@ -44,6 +47,7 @@ impl Output {
         self.committed.clear();
         self.restore = None;
         self.reads.clear();
+        self.fetches.clear();
         self.soft = None;
     }
 }
@@ -73,6 +77,22 @@ pub struct Append {
     /// Whether the write must be synced before `appended` is called. If false, only the commit index has changed, and
     /// losing it is harmless.
     pub must_sync: bool,
+}
+
+/// A request for compacted entries that a peer needs. Each must be answered with
+/// [`Raft::fetched`](crate::Raft::fetched).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Fetch {
+    /// The peer.
+    pub to: MemberId,
+    /// The first entry.
+    pub first: Index,
+    /// The last entry that may be returned.
+    pub last: Index,
+    /// The term of all these entries.
+    pub term: Term,
+    /// No further entry is wanted once this size is reached.
+    pub bytes_max: usize,
 }
 
 /// A read may be answered from any state that has applied `index`.

@@ -16,7 +16,7 @@
 
 use std::collections::VecDeque;
 
-use crate::Index;
+use crate::{Config, Entry, Index};
 
 /// How entries are sent to a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,6 +85,16 @@ pub(crate) struct Progress {
     /// The last entry that this member proposed. Its clients are waiting for the commit.
     pub(crate) last_proposed: Index,
     in_flight: InFlight,
+    /// Retained entries that were read from the Log for this member.
+    pub(crate) fetched: VecDeque<Entry>,
+    /// A fetch for this member is outstanding.
+    pub(crate) is_fetching: bool,
+    /// It was sent a snapshot, and has not reached the entries in memory since.
+    pub(crate) is_recovering: bool,
+    /// Ticks since its last response. The maximum if there was none, or if it has been unreachable since.
+    silent_ticks: u32,
+    /// Ticks for which it has lacked entries and acknowledged none.
+    stalled_ticks: u32,
 }
 
 impl Progress {
@@ -99,7 +109,40 @@ impl Progress {
             sent_commit: 0,
             last_proposed: 0,
             in_flight: InFlight { sent: VecDeque::new(), bytes: 0, messages_max, bytes_max },
+            fetched: VecDeque::new(),
+            is_fetching: false,
+            is_recovering: false,
+            silent_ticks: u32::MAX,
+            stalled_ticks: 0,
         }
+    }
+
+    /// Advances the timeouts. `last` is the leader's last index. The driver limits the duration of a stalled transfer.
+    pub(crate) fn tick(&mut self, last: Index) {
+        self.silent_ticks = self.silent_ticks.saturating_add(1);
+        let is_stalled = self.matched < last && !matches!(self.stream, Stream::Snapshot { .. });
+        self.stalled_ticks = if is_stalled { self.stalled_ticks.saturating_add(1) } else { 0 };
+    }
+
+    pub(crate) fn responded(&mut self) {
+        self.recent_active = true;
+        self.silent_ticks = 0;
+    }
+
+    /// Messages in flight are probably lost.
+    pub(crate) fn unreachable(&mut self) {
+        self.silent_ticks = u32::MAX;
+        if self.stream == Stream::Replicate {
+            self.become_probe();
+        }
+    }
+
+    /// The position after which the leader should retain entries for this member, if any. A member that is down holds
+    /// none, unless that would waste a snapshot. No member holds entries for ever without making progress.
+    pub(crate) fn needs_after(&self, config: &Config) -> Option<Index> {
+        let is_live = self.is_recovering || self.silent_ticks < config.election_ticks;
+        let position = if self.stream == Stream::Replicate { self.matched } else { self.next - 1 };
+        (is_live && self.stalled_ticks < config.retain_ticks).then_some(position)
     }
 
     fn reset(&mut self, stream: Stream) {
@@ -127,6 +170,8 @@ impl Progress {
         self.reset(Stream::Snapshot { pending: index });
         self.next = index + 1;
         self.sent_commit = index;
+        self.is_recovering = true;
+        self.stalled_ticks = 0;
     }
 
     /// Sending a snapshot has succeeded or failed. Either way, pause until the member responds.
@@ -135,6 +180,7 @@ impl Progress {
             self.stream = Stream::Snapshot { pending: 0 };
         }
         self.become_probe();
+        self.is_recovering = ok;
         self.paused = true;
     }
 
@@ -195,6 +241,7 @@ impl Progress {
             return false;
         }
         self.matched = index;
+        self.stalled_ticks = 0;
         self.next = self.next.max(index + 1);
         self.paused = false;
         true

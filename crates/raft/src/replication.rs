@@ -131,12 +131,16 @@ impl Raft {
             return false;
         }
         let before = peer.next - 1;
-        let Some(log_term) = self.tail.term(before) else {
+        let compacted = self.tail.first() - 1;
+        let log_term = if before < compacted { leader.retained.term(before) } else { self.tail.term(before) };
+        let Some(log_term) = log_term else {
             self.send_snapshot(to);
             return false;
         };
+        let bytes_max = self.config.message_bytes_max;
         let entries = match peer.takes_entries() {
-            true => self.tail.batch(peer.next, self.config.message_bytes_max),
+            true if before < compacted => leader.retained.batch((to, peer), compacted, bytes_max, &mut self.fetches),
+            true => self.tail.batch(peer.next, bytes_max),
             false => Vec::new(),
         };
         if entries.is_empty() && !even_if_empty {
@@ -154,7 +158,7 @@ impl Raft {
         has_entries
     }
 
-    /// The peer needs compacted entries. Inactive peers are skipped, because snapshots are expensive.
+    /// The peer needs released entries. Inactive peers are skipped, because snapshots are expensive.
     fn send_snapshot(&mut self, to: MemberId) {
         let index = self.applied.max(self.configured_at);
         let term = self.tail.term(index).expect("the last applied entry's term is in memory");
@@ -192,19 +196,20 @@ impl Raft {
     pub(crate) fn handle_append_response(&mut self, message: &Message) {
         let from = message.from;
         let last = self.tail.last_index();
-        let first = self.tail.first();
+        let (first, retained_after) = (self.tail.first(), self.retained_after());
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         let Some(peer) = leader.progress.get_mut(&from) else {
             return;
         };
-        peer.recent_active = true;
+        peer.responded();
         if message.reject {
             // `log_term` is the follower's term at the hint. Local entries with a higher term cannot match.
             let mut hint = message.reject_hint;
             if message.log_term > 0 {
                 (hint, _) = self.tail.conflict_hint(hint, message.log_term);
+                hint = leader.retained.conflict_hint(hint, message.log_term);
             }
             if peer.step_back(message.index, hint) {
                 if peer.stream == Stream::Replicate {
@@ -219,9 +224,12 @@ impl Raft {
         if !peer.acknowledge(message.index) && !recovers {
             return;
         }
+        if peer.matched == last || (peer.stream == Stream::Replicate && peer.matched >= first) {
+            peer.is_recovering = false;
+        }
         match peer.stream {
             Stream::Probe => peer.become_replicate(),
-            Stream::Snapshot { .. } if peer.matched + 1 >= first => {
+            Stream::Snapshot { .. } if peer.matched >= retained_after => {
                 // The log covers everything after the peer's position, whichever snapshot it installed.
                 peer.become_probe();
                 peer.become_replicate();
@@ -248,7 +256,7 @@ impl Raft {
         let Some(peer) = leader.progress.get_mut(&from) else {
             return;
         };
-        peer.recent_active = true;
+        peer.responded();
         peer.resume();
         // This also recovers from lost in-flight messages, and from an unanswered probe of an up-to-date peer.
         let lags = peer.matched < last || peer.stream == Stream::Probe;
@@ -381,9 +389,8 @@ impl Raft {
     pub fn report_unreachable(&mut self, id: MemberId) {
         if let State::Leader(leader) = &mut self.state
             && let Some(peer) = leader.progress.get_mut(&id)
-            && peer.stream == Stream::Replicate
         {
-            peer.become_probe();
+            peer.unreachable();
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::progress::Progress;
 use crate::read::Reads;
+use crate::retained::Retained;
 use crate::{Index, MemberId, NO_MEMBER};
 
 /// A member's role in its term.
@@ -45,6 +46,7 @@ pub(crate) struct Leader {
     /// The progress of every member of the configuration, including this one while it is a member.
     pub(crate) progress: BTreeMap<MemberId, Progress>,
     pub(crate) reads: Reads,
+    pub(crate) retained: Retained,
     /// The target of a leadership transfer, or [`NO_MEMBER`].
     pub(crate) transferee: MemberId,
     /// No change may be proposed before this index is applied.

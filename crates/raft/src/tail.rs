@@ -145,17 +145,7 @@ impl Tail {
         if start >= self.entries.len() {
             return Vec::new();
         }
-        let mut bytes = 0;
-        let count = self
-            .entries
-            .range(start..)
-            .take_while(|entry| {
-                let fits_alone = bytes == 0;
-                bytes += entry.encoded_len();
-                fits_alone || bytes <= bytes_max
-            })
-            .count();
-        self.entries.range(start..start + count).cloned().collect()
+        batch(self.entries.range(start..), bytes_max)
     }
 
     /// A copy of every entry in the range, which must be held.
@@ -215,6 +205,18 @@ impl Tail {
         let range = self.entries.range(start as usize..end as usize);
         range.filter(|entry| entry.term == term).map(|entry| entry.data.len()).sum()
     }
+}
+
+/// Copies as many of the first entries as fit in `bytes_max` of encoded length, but at least one if there is any.
+pub(crate) fn batch<'a>(entries: impl Iterator<Item = &'a Entry> + Clone, bytes_max: usize) -> Vec<Entry> {
+    let mut bytes = 0;
+    let fitting = entries.clone().take_while(|entry| {
+        let fits_alone = bytes == 0;
+        bytes += entry.encoded_len();
+        fits_alone || bytes <= bytes_max
+    });
+    // Counting first allocates once.
+    entries.take(fitting.count()).cloned().collect()
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use member::core::{self, Apply, Config, Core, Input, Proposal};
 use member::hub::{self, Hub, Response};
 use member::ids::IdGenerator;
 use member::limits;
-use member::log::{Identity, Log};
+use member::log::{Identity, Log, LogReader, Release};
 use member::store_driver::{Effect, StoreDriver, Sync, SyncRule};
 use proto::etcdserverpb::InternalRaftRequest;
 use raft::Append;
@@ -123,6 +123,7 @@ fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
         apply_batch: [production.apply_batch, production.apply_batch, 3][rng.usize(..3)],
         apply_batch_bytes: [production.apply_batch_bytes, production.apply_batch_bytes, 500][rng.usize(..3)],
         tail_bytes: [production.tail_bytes, production.tail_bytes, 3_000][rng.usize(..3)],
+        retained_bytes: production.retained_bytes,
         held: [production.held, production.held, 2][rng.usize(..3)],
         held_bytes: [production.held_bytes, production.held_bytes, 300][rng.usize(..3)],
         changes: [production.changes, production.changes, 1][rng.usize(..3)],
@@ -134,6 +135,7 @@ pub struct Member {
     /// The consensus component.
     pub core: Core,
     log: Log<SimDisk>,
+    log_reader: LogReader<SimDisk>,
     store: StoreDriver<SimDisk>,
     /// The watch hub.
     pub hub: Hub<SimDisk>,
@@ -270,6 +272,7 @@ impl Member {
             hub: Hub::new(hub_settings, store.view()),
             core,
             log,
+            log_reader: LogReader::new(disk.clone(), boot::dirs::LOG),
             leases,
             disk,
             log_jobs: Vec::new(),
@@ -430,9 +433,16 @@ impl Member {
         Ok(())
     }
 
-    /// Releases the log's entries up to `index`.
-    pub fn release_log(&mut self, index: u64) -> Result<(), Fault> {
-        self.log.release(index)
+    /// Releases entries of the log.
+    pub fn release_log(&mut self, release: Release) -> Result<(), Fault> {
+        while self.log.release(release)? {}
+        Ok(())
+    }
+
+    /// Reads entries from the log for a member that catches up. A failure is not fatal.
+    pub fn fetch(&mut self, fetch: raft::Fetch) {
+        let entries = self.log_reader.read(&fetch).unwrap_or_default();
+        self.core.step(Input::Fetched(fetch, entries));
     }
 
     /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.

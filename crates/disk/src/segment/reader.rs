@@ -163,6 +163,13 @@ impl<F: DiskFile> SegmentReader<F> {
         self.tail
     }
 
+    /// Continues at a place that [`SegmentReader::tail`] has returned for this segment.
+    pub fn seek(&mut self, tail: Tail) {
+        // A place beyond the end of a damaged file reads as its end.
+        self.file_len = self.file_len.max(tail.offset);
+        (self.tail, self.ending, self.ahead) = (tail, None, BytesMut::new());
+    }
+
     /// The file, for reading bodies again by their offset.
     pub fn into_file(self) -> F {
         self.file

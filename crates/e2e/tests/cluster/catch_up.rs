@@ -4,6 +4,9 @@
 use proto::etcdserverpb::RangeRequest;
 use testkit::Cluster;
 use testkit::load::{self, Load};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 
 /// The log message of a member that installs a leader's snapshot.
 const INSTALLED: &str = "applied snapshot";
@@ -58,6 +61,53 @@ async fn from_a_snapshot_when_the_log_is_truncated() {
     assert!(output.contains(INSTALLED), "the log was too short, yet no snapshot was installed");
 }
 
+/// Relays connections to a peer port. Each snapshot increments `snapshots`, and waits until `is_open` is set.
+async fn relay(listener: TcpListener, port: u16, snapshots: watch::Sender<usize>, is_open: watch::Receiver<bool>) {
+    const SNAPSHOT: &[u8; 19] = b"POST /raft/snapshot";
+    while let Ok((mut from, _)) = listener.accept().await {
+        let (snapshots, mut is_open) = (snapshots.clone(), is_open.clone());
+        tokio::spawn(async move {
+            let mut head = [0; SNAPSHOT.len()];
+            from.read_exact(&mut head).await?;
+            if head == *SNAPSHOT {
+                snapshots.send_modify(|count| *count += 1);
+                is_open.wait_for(|is_open| *is_open).await.map_err(std::io::Error::other)?;
+            }
+            let mut to = TcpStream::connect(("127.0.0.1", port)).await?;
+            to.write_all(&head).await?;
+            tokio::io::copy_bidirectional(&mut from, &mut to).await
+        });
+    }
+}
+
+/// The snapshot takes far longer than the leader's entries stay in memory. The member that lags runs `program`.
+async fn after_a_slow_snapshot(title: &str, program: std::path::PathBuf) {
+    let flags = ["--snapshot-count", "20", "--snapshot-catchup-entries", "10"];
+    let mut cluster = Cluster::plan_of(title, vec![testkit::our_program(), program, testkit::our_program()], &flags);
+    let (snapshots, is_open, port) = (watch::Sender::new(0), watch::Sender::new(false), cluster.ports.port(6));
+    let listener = TcpListener::bind(("127.0.0.1", cluster.members[1].peer_port)).await.expect("a reserved port");
+    tokio::spawn(relay(listener, port, snapshots.clone(), is_open.subscribe()));
+    cluster.members[1].flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+    [0, 2].into_iter().for_each(|number| cluster.members[number].start());
+    cluster.leader().await;
+    let load = Load::start(&cluster, "load", 8, &[0, 2]);
+    load.wait_for_writes(200).await;
+    cluster.members[1].start();
+    testkit::in_time("a snapshot", snapshots.subscribe().wait_for(|count| *count > 0)).await.expect("the relay runs");
+    load.wait_for_writes(1_000).await;
+    is_open.send_replace(true);
+    let so_far = load.so_far();
+    load::expect_all(&cluster.members[1].client(), "load", &so_far).await;
+    load.stop().await;
+    cluster.wait_until_consistent().await;
+    assert_eq!(*snapshots.borrow(), 1);
+}
+
+#[tokio::test]
+async fn from_the_log_after_a_slow_snapshot() {
+    after_a_slow_snapshot("catch-up-slow", testkit::our_program()).await;
+}
+
 /// Followers are killed in turn, also while they are catching up.
 #[tokio::test]
 async fn killed_while_catching_up() {
@@ -67,6 +117,9 @@ async fn killed_while_catching_up() {
     let load = Load::start(&cluster, "load", 8, &cluster.others(away));
     for _ in 0..4 {
         cluster.members[away].kill();
+        // A new leader has retained nothing for this member, so it must send a snapshot.
+        let leader = cluster.leader().await;
+        cluster.make_leader(3 - away - leader).await;
         load.wait_for_writes(150).await;
         let offset = cluster.members[away].output().len();
         cluster.members[away].start();
@@ -92,4 +145,11 @@ async fn killed_while_catching_up() {
         counts.push(member.client().range(all.clone()).await.expect("a count").count);
     }
     assert!(counts.iter().all(|count| *count == counts[0]), "{counts:?}");
+}
+
+mod with_etcd {
+    #[tokio::test]
+    async fn a_member_of_etcd_catches_up_from_the_log_after_a_slow_snapshot() {
+        super::after_a_slow_snapshot("catch-up-slow-etcd", testkit::etcd_3_7("etcd")).await;
+    }
 }

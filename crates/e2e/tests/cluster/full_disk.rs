@@ -203,7 +203,7 @@ mod privileged {
         }
     }
 
-    /// The other members continue without the full one, which catches up once it has space.
+    /// The other members continue without the full one, which catches up under load once it has space.
     #[tokio::test]
     async fn one_full_disk_of_three_does_not_block_the_cluster() {
         let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
@@ -213,14 +213,20 @@ mod privileged {
         disk.fill();
         until_refused(&cluster.members[0].client()).await;
         load.wait_for_writes(300).await;
-        // Further writes would outgrow the small disk.
+        // The following checks take seconds, in which writes would outgrow the small disk.
         let acknowledged = load.stop().await;
         read_linearizable(&cluster.members[0]).await;
         expect_writes_refused(&cluster.members[0]).await;
         expect_full_disk_reported(&cluster.members[0]).await;
+        let load = Load::start(&cluster, "later", 4, &[1, 2]);
+        load.wait_for_writes(300).await;
         disk.free();
         until_accepted(&cluster.members[0].client()).await;
+        load::expect_all(&cluster.members[0].client(), "later", &load.so_far()).await;
+        load.stop().await;
         cluster.wait_until_consistent().await;
+        let snapshots = cluster.members[0].output().matches("applied snapshot").count();
+        assert!(snapshots <= 1, "{snapshots} snapshots were installed");
         load::expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
     }
 

@@ -3,12 +3,13 @@
 //!
 //! The tests assert memory use and correctness, never duration. They can also measure any etcd at any scale;
 //! docs/performance.md has the figures and commands. With `QUORATE_SCALE_PROGRAM`, they run that program and only print
-//! its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS` and `_LEASES` set the counts.
+//! its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS`, `_LEASES` and `_MEGABYTES` set the counts.
 
 mod many;
 mod memory;
 mod slow;
 
+mod catch_up;
 mod keys;
 mod leases;
 mod prefixes;

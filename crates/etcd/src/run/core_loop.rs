@@ -13,7 +13,8 @@ use crate::peer::Peers;
 use arc_swap::ArcSwap;
 use member::core::{Apply, Core, Executor, Input, InvalidMessage, Outputs, Rejection, Status};
 use member::ids::{Index, ReadId, RequestId};
-use raft::{Append, Message};
+use member::log::Release;
+use raft::{Append, Fetch, Message};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
@@ -23,6 +24,7 @@ use tokio::sync::watch;
 /// The destinations of Core's outputs. Dropping this shuts down Log and Store.
 pub struct Downstream {
     pub log: Arc<LogExecutor>,
+    pub log_reader: Sender<Fetch>,
     pub store: Arc<StoreExecutor>,
     pub keeper: Sender<KeeperInput>,
     pub peers: Peers,
@@ -154,8 +156,12 @@ impl Executor for Dispatcher<'_> {
         self.downstream.peers.discard_snapshot(index);
     }
 
-    fn release(&mut self, index: Index) {
-        self.is_running &= self.downstream.log.put(LogJob::Release(index)).is_ok();
+    fn fetch(&mut self, fetch: Fetch) {
+        self.is_running &= self.downstream.log_reader.send(fetch).is_ok();
+    }
+
+    fn release(&mut self, release: Release) {
+        self.is_running &= self.downstream.log.put(LogJob::Release(release)).is_ok();
     }
 
     fn read(&mut self, id: ReadId, result: Result<(), Rejection>) {

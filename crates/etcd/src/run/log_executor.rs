@@ -13,9 +13,8 @@ use super::inbox::Inbox;
 use disk::{Disk, OsDisk};
 use member::Fault;
 use member::core::Input;
-use member::ids::Index;
 use member::limits;
-use member::log::Log;
+use member::log::{Log, Release};
 use raft::{Append, AppendMark};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -37,8 +36,8 @@ const INLINE_APPENDS_MAX: usize = 4;
 pub enum LogJob {
     /// Write these appends, then report the durable position.
     Append(Vec<Append>),
-    /// Entries up to this index may be deleted.
-    Release(Index),
+    /// Entries may be deleted.
+    Release(Release),
 }
 
 impl LogJob {
@@ -161,10 +160,13 @@ impl<D: Disk> LogExecutor<D> {
                 Err(fault) => return self.fatal.stop(&fault),
             };
             batch.clear();
-            if let Some(index) = release
-                && let Err(fault) = self.with_log(|log| log.release(index))
-            {
-                return self.fatal.stop(&fault);
+            if let Some(release) = release {
+                match self.with_log(|log| log.release(release)) {
+                    // It continues with the next batch, unless a newer one replaces it.
+                    Ok(true) => self.combiner.lock().jobs.push_front(LogJob::Release(release)),
+                    Ok(false) => {}
+                    Err(fault) => return self.fatal.stop(&fault),
+                }
             }
             drop(owner);
             let Some(mark) = mark else { continue };
@@ -187,9 +189,9 @@ impl<D: Disk> LogExecutor<D> {
         self.combiner.lock().close();
     }
 
-    /// Waits for jobs, acquires Log and fills `batch`. Also returns the index up to which entries may be deleted after
-    /// the write. Returns `None` at shutdown.
-    fn wait(&self, batch: &mut Vec<Append>) -> Option<(Owner<'_, D>, Option<Index>)> {
+    /// Waits for jobs, acquires Log and fills `batch`. Also returns what may be deleted after the write. Returns `None`
+    /// at shutdown.
+    fn wait(&self, batch: &mut Vec<Append>) -> Option<(Owner<'_, D>, Option<Release>)> {
         let mut queue = self.combiner.wait_for_work()?;
         let (mut bytes, mut release) = (0, None);
         while bytes < limits::LOG_BATCH_BYTES_MAX
@@ -198,7 +200,7 @@ impl<D: Disk> LogExecutor<D> {
             bytes += job.bytes();
             match job {
                 LogJob::Append(appends) => batch.extend(appends),
-                LogJob::Release(index) => release = Some(index),
+                LogJob::Release(newest) => release = Some(newest),
             }
         }
         Some((Owner(self), release))

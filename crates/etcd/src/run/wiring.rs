@@ -20,7 +20,7 @@ use disk::OsDisk;
 use member::core::{Core, Status};
 use member::hub;
 use member::ids::{IdGenerator, Index};
-use member::log::Log;
+use member::log::{Log, LogReader};
 use member::store_driver::{StoreDriver, SyncRule};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{self, Sender};
@@ -222,9 +222,13 @@ impl Wiring {
         }
     }
 
-    /// Opens the inbox and starts the core thread.
+    /// Opens the inbox and starts the core thread and the log's reader.
     pub fn start_core(&self, core: Core, queues: &Queues, peers: Peers) -> JoinHandle<()> {
+        let (log_reader, fetches) = mpsc::channel();
+        let (reader, inbox) = (LogReader::new(self.disk.clone(), member::boot::dirs::LOG), self.inbox.clone());
+        spawn("log-reader", move || super::log_reader::drive(reader, &fetches, &inbox));
         let downstream = core_loop::Downstream {
+            log_reader,
             log: queues.log.clone(),
             store: queues.store.clone(),
             keeper: queues.keeper.clone(),

@@ -86,7 +86,7 @@ fn carry_out(member: &mut Opened<OsDisk>, outputs: Outputs) {
         let Apply::Entries(entries) = apply else { panic!("no member needs a snapshot") };
         let applied = member.store.apply(&entries, &|_| false).expect("each entry can be applied");
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
-        member.core.step(Input::Applied(Applied { index: applied.index, changes }));
+        member.core.step(Input::Applied(Applied { index: applied.index, changes, data_bytes: 0 }));
     }
     if member.core.has_unsent_commits() {
         member.core.step(Input::SendCommits);

@@ -49,6 +49,7 @@ impl Config {
             pre_vote: true,
             check_quorum: true,
             lazy_commits: true,
+            retain_ticks: (limits::RETAIN_MS / tick_ms).max(timing.election_ticks),
             inflight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,
             uncommitted_bytes_max: limits::UNCOMMITTED_BYTES_MAX,
             ..raft::Config::new(id, seed)

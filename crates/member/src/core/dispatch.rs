@@ -10,7 +10,8 @@
 
 use super::{Apply, InvalidMessage, Outputs, Rejection};
 use crate::ids::{Index, ReadId, RequestId};
-use raft::{Append, Message};
+use crate::log::Release;
+use raft::{Append, Fetch, Message};
 use std::vec::Drain;
 
 /// Executes the outputs of Core in the order in which its methods are called.
@@ -23,8 +24,10 @@ pub trait Executor {
     fn apply(&mut self, apply: Apply);
     /// Discards a received snapshot.
     fn discard_snapshot(&mut self, index: Index);
-    /// Lets the write-ahead log release the entries up to `index`.
-    fn release(&mut self, index: Index);
+    /// Reads entries from the write-ahead log, and reports them as [`Input::Fetched`](super::Input::Fetched).
+    fn fetch(&mut self, fetch: Fetch);
+    /// Lets the write-ahead log release entries.
+    fn release(&mut self, release: Release);
     /// Completes a read, which can now be served or has failed.
     fn read(&mut self, id: ReadId, ended: Result<(), Rejection>);
     /// Reports that a proposal was not appended to the log.
@@ -47,6 +50,7 @@ impl Outputs {
             failed_reads,
             rejected,
             superseded,
+            fetches,
             release,
             invalid_messages,
             unwanted_snapshots,
@@ -60,8 +64,9 @@ impl Outputs {
         to.send(messages.drain(..));
         applies.drain(..).for_each(|apply| to.apply(apply));
         unwanted_snapshots.drain(..).for_each(|index| to.discard_snapshot(index));
-        if let Some(index) = release.take() {
-            to.release(index);
+        fetches.drain(..).for_each(|fetch| to.fetch(fetch));
+        if let Some(release) = release.take() {
+            to.release(release);
         }
         reads.drain(..).for_each(|id| to.read(id, Ok(())));
         failed_reads.drain(..).for_each(|(id, why)| to.read(id, Err(why)));

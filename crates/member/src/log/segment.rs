@@ -13,3 +13,11 @@ pub(super) struct Segment {
 pub(super) fn path_of(dir: &str, sequence: u64) -> String {
     format!("{dir}/{sequence:016x}.wal")
 }
+
+/// The end of the name of a segment that only other members need.
+pub(super) const RETAINED_SUFFIX: &str = ".retained";
+
+/// `wal/0000000000000003.retained`
+pub(super) fn retained_path_of(dir: &str, sequence: u64) -> String {
+    format!("{dir}/{sequence:016x}{RETAINED_SUFFIX}")
+}

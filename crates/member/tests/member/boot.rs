@@ -84,7 +84,7 @@ fn run(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
             let applied = opened.store.apply(&entries, &|_| true)?;
             opened.store.flush()?;
             let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
-            opened.core.step(Input::Applied(member::core::Applied { index: applied.index, changes }));
+            opened.core.step(Input::Applied(member::core::Applied { index: applied.index, changes, data_bytes: 0 }));
         }
     }
 }

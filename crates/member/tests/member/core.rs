@@ -580,14 +580,14 @@ fn large_entries_are_released_by_the_byte_limit() {
 fn applied_never_goes_back() {
     let mut node = single_leader();
     node.propose(1);
-    node.core.step(Input::Applied(member::core::Applied { index: 0, changes: Vec::new() }));
+    node.core.step(Input::Applied(member::core::Applied { index: 0, changes: Vec::new(), data_bytes: 0 }));
 }
 
 #[test]
 #[should_panic(expected = "never passed to Store")]
 fn an_entry_that_was_not_passed_to_store_cannot_be_applied() {
     let mut node = single_leader();
-    node.core.step(Input::Applied(member::core::Applied { index: 99, changes: Vec::new() }));
+    node.core.step(Input::Applied(member::core::Applied { index: 99, changes: Vec::new(), data_bytes: 0 }));
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Tests of the write-ahead log: synced data survives, a torn tail is truncated, and corruption is reported.
 
+mod retained;
+
 use bytes::Bytes;
 use disk::{Disk, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults};
-use member::log::{Identity, Log, Recovered};
+use member::log::{Identity, Log, Recovered, Release};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 
 const DIR: &str = "log";
@@ -95,7 +97,7 @@ fn released_segments_are_removed_and_the_base_is_recovered() {
     }
     let before = disk.list(DIR).unwrap().len();
     assert!(before > 3, "small segments: {before}");
-    log.release(300).unwrap();
+    log.release(Release::up_to(300)).unwrap();
     let after = disk.list(DIR).unwrap().len();
     assert!(after < before, "{before} segments, then {after}");
     drop(log);
@@ -114,7 +116,7 @@ fn an_overwrite_across_released_segments_is_recovered() {
     log.append(&[run(1, 200, 1)]).unwrap();
     log.append(&[run(150, 260, 4)]).unwrap();
     log.append(&[run(261, 300, 4)]).unwrap();
-    log.release(300).unwrap();
+    log.release(Release::up_to(300)).unwrap();
     drop(log);
     let (_, recovered) = reopen(&disk);
     let (base, _) = recovered.base;
@@ -131,7 +133,7 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
             log.append(&[run(index, index, 1)])?;
             *acknowledged = index;
             if index == 50 {
-                log.release(20)?;
+                log.release(Release::up_to(20))?;
             }
         }
         Ok(())
@@ -251,7 +253,7 @@ fn a_power_loss_while_segments_are_released_leaves_no_gap() {
         }
         // Crash during the removal or right after it.
         disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + seed % 12), ..SimFaults::default() });
-        let _ = log.release(350);
+        let _ = log.release(Release::up_to(350));
         disk.kill();
         let (_, recovered) = reopen(&disk.restart());
         assert_eq!(recovered.entries.last().map(|entry| entry.index), Some(400), "seed {seed}");

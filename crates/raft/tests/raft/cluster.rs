@@ -82,6 +82,8 @@ pub struct Member {
     /// Keeps `settle` from completing writes.
     pub hold_log: bool,
     pub hold_store: bool,
+    /// The Log has dropped its retained entries.
+    pub fails_fetches: bool,
 }
 
 impl Member {
@@ -167,6 +169,7 @@ impl Cluster {
             incarnation: 0,
             hold_log: false,
             hold_store: false,
+            fails_fetches: false,
         };
         self.members.insert(config.id, member);
     }
@@ -270,6 +273,15 @@ impl Cluster {
         }
         member.waiting.extend(out.appends);
         self.network.extend(out.messages);
+        out.fetches.into_iter().for_each(|fetch| self.fetch(id, fetch));
+    }
+
+    /// Answers a fetch with at most 20 of the entries that were committed.
+    fn fetch(&mut self, id: MemberId, fetch: Fetch) {
+        let count = if self.members[&id].fails_fetches { 0 } else { 20 };
+        let applied = self.members[&id].data.range(fetch.first..=fetch.last);
+        let entries = applied.take(count).map(|(_, entry)| entry.clone()).collect();
+        self.on(id, |raft| raft.fetched(fetch, entries));
     }
 
     /// Writes the next append to disk without notifying raft.

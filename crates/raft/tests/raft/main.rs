@@ -6,6 +6,7 @@ mod election;
 mod invalid_messages;
 mod read;
 mod replication;
+mod retained;
 mod safety;
 mod snapshot;
 mod storage;

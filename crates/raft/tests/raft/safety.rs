@@ -36,6 +36,7 @@ fn run(chaos: &Chaos) -> Seen {
             config.seed = config.id * 1000 + seed;
             config.message_bytes_max = 64;
             config.inflight_messages_max = 3;
+            config.retain_ticks = [0, 30][seed as usize % 2];
         });
         for id in chaos.voters + 1..=chaos.voters + chaos.spares {
             cluster.add_empty(id);

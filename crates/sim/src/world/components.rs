@@ -319,8 +319,12 @@ impl Executor for Dispatcher<'_> {
         }
     }
 
-    fn release(&mut self, index: u64) {
-        if let Some(Err(fault)) = self.member().map(|member| member.release_log(index)) {
+    fn fetch(&mut self, fetch: raft::Fetch) {
+        self.member().into_iter().for_each(|member| member.fetch(fetch));
+    }
+
+    fn release(&mut self, release: member::log::Release) {
+        if let Some(Err(fault)) = self.member().map(|member| member.release_log(release)) {
             self.world.failed(self.slot, &fault.to_string());
         }
     }

@@ -115,6 +115,7 @@ impl Node {
                 failed_reads,
                 rejected,
                 superseded,
+                fetches,
                 release,
                 invalid_messages,
                 unwanted_snapshots,
@@ -132,7 +133,8 @@ impl Node {
             self.rejected.extend(rejected);
             let is_applied = |id: &u64| self.applied.iter().any(|(_, text)| *text == format!("proposal {id}"));
             self.superseded.extend(superseded.into_iter().filter(|id| !is_applied(id)));
-            self.releases.extend(release);
+            self.releases.extend(release.map(|release| release.index));
+            assert_eq!(fetches, [], "no peer lags");
             let mut moved = false;
             if !self.hold_log {
                 moved |= self.write_one();
@@ -182,7 +184,7 @@ impl Node {
             }
             Apply::Restore(meta) => meta.index,
         };
-        self.core.step(Input::Applied(Applied { index, changes }));
+        self.core.step(Input::Applied(Applied { index, changes, data_bytes: 0 }));
         true
     }
 
