@@ -60,6 +60,17 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
     Log::identity_in(disk, dirs::LOG)
 }
 
+/// Returns the members as of the last entry that is known to be committed. This recovers both logs, so pass an
+/// [`Overlay`](disk::Overlay) to change nothing.
+///
+/// # Errors
+/// If a log is missing or cannot be read.
+pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::roster::Roster, Fault> {
+    let (_, Recovered { mut entries, hard_state, .. }) = Log::open(disk.clone(), dirs::LOG, 0)?;
+    entries.retain(|entry| entry.index <= hard_state.commit);
+    Ok(force_new::roster_after(&Store::open(disk, dirs::STORE, settings)?, &entries))
+}
+
 /// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
 /// [`Start::ForceNewCluster`].
 ///
@@ -92,9 +103,8 @@ pub fn open_sized<D: Disk>(
         create_store(&disk, &store)?;
         Log::create(disk.clone(), dirs::LOG, identity, log_segment_bytes)?;
     } else if !Store::exists(&disk, dirs::STORE)? {
-        return Err(Fault::Mismatch(format!(
-            "there is a write-ahead log in {}, but no revision log in {}: put it back, or remove this member and add it \
-             again with an empty data directory",
+        return Err(Fault::incomplete(&format!(
+            "there is a write-ahead log in {}, but no revision log in {}: put it back if it was moved",
             dirs::LOG,
             dirs::STORE
         )));
@@ -138,9 +148,9 @@ fn create_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fau
     // An empty store means that the process exited between creating the store and the log.
     match Store::open(disk.clone(), dirs::STORE, settings.clone())?.applied() {
         (0, _) => Ok(()),
-        (applied, _) => Err(Fault::Mismatch(format!(
+        (applied, _) => Err(Fault::incomplete(&format!(
             "{} has applied index {applied}, but there is no write-ahead log in {}: \
-             put it back, or remove this member and add it again with an empty data directory",
+             put it back if it was moved",
             dirs::STORE,
             dirs::LOG
         ))),
@@ -185,9 +195,7 @@ fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovere
         let conf_state = raft_conf_state(reader.metadata().roster.conf_state());
         if conf_state.voters.is_empty() {
             let path = snapshot_path(index);
-            return Err(Fault::Mismatch(format!(
-                "{path} lists no voters; this member must be removed and added again"
-            )));
+            return Err(Fault::incomplete(&format!("{path} lists no voters")));
         }
         install(disk, store, &SnapshotMeta { index, term, conf_state })?;
     } else {
@@ -201,16 +209,16 @@ fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> 
     let (applied, _) = store.applied();
     let last = base + recovered.entries.len() as u64;
     if applied < base || applied > last {
-        return Err(Fault::Mismatch(format!(
+        return Err(Fault::incomplete(&format!(
             "the revision log has applied index {applied}, but the write-ahead log holds {base} to {last}: \
-             they come from different members or different times; this member must be removed and added again"
+             they come from different members or different times"
         )));
     }
     let commit = recovered.hard_state.commit;
     if commit > last {
-        return Err(Fault::Mismatch(format!(
+        return Err(Fault::incomplete(&format!(
             "the write-ahead log ends at index {last}, but index {commit} was committed: \
-             its end is missing; this member must be removed and added again"
+             its end is missing"
         )));
     }
     Ok(())

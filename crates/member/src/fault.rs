@@ -2,6 +2,11 @@
 
 use thiserror::Error;
 
+/// What to do with data that cannot be used. It may be the last copy.
+pub const REPAIR_ADVICE: &str = "do not delete this data. If a majority runs without this member, move the directory \
+    aside; the member must be removed and added again. Otherwise continue with another member's data or a backup \
+    (docs/operating.md, \"A damaged log\")";
+
 /// A fatal error. The process reports it and exits; a restart recovers from the log.
 #[derive(Debug, Error)]
 pub enum Fault {
@@ -28,11 +33,18 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// A part of the data is missing, or does not match the rest. Appends [`REPAIR_ADVICE`].
+    pub(crate) fn incomplete(what: &str) -> Fault {
+        Fault::Mismatch(format!("{what}; {REPAIR_ADVICE}"))
+    }
+
     /// Returns the path and the reason, if this is an I/O error.
     pub fn disk_error(&self) -> Option<disk::PathAndReason<'_>> {
         match self {
             Fault::Store(fault) => fault.io_error(),
-            Fault::Log { path, source } => Some(disk::path_and_reason(path, source)),
+            Fault::Log { path, source } | Fault::Segment(disk::SegmentError::Io { file: path, source }) => {
+                Some(disk::path_and_reason(path, source))
+            }
             _ => None,
         }
     }

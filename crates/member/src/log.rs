@@ -86,7 +86,7 @@ impl<D: Disk> Log<D> {
         let hard_state = HardState::default();
         let terms = Terms::from(0, 0);
         let header = SegmentHeader { kind: LogKind::WAL, sequence: 0, chain_seed: 0 };
-        let mut writer = new_segment(&disk, dir, header, identity, &hard_state, (0, 0))?;
+        let mut writer = new_segment(&disk, dir, header, &preamble(identity, hard_state, (0, 0)))?;
         writer.allocate(segment_bytes);
         Ok(Log {
             disk,
@@ -170,6 +170,20 @@ impl<D: Disk> Log<D> {
             }
         }
         Ok(Some(last.mark))
+    }
+
+    /// Writes `append` into a new segment, so that a crash leaves all of it or none. It is durable on return.
+    ///
+    /// # Errors
+    /// If a disk operation fails. The log must not be used after that.
+    pub(crate) fn append_atomically(&mut self, append: &Append) -> Result<(), Fault> {
+        let header = self.seal()?;
+        let mut frames = preamble(self.identity, self.hard_state, self.terms.end());
+        self.segments.push(Segment { sequence: header.sequence, last_index: 0 });
+        self.gather(append, &mut frames);
+        self.writer = new_segment(&self.disk, &self.dir, header, &frames)?;
+        self.writer.allocate(self.segment_bytes);
+        Ok(())
     }
 
     /// Takes the segments that hold nothing above `release.index` out of the log, and retains or deletes them. Each step
@@ -263,13 +277,19 @@ impl<D: Disk> Log<D> {
 
     /// Closes the open segment and starts the next.
     fn cut(&mut self) -> Result<(), Fault> {
+        let header = self.seal()?;
+        let frames = preamble(self.identity, self.hard_state, self.terms.end());
+        self.writer = new_segment(&self.disk, &self.dir, header, &frames)?;
+        self.writer.allocate(self.segment_bytes);
+        self.segments.push(Segment { sequence: header.sequence, last_index: 0 });
+        Ok(())
+    }
+
+    /// Closes the open segment and returns the header of the next.
+    fn seal(&mut self) -> Result<SegmentHeader, Fault> {
         self.writer.seal().map_err(|source| self.fault(source))?;
         let sequence = self.open_segment().sequence + 1;
-        let header = SegmentHeader { kind: LogKind::WAL, sequence, chain_seed: self.writer.chain() };
-        self.writer = new_segment(&self.disk, &self.dir, header, self.identity, &self.hard_state, self.terms.end())?;
-        self.writer.allocate(self.segment_bytes);
-        self.segments.push(Segment { sequence, last_index: 0 });
-        Ok(())
+        Ok(SegmentHeader { kind: LogKind::WAL, sequence, chain_seed: self.writer.chain() })
     }
 
     fn open_segment(&mut self) -> &mut Segment {
@@ -282,24 +302,25 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Creates a segment with its preamble. The file gets its final name only when the preamble is durable, so every
-/// segment has an identity.
+/// The first frames of every segment.
+fn preamble<'a>(identity: Identity, hard_state: HardState, (index, term): (Index, Term)) -> Vec<Frame<'a>> {
+    vec![Frame::Identity(identity), Frame::Position { index, term }, Frame::HardState(hard_state)]
+}
+
+/// Creates a segment with `frames`, which begin with the preamble. The file gets its final name only when they are
+/// durable, so every segment has an identity.
 fn new_segment<D: Disk>(
     disk: &D,
     dir: &str,
     header: SegmentHeader,
-    identity: Identity,
-    hard_state: &HardState,
-    end: (Index, Term),
+    frames: &[Frame<'_>],
 ) -> Result<SegmentWriter<D::File>, Fault> {
     let path = path_of(dir, header.sequence);
     let fault = |source| Fault::Log { path: path.clone(), source };
     let temporary = format!("{path}.new");
     disk.remove_if_exists(&temporary).map_err(fault)?;
     let mut writer = SegmentWriter::create(disk, &temporary, header).map_err(fault)?;
-    let (index, term) = end;
-    let preamble = [Frame::Identity(identity), Frame::Position { index, term }, Frame::HardState(*hard_state)];
-    frame::write(&mut writer, &preamble).map_err(fault)?;
+    frame::write(&mut writer, frames).map_err(fault)?;
     writer.sync().map_err(fault)?;
     disk.rename(&temporary, &path).map_err(fault)?;
     disk.sync_dir(dir).map_err(fault)?;

@@ -2,15 +2,21 @@
 //!
 //! All entries in the log count as committed, because a majority may have stored them and clients may have received
 //! responses. Ordinary configuration entries then remove the other members, which can never rejoin with their old data.
+//!
+//! The log changes atomically, and before Store does. After a crash the member is therefore either an unchanged member
+//! of its old cluster or the only member of the new one.
 
 use crate::Fault;
-use crate::core;
+use crate::core::entry::{check_supported, store_entry};
+use crate::ids::MemberId;
 use crate::log::{Log, Recovered};
+use bytes::Bytes;
 use disk::Disk;
 use prost::Message;
 use proto::raftpb::{self, ConfChangeType as Kind};
-use raft::{Append, AppendMark, Entry, EntryKind};
-use store::{Store, roster};
+use raft::{Append, AppendMark, Entry, EntryKind, HardState};
+use store::Store;
+use store::roster::{self, Command, Roster};
 
 /// The number of entries that Store applies in one batch.
 const APPLY_BATCH: usize = 1_000;
@@ -21,34 +27,76 @@ pub(super) fn make_sole_member<D: Disk>(
     store: &mut Store<D>,
     recovered: &mut Recovered,
 ) -> Result<(), Fault> {
-    let me = recovered.identity.member_id;
-    apply(store, &recovered.entries)?;
-    let (mut last, _) = store.applied();
-    let term = recovered.hard_state.term;
-    let mut entries = Vec::new();
-    for data in changes(store.view().roster(), me)? {
-        last += 1;
-        entries.push(Entry { kind: EntryKind::ConfChange, term, index: last, data: data.into() });
+    let Recovered { identity, hard_state, base: (base, base_term), entries, .. } = recovered;
+    let (me, (applied, _)) = (identity.member_id, store.applied());
+    let commit = hard_state.commit.max(applied);
+    // The log is written from this offset in `entries`.
+    let mut first_changed = entries.len();
+    for (offset, entry) in entries.iter_mut().enumerate().filter(|(_, entry)| entry.index > applied) {
+        if entry.index > commit && is_dropped(entry, me) {
+            (entry.kind, entry.data) = (EntryKind::Normal, Bytes::new());
+            first_changed = first_changed.min(offset);
+        }
+        check_supported(entry).map_err(|what| store::Fault::Unknown { index: entry.index, what })?;
     }
-    recovered.hard_state.commit = last;
+    // A crash can keep the entries of a new term and lose the hard state that follows them.
+    let last_term = entries.last().map_or(*base_term, |entry| entry.term).max(hard_state.term);
+    // Index and term identify an entry, so the rewritten ones get a new term.
+    let term = last_term + u64::from(first_changed < entries.len());
+    entries[first_changed..].iter_mut().for_each(|entry| entry.term = term);
+    let vote = if term == hard_state.term { hard_state.vote } else { 0 };
+    for data in changes(&roster_after(store, entries), me)? {
+        let index = *base + entries.len() as u64 + 1;
+        entries.push(Entry { kind: EntryKind::ConfChange, term, index, data: data.into() });
+    }
+    *hard_state = HardState { term, vote, commit: *base + entries.len() as u64 };
     let append = Append {
         mark: AppendMark::default(),
-        entries: entries.clone(),
-        hard_state: Some(recovered.hard_state),
+        entries: entries[first_changed..].to_vec(),
+        hard_state: Some(*hard_state),
         snapshot: None,
         must_sync: true,
     };
-    log.append(&[append])?;
-    apply(store, &entries)?;
-    recovered.entries.extend(entries);
-    Ok(())
+    if append.entries.is_empty() {
+        log.append(&[append])?;
+    } else {
+        log.append_atomically(&append)?;
+    }
+    apply(store, entries)
+}
+
+/// Whether an uncommitted entry is replaced by an empty one: it removes this member, or is a configuration change that
+/// cannot be applied. It must leave the log, because members that join later apply the log too.
+fn is_dropped(entry: &Entry, me: MemberId) -> bool {
+    let removes_me = |command: Command| command.kind == roster::ChangeKind::Remove && command.id == me;
+    entry.kind != EntryKind::Normal && command(entry).is_none_or(removes_me)
+}
+
+/// The configuration change in an entry, if it has a valid one.
+fn command(entry: &Entry) -> Option<Command> {
+    match entry.kind {
+        EntryKind::Normal => None,
+        EntryKind::ConfChange => Command::decode(&entry.data).ok(),
+        EntryKind::ConfChangeV2 => Command::decode_v2(&entry.data).ok(),
+    }
+}
+
+/// The members that Store will have when it has applied `entries`.
+pub(super) fn roster_after<D: Disk>(store: &Store<D>, entries: &[Entry]) -> Roster {
+    let (applied, _) = store.applied();
+    let mut roster = store.view().roster().clone();
+    for command in entries.iter().filter(|entry| entry.index > applied).filter_map(command) {
+        // Store refuses the same changes.
+        let _ = roster.apply(&command, store.settings().learners_max);
+    }
+    roster
 }
 
 /// Applies the entries that Store has not applied yet.
 fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> {
     let (applied, _) = store.applied();
     let new: Vec<store::Entry> =
-        entries.iter().filter(|entry| entry.index > applied).cloned().map(core::entry::store_entry).collect();
+        entries.iter().filter(|entry| entry.index > applied).cloned().map(store_entry).collect();
     for batch in new.chunks(APPLY_BATCH) {
         store.apply(batch, &|_| false)?;
     }
@@ -56,10 +104,15 @@ fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> 
 }
 
 /// Returns the changes that make this member a voter and then remove all others.
-fn changes(roster: &roster::Roster, me: u64) -> Result<Vec<Vec<u8>>, Fault> {
+fn changes(roster: &Roster, me: MemberId) -> Result<Vec<Vec<u8>>, Fault> {
     let Some(known) = roster.get(me) else {
+        let why = match roster.is_removed(me) {
+            true => "was removed from its cluster",
+            false => "has not received its cluster's data yet",
+        };
         return Err(Fault::Mismatch(format!(
-            "member {me:x} was removed from its cluster, so its data cannot start a new one: restore a snapshot"
+            "member {me:x} {why}, so --force-new-cluster cannot continue with it: use the data directory of another \
+             member, or move this one aside and restore a snapshot"
         )));
     };
     let change = |kind: Kind, node_id: u64, context: Vec<u8>| {

@@ -116,10 +116,7 @@ pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, F
     bytes.truncate(read);
     let check = bytes.split_off(bytes.len().saturating_sub(4));
     if check != crc32c::crc32c(&bytes).to_le_bytes() {
-        return Err(Fault::Mismatch(format!(
-            "{path} does not match its checksum and is corrupt; \
-             this member must be removed and added again"
-        )));
+        return Err(Fault::incomplete(&format!("{path} does not match its checksum and is corrupt")));
     }
     Ok(bytes)
 }
@@ -127,10 +124,12 @@ pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, F
 pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::File>, Fault> {
     let path = snapshot_path(index);
     let file = disk.open(&path, OpenMode::Read).map_err(|error| {
+        if error.kind() != std::io::ErrorKind::NotFound {
+            return store::Fault::disk(&path, error).into();
+        }
         let disk::PathAndReason { file, reason } = disk::path_and_reason(&path, &error);
-        Fault::Mismatch(format!(
-            "the log starts from a snapshot at index {index}, but its file {file} cannot be opened: {reason}; \
-             this member must be removed and added again"
+        Fault::incomplete(&format!(
+            "the log starts from a snapshot at index {index}, but its file {file} cannot be opened: {reason}"
         ))
     })?;
     Ok(Image(file))

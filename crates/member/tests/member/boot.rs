@@ -11,6 +11,8 @@ use proto::etcdserverpb as pb;
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 use store::Store;
 
+mod force_new;
+
 const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 
 fn disk() -> SimDisk {
