@@ -12,6 +12,7 @@ mod import;
 mod refusals;
 mod tuning;
 mod wal_dir;
+mod writable;
 
 pub use errors::lost_data_message;
 pub use identity::{Plan, plan};
@@ -57,6 +58,7 @@ pub struct Locks {
 /// # Errors
 /// One line that names the cause and the flag.
 pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
+    writable::check_file_size_limit(config)?;
     let data = data_dir::lock(config)?;
     let disk = data_dir::open(config)?;
     let lock = Locks { _data: data, _log: wal_dir::lock(config, &disk)? };
@@ -65,6 +67,9 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
     let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));
     let is_first_start = is_first_start.map_err(|error| unusable(config, &error))?;
+    if plan.is_initialized {
+        writable::check_directories(config, &disk, is_first_start)?;
+    }
     let opened = member::boot::open(
         disk.clone(),
         plan.identity,

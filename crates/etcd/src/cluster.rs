@@ -10,6 +10,7 @@ use crate::version::{self, Version};
 use disk::OsDisk;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use store::roster::Member;
 use tokio::sync::watch;
@@ -130,21 +131,60 @@ fn link<'a>(handle: &Handle, members: impl Iterator<Item = &'a Member>) {
     handle.peers().set_remotes(remotes.collect());
 }
 
-/// Resolves when this member has been removed from its cluster.
-pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, mut reported: watch::Receiver<bool>) {
+/// Resolves when this member has been removed from its cluster, and logs that.
+pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, reports: watch::Receiver<BTreeSet<u64>>) {
     let me = handle.settings().member_id;
+    let applied = async { changes.wait_for(|_| handle.view().roster().is_removed(me)).await.is_ok() };
+    let reporters = tokio::select! {
+        true = applied => None,
+        Some(reporters) = removal_reported(&handle, reports) => Some(hex_list(&reporters)),
+        else => std::future::pending().await,
+    };
+    let mistake = reporters
+        .as_ref()
+        .map(|_| "if that peer was started with --force-new-cluster by mistake, stop it and start this member again");
+    tracing::error!(
+        "remote-peer-id" = reporters,
+        advice = "to start a new member here, move the data directory aside",
+        note = mistake,
+        "the member has been permanently removed from the cluster"
+    );
+}
+
+/// Waits for reports of this member's removal that its cluster does not refute. Returns their senders, or `None` at
+/// shutdown.
+///
+/// A peer that was started with `--force-new-cluster` reports all others as removed. A linearizable read refutes that,
+/// because it would have applied a committed removal. A member that has had no leader since its start does not try the
+/// read: members that return after their cluster was continued without them must not form a second one.
+async fn removal_reported(handle: &Handle, mut reports: watch::Receiver<BTreeSet<u64>>) -> Option<BTreeSet<u64>> {
+    let mut refuted = BTreeSet::new();
     loop {
-        if handle.view().roster().is_removed(me) || *reported.borrow() {
-            return;
+        let reporters = reports.wait_for(|reporters| *reporters != refuted).await.ok()?.clone();
+        let voters = handle.view().conf_state().voters;
+        let remaining = voters.iter().filter(|id| !reporters.contains(id)).count();
+        if handle.status().leader_changes == 0 || remaining <= voters.len() / 2 {
+            return Some(reporters);
         }
-        let changed = tokio::select! {
-            changed = changes.changed() => changed,
-            changed = reported.changed() => changed,
+        let read = tokio::select! {
+            read = handle.linearizable() => read,
+            Ok(()) = reports.changed() => continue,
         };
-        if changed.is_err() {
-            return std::future::pending().await;
+        if read.is_err() || handle.view().roster().is_removed(handle.settings().member_id) {
+            return Some(reporters);
         }
+        tracing::error!(
+            "remote-peer-id" = hex_list(&reporters),
+            advice = "stop that peer and replace it: it was probably started with --force-new-cluster, and serves a \
+                      separate copy of the data",
+            "a peer reports that this member was removed, but a quorum confirms that it was not"
+        );
+        refuted = reporters;
     }
+}
+
+fn hex_list(ids: &BTreeSet<u64>) -> String {
+    ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(",")
 }
 
 /// As the leader, maintains the cluster version, so that a feature is used only when every member supports it. During a
@@ -216,6 +256,9 @@ async fn fetch_versions(handle: &Handle, members: &[Member]) -> Vec<Option<Versi
     for member in members {
         versions.push(if member.id == handle.settings().member_id {
             Version::parse(version::SERVER)
+        } else if handle.peers().active_since(member.id).is_none() {
+            // A member of another cluster may be responding at its URL.
+            None
         } else {
             fetch_version(handle.peers().dialer(), member).await
         });

@@ -54,8 +54,8 @@ pub struct Running {
     pub committed_at_start: u64,
     /// The runtime of the links to other members.
     pub links: tokio::runtime::Handle,
-    /// Becomes true when a peer reports that this member was removed.
-    pub removed: watch::Receiver<bool>,
+    /// The peers that have reported that this member was removed.
+    pub removed: watch::Receiver<std::collections::BTreeSet<u64>>,
     /// Set during the first start if the peer at this URL reports that this member has run before.
     pub has_run: watch::Receiver<Option<(String, Member)>>,
     inbox: Arc<Inbox>,

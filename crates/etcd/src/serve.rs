@@ -152,10 +152,7 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
             None
         }
         signal = signals.next() => Some(signal),
-        () = cluster::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone()) => {
-            tracing::error!("the member has been permanently removed from the cluster");
-            None
-        }
+        () = cluster::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone()) => None,
         message = data_loss_detected(config, &mut has_run) => {
             failure = Some(message);
             None

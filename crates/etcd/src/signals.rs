@@ -30,6 +30,8 @@ impl Signals {
         let debug = signal(SignalKind::user_defined1()).map_err(failed)?;
         let reset = signal(SignalKind::user_defined2()).map_err(failed)?;
         tokio::spawn(change_level(debug, reset));
+        // With a handler, a write beyond the limit on the file size returns an error and does not kill the process.
+        flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).map_err(failed)?;
         let exits_immediately = Arc::new(AtomicBool::new(true));
         for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
             let number = kind.as_raw_value();

@@ -6,6 +6,7 @@ mod peer;
 mod records;
 
 mod catch_up;
+mod confused_peers;
 mod corruption;
 mod damage;
 mod first_quorum;

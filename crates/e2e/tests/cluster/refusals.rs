@@ -5,6 +5,7 @@ use crate::SHORT;
 use proto::etcdserverpb::PutRequest;
 use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
 use testkit::{Cluster, ELECTIONS, Member, Ports, Scratch, command, grpc};
@@ -109,24 +110,69 @@ fn a_path_through_a_file() {
     fixture.expect(&["--data-dir", "file/data", "ot a directory"]);
 }
 
-#[test]
-fn a_directory_that_cannot_be_read() {
-    use std::os::unix::fs::PermissionsExt;
-    let fixture = Fixture::new("refused-unreadable");
-    std::fs::create_dir(&fixture.member.data).unwrap();
-    let allow = |mode| std::fs::set_permissions(&fixture.member.data, std::fs::Permissions::from_mode(mode)).unwrap();
-    allow(0o000);
+/// Runs `work` on a thread whose child processes cannot override file permissions, like a service.
+fn without_root(work: impl FnOnce() + Send) {
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // Root could read it. The children of this thread lack those capabilities, as a service does.
             if rustix::process::geteuid().is_root() {
                 for capability in [CapabilitySet::DAC_OVERRIDE, CapabilitySet::DAC_READ_SEARCH] {
                     remove_capability_from_bounding_set(capability).expect("root can drop a capability");
                 }
             }
-            fixture.expect(&["--data-dir", "m1", "Permission denied"]);
+            work();
         });
     });
+}
+
+/// Each of these would stop the member only when a log needs its next segment.
+#[tokio::test]
+async fn a_directory_in_which_the_next_segment_cannot_be_created() {
+    let mut cluster = Cluster::start("refused-later", 1, &[]).await;
+    let member = &mut cluster.members[0];
+    member.kill();
+    let allow = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+    let expect = |expected: &[&str]| {
+        let stderr = refused(&member.arguments);
+        assert!(expected.iter().all(|fragment| stderr[0].contains(fragment)), "{expected:?}: {stderr:#?}");
+    };
+    for part in ["member/log", "member/store", "member/log/0000000000000000.wal"] {
+        let path = member.data.join(part);
+        allow(&path, 0o500);
+        without_root(|| expect(&[part, "Permission denied", "chown -R"]));
+        allow(&path, 0o700);
+    }
+    for stray in ["member/log/0000000000000001.wal.new", "member/log/0000000000000001.wal", "member/store/a.tmp"] {
+        std::fs::create_dir(member.data.join(stray)).unwrap();
+        expect(&[stray, "move the directory elsewhere"]);
+        std::fs::remove_dir(member.data.join(stray)).unwrap();
+    }
+    // A member can run without storing snapshots.
+    let snapshots = member.data.join("member/snap");
+    std::fs::create_dir_all(&snapshots).unwrap();
+    allow(&snapshots, 0o500);
+    without_root(|| member.start());
+    cluster.leader().await;
+    assert!(cluster.members[0].output().contains("snapshots cannot be stored"));
+}
+
+#[test]
+fn a_file_size_limit_below_the_size_of_a_segment() {
+    let fixture = Fixture::new("refused-file-size");
+    let mut shell = command::new("bash");
+    shell.args(["-c", r#"ulimit -f 65000 && exec "$0" "$@""#]).arg(testkit::our_program());
+    let output = command::run(shell.args(&fixture.member.arguments), b"");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("ulimit -f unlimited"), "{output:?}");
+    assert!(!fixture.member.data.exists(), "something was written");
+}
+
+#[test]
+fn a_directory_that_cannot_be_read() {
+    let fixture = Fixture::new("refused-unreadable");
+    std::fs::create_dir(&fixture.member.data).unwrap();
+    let allow = |mode| std::fs::set_permissions(&fixture.member.data, std::fs::Permissions::from_mode(mode)).unwrap();
+    allow(0o000);
+    without_root(|| fixture.expect(&["--data-dir", "m1", "Permission denied"]));
     allow(0o700);
     assert_eq!(listing(&fixture.member.data), BTreeMap::new(), "something was written");
 }
@@ -144,8 +190,7 @@ fn a_dangling_link() {
 fn a_restore_that_was_interrupted() {
     let fixture = Fixture::new("refused-restore");
     std::fs::create_dir_all(fixture.member.data.join("restore.partial/member/log")).unwrap();
-    let what =
-        "holds a restore that was interrupted (restore.partial): delete the directory, and restore the backup again";
+    let what = "holds a restore that was interrupted (restore.partial): restore the backup again";
     fixture.expect(&["--data-dir", what]);
 }
 
@@ -170,7 +215,7 @@ async fn incomplete_directories() {
         ("member/log", "but there is no write-ahead log in member/log"),
     ] {
         std::fs::rename(data.join(part), &aside).unwrap();
-        fixture.expect(&[expected, "put it back, or remove this member and add it again"]);
+        fixture.expect(&[expected, "put it back"]);
         std::fs::rename(&aside, data.join(part)).unwrap();
     }
     // The files that etcd creates if it is started on this directory.
@@ -184,7 +229,7 @@ async fn incomplete_directories() {
     let wal = data.join("member/log/0000000000000000.wal");
     let bytes = std::fs::read(&wal).unwrap();
     std::fs::write(&wal, vec![7; 1_000]).unwrap();
-    fixture.expect(&["0000000000000000.wal is corrupt at offset 0", "move the directory aside, remove this member"]);
+    fixture.expect(&["0000000000000000.wal is corrupt at offset 0", "do not delete this data"]);
     std::fs::write(&wal, bytes).unwrap();
     cluster.members[0].start();
     cluster.leader().await;
@@ -231,26 +276,6 @@ async fn a_directory_in_use() {
     fixture.member.flags(&["--data-dir", &cluster.members[0].data.display().to_string()]);
     fixture.expect(&["--data-dir", "m1", "in use"]);
     cluster.leader().await;
-}
-
-/// The data belongs to one cluster, and the members in the flags to another.
-#[tokio::test]
-async fn data_of_another_cluster() {
-    let mut one = Cluster::start("refused-one", 3, &[]).await;
-    let other = Cluster::start("refused-other", 3, &[]).await;
-    one.make_leader(1).await;
-    one.members[0].kill();
-    let mut fixture = Fixture::new("refused-foreign");
-    let cluster = [fixture.pair("m1", 1), other.members[1].pair(), other.members[2].pair()].join(",");
-    fixture.member.flags(&["--data-dir", &one.members[0].data.display().to_string()]);
-    fixture.member.flags(&["--initial-cluster", &cluster]);
-    let before = listing(&one.members[0].data);
-    fixture.expect(&["--data-dir", "belongs to cluster", "--initial-cluster"]);
-    assert!(listing(&one.members[0].data) == before, "something was written");
-    // The data still works in its own cluster.
-    one.members[0].start();
-    one.leader().await;
-    one.wait_until_consistent().await;
 }
 
 /// A member that lost its data must not rejoin as if it had never voted. etcd allows this with `existing`: it then

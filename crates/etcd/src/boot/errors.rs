@@ -4,11 +4,13 @@ use crate::config::Config;
 use crate::run::fail::DISK_FULL_ADVICE;
 use disk::SegmentError;
 use member::Fault;
+use member::fault::REPAIR_ADVICE;
+use std::io::{self, ErrorKind};
 use store::roster::Member;
 
 /// The error message for a data directory that cannot be accessed.
-pub fn unusable(config: &Config, error: &std::io::Error) -> String {
-    let advice = if disk::is_full(error) { format!("; {DISK_FULL_ADVICE}") } else { String::new() };
+pub fn unusable(config: &Config, error: &io::Error) -> String {
+    let advice = advice(error);
     format!(
         "cannot use data directory {} (--data-dir): {}{advice}",
         config.data_dir.display(),
@@ -22,15 +24,27 @@ pub fn unreadable(config: &Config, fault: &Fault) -> String {
         fault,
         Fault::Corrupt(_) | Fault::Segment(SegmentError::Corrupt { .. }) | Fault::Store(store::Fault::Corrupt { .. })
     );
-    let advice = match fault {
-        _ if is_damaged => {
-            "; nothing was changed. The other members continue without this one: move the directory aside, remove this member and \
-             add it again (docs/operating.md)"
-        }
-        _ if fault.is_full() => &format!("; {DISK_FULL_ADVICE}"),
-        _ => "",
+    let advice = match fault.disk_error() {
+        Some(error) => advice(error.reason),
+        None if is_damaged => format!("; {REPAIR_ADVICE}"),
+        None => String::new(),
     };
     format!("data directory {}: {fault}{advice}", config.data_dir.display())
+}
+
+/// The remedy for an I/O error, as the end of a message. Empty if none is known.
+fn advice(error: &io::Error) -> String {
+    let advice = match error.kind() {
+        _ if disk::is_full(error) => DISK_FULL_ADVICE,
+        ErrorKind::PermissionDenied => {
+            "the user that runs this member must be able to read and write all of its files and directories \
+             (after a restore or a copy by another user: chown -R)"
+        }
+        ErrorKind::ReadOnlyFilesystem => "mount the file system for writing; the kernel log shows if it has errors",
+        ErrorKind::IsADirectory => "this member needs that name for a file: move the directory elsewhere",
+        _ => return String::new(),
+    };
+    format!("; {advice}")
 }
 
 /// The error message for a member that has run before but has no log. Under its old id it would vote and acknowledge
@@ -44,7 +58,7 @@ pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
          it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
          writes could be lost: replace it while a majority is left (docs/operating.md, \"A member has lost its data\"): \
          etcdctl member remove {:x}, then etcdctl member add {} --peer-urls={}, and start this member with \
-         --initial-cluster-state existing and an empty directory",
+         --initial-cluster-state existing, after moving aside whatever the directory contains",
         me.id,
         config.data_dir.display(),
         me.id,

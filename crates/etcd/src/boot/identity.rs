@@ -4,7 +4,7 @@
 
 use super::errors::{unreadable, with_cluster_hint};
 use super::refusals::{
-    PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_lost, refuse_many_learners, refuse_other_cluster,
+    PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost, refuse_many_learners,
 };
 use super::{data_dir, import, wal_dir};
 use crate::ask;
@@ -46,7 +46,7 @@ pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
             Ok(Plan { identity, start: Start::ForceNewCluster, is_initialized: true, join_members: Vec::new() })
         }
         Some(identity) => {
-            refuse_other_cluster(config, dialer, identity).await?;
+            refuse_exchanged(config, dialer, identity).await?;
             Ok(Plan { identity, start: restart_mode(config, identity), is_initialized: true, join_members: Vec::new() })
         }
         None => match config.initial_cluster_state {

@@ -52,7 +52,7 @@ pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Resu
         applied_index = imported.as_ref().map(|imported| imported.applied),
         last_index = imported.as_ref().map(|imported| imported.last),
         old_files = %aside.display(),
-        "took over the data of an etcd member; its old files are kept aside: remove them to free the space, and never start \
+        "took over the data of an etcd member; its old files are kept aside: remove them when you have a new backup, and never start \
          etcd on them again, because this member continues under the same identity"
     );
     Ok(())

@@ -1,12 +1,14 @@
 //! Checks that refuse a start because the data directory, the flags and the peers contradict each other.
 //!
-//! No check writes anything.
+//! No check writes anything. A member that has data is never refused because of a peer alone.
 
 use super::errors::{lost_data_message, with_flag};
-use super::{import, wal_dir};
+use super::tuning::store_settings;
+use super::{data_dir, import, wal_dir};
 use crate::ask;
 use crate::config::{Config, Url};
 use crate::dial::Dialer;
+use disk::Overlay;
 use futures_util::future::select_ok;
 use member::log::Identity;
 use std::time::Duration;
@@ -38,8 +40,7 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
     }
     if config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists() {
         return Err(format!(
-            "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): delete the directory, and restore the \
-             backup again"
+            "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): restore the backup again"
         ));
     }
     import::check(config)?;
@@ -81,62 +82,48 @@ pub fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &
     ))
 }
 
-/// Refuses a data directory that belongs to a different cluster than the flags describe. The first peer that responds
-/// decides. The check passes if none responds.
-pub async fn refuse_other_cluster(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), String> {
-    let Ok(cluster) = config.join_cluster() else { return Ok(()) };
-    let others = cluster.members.iter().filter(|(name, _)| **name != config.name).flat_map(|(_, urls)| urls);
-    let requests: Vec<_> = others
-        .map(|url| {
-            Box::pin(
-                async move { ask::cluster(dialer, &url.to_string(), PEER_TIMEOUT).await.map(|remote| (url, remote)) },
-            )
-        })
-        .collect();
-    if requests.is_empty() {
-        return Ok(());
-    }
-    let Ok(((url, remote), _)) = select_ok(requests).await else { return Ok(()) };
-    if remote.id == identity.cluster_id {
-        return refuse_exchanged(config, identity, url, &remote);
-    }
-    Err(format!(
-        "--data-dir {} holds member {:x} of cluster {:x}, but {url} of --initial-cluster belongs to \
-         cluster {:x}: give this member the right --data-dir, or an empty one",
-        config.data_dir.display(),
-        identity.member_id,
-        identity.cluster_id,
-        remote.id
-    ))
-}
-
 /// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
-fn refuse_exchanged(config: &Config, identity: Identity, url: &Url, remote: &ask::Cluster) -> Result<(), String> {
+///
+/// The member's own data and a peer of its cluster must agree, because either can be out of date.
+pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), String> {
     if !config.given_for_first_start.contains(&"initial-advertise-peer-urls") {
         return Ok(());
     }
+    let Some((url, remote)) = first_peer(config, dialer, identity).await else { return Ok(()) };
     let advertised: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
-    let is_local = |member: &&Member| member.peer_urls.iter().any(|url| advertised.contains(url));
-    let Some(owner) = remote.members.iter().find(|member| member.id != identity.member_id && is_local(member)) else {
+    let is_owner = |member: &Member| {
+        member.id != identity.member_id && member.peer_urls.iter().any(|url| advertised.contains(url))
+    };
+    let Some(owner) = remote.members.iter().find(|member| is_owner(member)) else { return Ok(()) };
+    // The data of an etcd member cannot be read before its import.
+    let own = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
+    if own.is_ok_and(|roster| !roster.members().any(is_owner)) {
         return Ok(());
-    };
-    let Some(stored) = remote.members.iter().find(|member| member.id == identity.member_id) else {
-        return Err(format!(
-            "--data-dir {} holds member {:x}, which was removed from the cluster, according to {url}: to start member {:x} here, \
-             delete this directory first",
-            config.data_dir.display(),
-            identity.member_id,
-            owner.id
-        ));
-    };
+    }
+    let stored = remote.members.iter().find(|member| member.id == identity.member_id);
     Err(format!(
         "--data-dir {} holds member {:x} ({}), but at --initial-advertise-peer-urls {} the cluster has member {:x} ({}), \
          according to {url}: were the data directories of two members exchanged, or their flags?",
         config.data_dir.display(),
         identity.member_id,
-        stored.name,
+        stored.map_or("not listed", |member| &member.name),
         advertised.join(","),
         owner.id,
         owner.name
     ))
+}
+
+/// The URL and the member list of the first peer in `--initial-cluster` that responds for this member's cluster.
+async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Option<(String, ask::Cluster)> {
+    let cluster = config.join_cluster().ok()?;
+    let others = cluster.members.iter().filter(|(name, _)| **name != config.name).flat_map(|(_, urls)| urls);
+    let request = |url: String| async move {
+        let remote = ask::cluster(dialer, &url, PEER_TIMEOUT).await.ok();
+        remote.filter(|remote| remote.id == identity.cluster_id).map(|remote| (url, remote)).ok_or(())
+    };
+    let requests: Vec<_> = others.map(|url| Box::pin(request(url.to_string()))).collect();
+    if requests.is_empty() {
+        return None;
+    }
+    select_ok(requests).await.ok().map(|(first, _)| first)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Bytes of the newest records that Store keeps in memory.
 const RESIDENT_BYTES: usize = 8 << 20;
 /// The size of a segment of the revision log.
-const STORE_SEGMENT_BYTES: u64 = 64 << 20;
+pub const STORE_SEGMENT_BYTES: u64 = 64 << 20;
 
 /// The configuration of Core and raft. One tick is one heartbeat interval.
 pub fn core_config(config: &Config, identity: Identity, request_timeout: Duration, seed: u64) -> member::core::Config {

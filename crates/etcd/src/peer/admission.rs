@@ -6,7 +6,7 @@
 use super::frame::StreamKind;
 use super::headers::{BOUND_TERM_HEADER, header, hex, lacks_auth, set};
 use super::outbox::StreamBody;
-use super::refusals::wrong_member;
+use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
 use super::transport::Transport;
 use super::{links, remote};
@@ -39,7 +39,7 @@ impl Refusal {
     fn status_and_text(self) -> (StatusCode, &'static str) {
         match self {
             Refusal::Version => (StatusCode::PRECONDITION_FAILED, "incompatible version"),
-            Refusal::Cluster => (StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"),
+            Refusal::Cluster => (StatusCode::PRECONDITION_FAILED, CLUSTER_MISMATCH),
             Refusal::Path => (StatusCode::NOT_FOUND, "invalid path"),
             Refusal::Sender => (StatusCode::NOT_FOUND, "invalid from"),
             Refusal::Removed => (StatusCode::GONE, "removed member"),
@@ -113,16 +113,26 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
 pub(super) fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> Option<Reply> {
     let refusal = check_cluster(transport, request);
     if refusal.is_none()
-        && let Some(from) =
-            header(request.headers(), "x-server-from").and_then(|from| u64::from_str_radix(from, 16).ok())
+        && let Some(from) = sender(request.headers())
     {
         links::add_unlisted(transport, from, peer_urls(request.headers()));
     }
     refusal
 }
 
+/// Like [`check_cluster`], and also refuses a removed member. After `--force-new-cluster`, removed members may still
+/// run as a cluster with the same id and other data.
+pub(super) fn check_member(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
+    let is_removed = sender(request.headers()).is_some_and(|from| transport.local.is_removed(from));
+    check_cluster(transport, request).or_else(|| is_removed.then(|| refused(transport, request, Refusal::Removed)))
+}
+
+fn sender(headers: &HeaderMap) -> Option<u64> {
+    u64::from_str_radix(header(headers, "x-server-from")?, 16).ok()
+}
+
 /// Returns a refusal if the sender is in another cluster or has an incompatible version.
-pub(super) fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
+fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
     compatible(transport, request.headers()).err().map(|refusal| refused(transport, request, refusal))
 }
 
@@ -133,9 +143,9 @@ fn compatible(transport: &Transport, headers: &HeaderMap) -> Result<(), Refusal>
         (Some(server), Some(min_cluster)) if version::peers_compatible(server, min_cluster) => {}
         _ => return Err(Refusal::Version),
     }
-    match header(headers, "x-etcd-cluster-id") == Some(&hex(transport.identity.cluster_id)) {
-        true => Ok(()),
-        false => Err(Refusal::Cluster),
+    match transport.is_same_cluster(headers) {
+        Some(true) => Ok(()),
+        _ => Err(Refusal::Cluster),
     }
 }
 

@@ -112,7 +112,11 @@ async fn attempt(
             (connection, response)
         }
     };
-    let (status, _, text) = http_client::read_response(&url, response).await?;
+    let (status, headers, text) = http_client::read_response(&url, response).await?;
+    // Another cluster at the leader's URL would report the lease as expired.
+    if transport.is_same_cluster(&headers) == Some(false) {
+        return Err(ForwardError::NotPrimary);
+    }
     remote.keep_connection(connection);
     Ok((status, text))
 }

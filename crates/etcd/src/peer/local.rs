@@ -27,8 +27,8 @@ pub trait Local: Send + Sync + 'static {
     fn unreachable(&self, id: u64);
     /// Reports the result of sending a snapshot. Must not block.
     fn snapshot_sent(&self, id: u64, ok: bool);
-    /// A peer reports that this member was removed. The member must exit.
-    fn removed(&self);
+    /// The peer `by` reports that this member was removed.
+    fn removed(&self, by: u64);
     /// During this member's first start, the peer at `url` reports that it has run before. Its data is lost, so it must
     /// exit.
     fn has_run(&self, url: &str, me: store::roster::Member);

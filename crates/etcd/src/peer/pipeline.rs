@@ -55,7 +55,7 @@ async fn work(transport: Weak<Transport>, remote: Arc<Remote>, inbox: Arc<Mutex<
                 remote.deactivate("post", &error.to_string());
                 count(&remote.counters.sent_failures, 1);
                 if matches!(error, PostError::Removed) {
-                    transport.on_removed(remote.id);
+                    transport.local.removed(remote.id);
                 }
                 transport.local.unreachable(remote.id);
             }

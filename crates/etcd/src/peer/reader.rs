@@ -72,7 +72,7 @@ async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: S
             // A peer that closes the stream cleanly may be restarting. The next attempt shows whether it is down.
             StreamError::End => {}
             StreamError::Removed => {
-                transport.on_removed(remote.id);
+                transport.local.removed(remote.id);
                 remote.deactivate("dial", &failure.to_string());
             }
             _ => remote.deactivate(kind.title(), &failure.to_string()),
@@ -105,12 +105,15 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
     };
     match response.status() {
         StatusCode::OK => Ok(response.into_body()),
-        StatusCode::GONE => Err(StreamError::Removed),
+        // A proxy or another server at the peer's URL may use this status too.
+        StatusCode::GONE if transport.is_same_cluster(response.headers()) == Some(true) => Err(StreamError::Removed),
         StatusCode::NOT_FOUND => Err(StreamError::NotFound(hex(remote.id), hex(transport.identity.member_id))),
         StatusCode::PRECONDITION_FAILED => {
-            let (_, _, body) = http_client::read_response(url, response).await?;
+            let (_, headers, body) = http_client::read_response(url, response).await?;
             let reason = String::from_utf8_lossy(&body).trim().to_owned();
-            remote.log_refusal(&reason);
+            if remote.log_refusal(&reason) && reason == refusals::CLUSTER_MISMATCH {
+                refusals::log_other_cluster(transport, remote.id, &headers);
+            }
             Err(StreamError::Precondition(format!("{url} refuses this member: {}", refusals::explain(&reason))))
         }
         other => Err(StreamError::Status(other)),

@@ -2,9 +2,26 @@
 
 use std::time::Instant;
 
-use super::headers::hex;
+use http::HeaderMap;
+
+use super::headers::{header, hex};
 use super::remote;
 use super::transport::{Rejected, Transport};
+
+/// etcd's error text for a request from another cluster.
+pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
+
+/// Logs etcd's line about a peer that belongs to another cluster. `headers` are those of its response.
+pub(super) fn log_other_cluster(transport: &Transport, peer: u64, headers: &HeaderMap) {
+    tracing::warn!(
+        "remote-peer-id" = hex(peer),
+        "remote-peer-cluster-id" = header(headers, "x-etcd-cluster-id"),
+        "local-member-id" = hex(transport.identity.member_id),
+        "local-member-cluster-id" = hex(transport.identity.cluster_id),
+        error = CLUSTER_MISMATCH,
+        "request sent was ignored by remote peer due to cluster ID mismatch"
+    );
+}
 
 /// Logs a received message that is not delivered to raft. Rate-limited, because the sender will send more.
 pub(super) fn log_rejected(transport: &Transport, from: u64, rejected: &Rejected) {
@@ -31,7 +48,7 @@ pub(super) fn wrong_member(wanted: &str, me: &str) -> String {
 /// Appends an explanation to the error text with which a peer has refused this member.
 pub(super) fn explain(error_text: &str) -> String {
     let meaning = match error_text {
-        "cluster ID mismatch" => {
+        CLUSTER_MISMATCH => {
             "the peer is in another cluster; compare --initial-cluster, --initial-cluster-token and --data-dir"
         }
         "to field mismatch" => "its peer URL leads to another member: were data directories or addresses swapped?",

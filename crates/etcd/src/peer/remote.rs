@@ -248,11 +248,12 @@ impl Remote {
     }
 
     /// Logs that the peer has refused this member. Rate-limited, because the request is retried ten times a second.
-    pub fn log_refusal(&self, reason: &str) {
-        if let Some(suppressed) = lock(&self.refusals).due(reason, Instant::now()) {
-            let id = hex(self.id);
-            tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = suppressed, "request sent was ignored by remote peer");
-        }
+    /// Returns whether a line was written.
+    pub fn log_refusal(&self, reason: &str) -> bool {
+        let Some(suppressed) = lock(&self.refusals).due(reason, Instant::now()) else { return false };
+        let id = hex(self.id);
+        tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = suppressed, "request sent was ignored by remote peer");
+        true
     }
 
     pub fn active_since(&self) -> Option<Instant> {

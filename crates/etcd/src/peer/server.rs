@@ -347,7 +347,7 @@ async fn hash_kv(transport: &Transport, request: Request<Incoming>) -> Reply {
 
 /// The hash chain, for members of this cluster.
 fn own_chain(transport: &Transport, request: &Request<Incoming>) -> Reply {
-    if let Some(refusal) = admission::check_cluster(transport, request) {
+    if let Some(refusal) = admission::check_member(transport, request) {
         return refusal;
     }
     match transport.local.chain() {

@@ -55,7 +55,7 @@ pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Me
                 remote.deactivate("post", &error.to_string());
                 count(&remote.counters.sent_failures, 1);
                 if matches!(error, SendError::Post(PostError::Removed)) {
-                    task_transport.on_removed(remote.id);
+                    task_transport.local.removed(remote.id);
                 }
                 task_transport.local.unreachable(remote.id);
             }

@@ -8,7 +8,7 @@ use http::HeaderMap;
 use raft::{Message, MessageKind};
 
 use super::frame::SharedAppends;
-use super::headers::{AUTH_HEADER, BOUND_TERM_HEADER, hex, set};
+use super::headers::{AUTH_HEADER, BOUND_TERM_HEADER, header, hex, set};
 use super::local::Local;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
@@ -86,6 +86,11 @@ impl Transport {
         }
     }
 
+    /// Whether the headers of a request or response carry the id of this cluster. `None` if they carry no id.
+    pub fn is_same_cluster(&self, headers: &HeaderMap) -> Option<bool> {
+        header(headers, "x-etcd-cluster-id").map(|id| id == hex(self.identity.cluster_id))
+    }
+
     /// Validates a received message and delivers it to raft.
     pub fn deliver(&self, message: Message) -> Result<(), Rejected> {
         if message.kind.is_local() {
@@ -143,12 +148,6 @@ impl Transport {
     pub fn discard_snapshot(&self, index: u64) {
         let local = self.local.clone();
         self.runtimes.links.spawn_blocking(move || local.discard_snapshot(index));
-    }
-
-    /// Handles a peer's report that this member was removed.
-    pub fn on_removed(&self, by: u64) {
-        tracing::error!("remote-peer-id" = %hex(by), "the member has been permanently removed from the cluster");
-        self.local.removed();
     }
 }
 

@@ -26,8 +26,8 @@ pub struct LocalMember {
     pub parts: AtomicU64,
     /// Locked while snapshot files are renamed or removed.
     pub received: Arc<Mutex<ReceivedSnapshots>>,
-    /// Set when a peer reports that this member was removed.
-    pub removed: tokio::sync::watch::Sender<bool>,
+    /// The peers that have reported that this member was removed.
+    pub removed: tokio::sync::watch::Sender<std::collections::BTreeSet<u64>>,
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
@@ -62,8 +62,8 @@ impl Local for LocalMember {
         self.inbox.report(Input::SnapshotSent(id, ok));
     }
 
-    fn removed(&self) {
-        self.removed.send_replace(true);
+    fn removed(&self, by: u64) {
+        self.removed.send_if_modified(|reporters| reporters.insert(by));
     }
 
     fn has_run(&self, url: &str, me: Member) {
@@ -249,7 +249,7 @@ mod tests {
             disk: disk.clone(),
             parts: AtomicU64::new(0),
             received: Arc::default(),
-            removed: tokio::sync::watch::channel(false).0,
+            removed: tokio::sync::watch::Sender::default(),
             has_run: tokio::sync::watch::channel(None).0,
             handle: WeakHandle::default(),
         }

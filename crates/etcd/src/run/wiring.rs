@@ -60,7 +60,7 @@ pub struct Wiring {
     pub waiters: Arc<AllWaiters>,
     pub stopping: Arc<AtomicBool>,
     pub roster_changes: watch::Receiver<u64>,
-    pub removed: watch::Sender<bool>,
+    pub removed: watch::Sender<std::collections::BTreeSet<u64>>,
     pub has_run: watch::Sender<Option<(String, Member)>>,
     options: Options,
     disk: OsDisk,
@@ -90,7 +90,7 @@ impl Wiring {
         Wiring {
             inbox: Arc::default(),
             waiters: Arc::default(),
-            removed: watch::Sender::new(false),
+            removed: watch::Sender::default(),
             has_run: watch::Sender::new(None),
             fatal: Fatal::new(disk.root(), stopping.clone()),
             view: Arc::new(ArcSwap::from_pointee(view)),

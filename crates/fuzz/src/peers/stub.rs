@@ -120,7 +120,7 @@ impl Local for StubLocal {
         self.0.sent.send_replace(Some(ok));
     }
 
-    fn removed(&self) {}
+    fn removed(&self, _by: u64) {}
 
     fn has_run(&self, _: &str, _: store::roster::Member) {}
 

@@ -69,7 +69,7 @@ impl Local for MockLocal {
     }
     fn unreachable(&self, _: u64) {}
     fn snapshot_sent(&self, _: u64, _: bool) {}
-    fn removed(&self) {}
+    fn removed(&self, _by: u64) {}
     fn has_run(&self, _: &str, _: store::roster::Member) {}
     fn snapshot(&self) -> io::Result<SnapshotBody> {
         Err(io::Error::other("the mock has no state"))

@@ -133,7 +133,7 @@ impl Local for Recorder {
     fn has_run(&self, url: &str, _: store::roster::Member) {
         self.record(Event::HasRun(url.to_owned()));
     }
-    fn removed(&self) {
+    fn removed(&self, _by: u64) {
         self.record(Event::Removed);
     }
     fn snapshot(&self) -> std::io::Result<SnapshotBody> {

@@ -1,0 +1,99 @@
+//! A member with data trusts its data: a peer that has left the cluster or is out of date does not stop it.
+
+use crate::records::records;
+use proto::etcdserverpb::PutRequest;
+use testkit::{Cluster, ELECTIONS, Member, http1};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+async fn put(cluster: &Cluster, through: &[usize]) {
+    let client = cluster.client_of(through);
+    let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
+    testkit::until("a put succeeds", async || client.put(put.clone()).await.ok()).await;
+}
+
+async fn logged(member: &Member, text: &str) {
+    testkit::until(text, async || member.output().contains(text).then_some(())).await;
+}
+
+#[tokio::test]
+async fn members_restart_while_a_peer_runs_as_another_cluster() {
+    const MISMATCH: &str = "request sent was ignored by remote peer due to cluster ID mismatch";
+    let mut cluster = Cluster::start("confused-wiped", 3, &ELECTIONS).await;
+    cluster.wait_for_membership().await;
+    cluster.kill_all();
+    let alone = &mut cluster.members[2];
+    std::fs::remove_dir_all(&alone.data).unwrap();
+    alone.flags(&["--initial-cluster", &alone.pair()]);
+    alone.start();
+    put(&cluster, &[2]).await;
+
+    for number in [0, 1] {
+        cluster.members[number].start();
+        logged(&cluster.members[number], MISMATCH).await;
+    }
+    for number in [0, 1] {
+        put(&cluster, &[number]).await;
+        let line = &records(&cluster.members[number], MISMATCH)[0];
+        assert!(line["remote-peer-cluster-id"].is_string(), "{line}");
+        assert_ne!(line["remote-peer-cluster-id"], line["local-member-cluster-id"]);
+    }
+}
+
+/// The peer has the same cluster id, and reports the others as removed.
+#[tokio::test]
+async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
+    let mut cluster = Cluster::start("confused-forced", 3, &[]).await;
+    cluster.make_leader(0).await;
+    cluster.wait_for_membership().await;
+    let header = cluster.members[0].status().await.and_then(|status| status.header).expect("it is running");
+    cluster.members[2].kill();
+    cluster.members[2].flags(&["--force-new-cluster"]);
+    cluster.members[2].start();
+    for number in [0, 1] {
+        logged(&cluster.members[number], "but a quorum confirms that it was not").await;
+        put(&cluster, &[number]).await;
+    }
+    // Its hash chain differs, and would raise an alarm that stops all writes.
+    let (from, cluster_id) = (format!("{:x}", header.member_id), format!("{:x}", header.cluster_id));
+    let headers = [("x-server-from", &*from), ("x-etcd-cluster-id", &cluster_id), ("x-server-version", "3.7.0")];
+    let chain = http1::ask(cluster.members[2].peer_port, http1::request("GET", "/quorate/chain", &headers, "")).await;
+    assert_eq!(chain.status, 410);
+
+    // Members that return after the cluster was continued without them do not form a second one.
+    cluster.members[0].kill();
+    cluster.members[1].kill();
+    cluster.members[0].start();
+    cluster.members[0].ended().await;
+    assert!(cluster.members[0].output().contains("--force-new-cluster by mistake"));
+}
+
+/// Responds to every request at `port` with this status, these header lines and this body.
+async fn respond(port: u16, status_and_headers: &str, body: &str) -> tokio::task::JoinHandle<()> {
+    let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.expect("the reserved port is free");
+    let response =
+        format!("HTTP/1.1 {status_and_headers}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            // The member may close the connection at any time.
+            let _ = stream.read(&mut [0; 4096]).await;
+            let _ = stream.write_all(response.as_bytes()).await;
+        }
+    })
+}
+
+#[tokio::test]
+async fn a_member_starts_despite_an_outdated_member_list_or_another_server() {
+    let mut cluster = Cluster::start("confused-outdated", 3, &[]).await;
+    cluster.wait_for_membership().await;
+    let header = cluster.members[0].status().await.and_then(|status| status.header).expect("it is running");
+    cluster.kill_all();
+    // One peer still lists a predecessor at this member's URL. At the URL of the other is a server that is no member.
+    let list = format!(r#"[{{"id":5,"peerURLs":["{}"],"name":"old"}}]"#, cluster.members[0].peer_url());
+    let status = format!("200 OK\r\nx-etcd-cluster-id: {:x}", header.cluster_id);
+    let _outdated = respond(cluster.members[1].peer_port, &status, &list).await;
+    let _other = respond(cluster.members[2].peer_port, "410 Gone", "").await;
+    cluster.members[0].flags(&crate::SHORT);
+    cluster.members[0].start();
+    logged(&cluster.members[0], "unhandled http status 410").await;
+    assert!(!cluster.members[0].output().contains("permanently removed"));
+}
