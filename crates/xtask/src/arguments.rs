@@ -86,6 +86,15 @@ pub enum Task {
         #[arg(long, value_name = "COUNT")]
         leaders: Option<u64>,
     },
+    /// Runs three members under a steady load with restarts, and checks that their use of resources stays flat
+    Soak {
+        /// The duration of the load; 60 by default
+        #[arg(long)]
+        minutes: Option<u32>,
+        /// Txns per second; 100 by default
+        #[arg(long)]
+        rate: Option<u32>,
+    },
     /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
     RealEtcd,
 }

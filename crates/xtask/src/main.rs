@@ -18,6 +18,7 @@ mod pages;
 mod real_etcd;
 mod rules;
 mod shell;
+mod soak;
 mod tidy;
 
 use anyhow::Result;
@@ -40,6 +41,7 @@ fn main() -> Result<()> {
         Task::Chaos { minutes, seed, members, leaders } => {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])
         }
+        Task::Soak { minutes, rate } => soak::run(minutes, rate),
         Task::RealEtcd => {
             real_etcd::both()?.iter().for_each(|directory| println!("{}", directory.display()));
             Ok(())

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on.
-const LAYERS: [(&str, &[&str]); 20] = [
+const LAYERS: [(&str, &[&str]); 21] = [
     ("raft", &[]),
     ("disk", &[]),
     ("proto", &[]),
@@ -29,6 +29,7 @@ const LAYERS: [(&str, &[&str]); 20] = [
     ("bench", &["client", "proto", "tls", "testkit"]),
     ("compat", &["client", "proto", "testkit"]),
     ("chaos", &["client", "proto", "sim", "testkit"]),
+    ("soak", &["client", "proto", "testkit"]),
     ("fuzz", &["etcd", "member", "store", "raft", "disk", "bolt", "proto"]),
     ("xtask", &[]),
 ];

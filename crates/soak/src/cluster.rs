@@ -1,0 +1,209 @@
+//! Three members with mutual TLS and users. The first is never restarted, because a restart hides a leak.
+
+use crate::keys::REGISTRY;
+use crate::plan::{PAUSE, Plan, TIMEOUT, every};
+use crate::progress::Progress;
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use client::range::prefix_end;
+use client::{Client, Config, Credentials, Tls};
+use proto::authpb::{Permission, permission};
+use proto::etcdserverpb::RangeRequest;
+use rustix::process::Signal;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use testkit::{Member, Ports, certificates};
+use tokio::sync::Mutex;
+use tokio::time::sleep;
+
+/// The user and the role of the load.
+const USER: &str = "apiserver";
+const PASSWORD: &str = "soak";
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The members and their clients.
+pub struct Cluster {
+    /// The parameters of the run.
+    pub plan: Plan,
+    /// What has succeeded.
+    pub progress: Progress,
+    /// Holds certificates, data, logs and samples.
+    pub directory: PathBuf,
+    /// A member is locked while it restarts.
+    pub members: Vec<Mutex<Member>>,
+    /// The settings of a client of all members that may use the keys below [`REGISTRY`].
+    pub config: Config,
+    /// A client of each member, with the certificate of the user root.
+    pub roots: Vec<Client>,
+    _ports: Ports,
+}
+
+impl Cluster {
+    /// Writes the certificates. Starts no process.
+    pub fn new(program: &Path, directory: PathBuf, plan: Plan) -> Result<Cluster> {
+        let authority = certificates::authority(&directory);
+        let pair = certificates::sign(&authority, "member", &["127.0.0.1"]);
+        let tls = |pair| Tls { authorities: Some(authority.certificate()), pair: Some(pair), ..Tls::default() };
+        let ports = Ports::reserve();
+        let mut members = Member::founders(vec![program.to_owned(); 3], &directory, &ports, Some(&tls(pair.clone())));
+        for member in &mut members {
+            member.add_mutual_tls_flags(&authority.certificate(), &pair);
+            // At the default cost, logins would use more CPU time than all other load.
+            member.flags(&["--bcrypt-cost=4", "--watch-progress-notify-interval=5s"]);
+            member.flags(&["--snapshot-count", &plan.snapshot_count().to_string()]);
+            member.flags(&["--snapshot-catchup-entries", &(plan.snapshot_count() / 2).to_string()]);
+        }
+        let config = |pair, members: &[Member]| Config {
+            tls: Some(tls(pair)),
+            timeout: Some(REQUEST_TIMEOUT),
+            connect_timeout: REQUEST_TIMEOUT,
+            ..Config::to(members.iter().map(Member::client_url))
+        };
+        let root = certificates::sign(&authority, "root", &["127.0.0.1"]);
+        let roots = members.chunks(1).map(|one| Client::new(config(root.clone(), one))).collect::<Result<_, _>>()?;
+        let credentials = Some(Credentials::User { name: USER.into(), password: PASSWORD.into() });
+        let config = Config { credentials, ..config(pair, &members) };
+        let members = members.into_iter().map(Mutex::new).collect();
+        Ok(Cluster { plan, progress: Progress::new(plan), directory, members, config, roots, _ports: ports })
+    }
+
+    /// A new client of all members.
+    pub fn client(&self) -> Result<Client> {
+        Ok(Client::new(self.config.clone())?)
+    }
+
+    /// Starts the members and enables authentication.
+    pub async fn start(&self) -> Result<()> {
+        for member in &self.members {
+            member.lock().await.try_start()?;
+        }
+        for (number, member) in self.members.iter().enumerate() {
+            self.wait_until_serving(number, &mut *member.lock().await).await?;
+        }
+        let root = &self.roots[0];
+        for name in ["root", USER] {
+            retry("add a role", async || or_exists(root.role_add(name).await)).await?;
+            retry("add a user", async || or_exists(root.user_add(name, PASSWORD).await)).await?;
+            retry("grant a role", async || Ok(root.user_grant_role(name, name).await?)).await?;
+        }
+        let perm_type = permission::Type::Readwrite.into();
+        let permission = Permission { perm_type, key: REGISTRY.into(), range_end: prefix_end(REGISTRY.as_bytes()) };
+        retry("grant a permission", async || Ok(root.role_grant_permission(USER, permission.clone()).await?)).await?;
+        retry("enable authentication", async || Ok(root.auth_enable().await.map(drop)?)).await
+    }
+
+    /// Restarts the second and the third member in turn. Twelve turns cover all combinations of member, signal and
+    /// either a leader, a follower, or a follower that then needs a snapshot.
+    pub async fn restart_in_turn(&self) -> Result<()> {
+        let mut ticks = every(self.plan.period);
+        let mut turn = 0;
+        while self.plan.tick(&mut ticks).await {
+            let number = 1 + turn % 2;
+            let (is_killed, is_long, is_leader) = (turn / 2 % 2 == 1, turn % 3 == 0, turn % 3 == 1);
+            turn += 1;
+            // The first member leads otherwise, so that leaks in sending snapshots show.
+            retry("move the leadership", async || self.make_leader(if is_leader { number } else { 0 }).await).await?;
+            let mut member = self.members[number].lock().await;
+            check_running(&mut member)?;
+            let (role, how) = (if is_leader { "leader" } else { "follower" }, if is_killed { "KILL" } else { "TERM" });
+            println!("{:>5} s: SIG{how} to {}, a {role}", self.plan.elapsed().as_secs(), member.name);
+            if !is_killed {
+                member.signal(Signal::TERM);
+                retry("stop a member", async || member.exit_status().context("it still runs")).await?;
+            }
+            member.kill();
+            let missed = if is_long { self.plan.snapshot_count() * 5 / 4 } else { self.plan.rate.into() };
+            let back_at = self.progress.total("txns") + missed;
+            while self.progress.total("txns") < back_at && !self.plan.is_over() {
+                sleep(PAUSE).await;
+            }
+            let installs = |member: &Member| member.output().matches("applying snapshot").count();
+            let before = installs(&member);
+            member.try_start()?;
+            self.wait_until_serving(number, &mut member).await?;
+            self.progress.count("restarts");
+            (before..installs(&member)).for_each(|_| self.progress.count("snapshots installed"));
+        }
+        Ok(())
+    }
+
+    async fn make_leader(&self, number: usize) -> Result<()> {
+        let status = self.roots[number].status().await?;
+        let id = status.header.unwrap_or_default().member_id;
+        if status.leader == id {
+            return Ok(());
+        }
+        // Followers refuse the request.
+        let mut errors = Vec::new();
+        for root in &self.roots {
+            let Err(error) = root.move_leader(id).await else { return Ok(()) };
+            errors.push(error.to_string());
+        }
+        bail!("the members answer {errors:?}")
+    }
+
+    async fn wait_until_serving(&self, number: usize, member: &mut Member) -> Result<()> {
+        let what = format!("read from {} after its start", member.name);
+        retry(&what, async || match check_running(member) {
+            Ok(()) => revision(&self.roots[number]).await.map(|_| Ok(())),
+            exited => Ok(exited),
+        })
+        .await?
+    }
+
+    /// Fails unless all members have the same hash of their history.
+    pub async fn compare_hashes(&self) -> Result<()> {
+        let hashes = retry("get the hashes of one revision", async || {
+            let revision = revision(&self.roots[0]).await?;
+            let mut hashes = Vec::new();
+            for root in &self.roots {
+                hashes.push(root.hash_kv(revision).await.map(|answer| (answer.compact_revision, answer.hash))?);
+            }
+            ensure!(hashes.iter().all(|hash| hash.0 == hashes[0].0), "a compaction is in progress");
+            Ok(hashes)
+        });
+        let hashes = hashes.await?;
+        ensure!(hashes.iter().all(|hash| *hash == hashes[0]), "members differ (compacted revision, hash): {hashes:?}");
+        Ok(())
+    }
+
+    /// Kills the members and removes their data directories.
+    pub async fn remove_data(&self) -> Result<()> {
+        for member in &self.members {
+            let mut member = member.lock().await;
+            check_running(&mut member)?;
+            member.kill();
+            std::fs::remove_dir_all(&member.data)?;
+        }
+        Ok(())
+    }
+}
+
+/// Fails if the member has exited by itself.
+pub fn check_running(member: &mut Member) -> Result<()> {
+    member.describe_exit().map_or(Ok(()), |exit| Err(anyhow!(exit)))
+}
+
+/// The current revision, from a linearizable read.
+pub async fn revision(client: &Client) -> Result<i64> {
+    let found = client.range(RangeRequest { key: REGISTRY.into(), ..RangeRequest::default() }).await?;
+    Ok(found.header.unwrap_or_default().revision)
+}
+
+/// Repeats `attempt` until it succeeds, for at most [`TIMEOUT`].
+pub async fn retry<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => sleep(PAUSE).await,
+            result => return result.with_context(|| format!("cannot {what} within {TIMEOUT:?}")),
+        }
+    }
+}
+
+/// An earlier attempt that timed out may have been applied.
+fn or_exists<T>(result: client::Result<T>) -> Result<()> {
+    match result {
+        Err(error) if !error.to_string().ends_with("already exists") => Err(error.into()),
+        _ => Ok(()),
+    }
+}
