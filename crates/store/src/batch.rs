@@ -56,6 +56,8 @@ pub(crate) struct Batch {
     changes: Vec<Written>,
     /// The contribution of the changes to the hash chain.
     sum: u64,
+    /// The size of the items with users and roles.
+    auth_bytes: u64,
 }
 
 /// The bodies of a batch, in write order. There is at least one.
@@ -89,7 +91,7 @@ impl Batch {
         assert!(buffer.is_empty());
         buffer.resize(PRELUDE_BYTES, 0);
         let last = Body { offset, bytes: buffer };
-        Batch { full: Vec::new(), last, segment, salt, frame_bytes, changes: Vec::new(), sum: 0 }
+        Batch { full: Vec::new(), last, segment, salt, frame_bytes, changes: Vec::new(), sum: 0, auth_bytes: 0 }
     }
 
     /// Whether the batch fills at least one frame.
@@ -129,7 +131,17 @@ impl Batch {
 
     /// Adds an item that is not a key change.
     pub(crate) fn item(&mut self, kind: ItemKind, body: impl FnOnce(&mut BytesMut)) {
-        encode_item(self.body(), kind, body);
+        let bytes = self.body();
+        let start = bytes.len();
+        encode_item(bytes, kind, body);
+        if kind == ItemKind::Auth {
+            self.auth_bytes += (self.last.bytes.len() - start) as u64;
+        }
+    }
+
+    /// The size of the items with users and roles so far.
+    pub(crate) fn auth_bytes(&self) -> u64 {
+        self.auth_bytes
     }
 
     /// The body with this number.

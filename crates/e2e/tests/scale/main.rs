@@ -12,6 +12,7 @@ mod slow;
 mod catch_up;
 mod keys;
 mod leases;
+mod permissions;
 mod prefixes;
 mod pressure;
 mod unread;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use prost::Message;
@@ -34,15 +34,37 @@ const FIRST_REVISION: u64 = 1;
 /// How many replaced states are kept for [`Auth::since`].
 const FORMER_MAX: usize = 64;
 
+/// The encoded size of replaced users and roles that those states may keep, unless twice the current size is more.
+const FORMER_BYTES_MAX: usize = 256 << 10;
+
 /// The seeds that keep a user and a role with the same encoding from hashing alike.
 const USER_SEED: u64 = 1;
 const ROLE_SEED: u64 = 2;
 
-/// A role and the keys that it covers.
+/// A role and the keys that it covers. Those are computed on first use, because most versions of a role that is being
+/// filled or replayed are never used.
 struct IndexedRole {
     role: Role,
-    read: Coverage,
-    write: Coverage,
+    read: OnceLock<Coverage>,
+    write: OnceLock<Coverage>,
+}
+
+impl IndexedRole {
+    fn coverage(&self, access: Access) -> &Coverage {
+        let coverage = match access {
+            Access::Read => &self.read,
+            Access::Write => &self.write,
+        };
+        coverage.get_or_init(|| Coverage::new(&self.role.key_permission, access))
+    }
+}
+
+/// A replaced state, without its own predecessors.
+#[derive(Clone)]
+struct Former {
+    auth: Auth,
+    /// An upper bound on the encoded size of the users and roles that it shares with no later state.
+    unshared_bytes: usize,
 }
 
 /// Sums over all users and roles, maintained incrementally.
@@ -75,8 +97,10 @@ pub struct Auth {
     users: Ordered<Bytes, Arc<User>>,
     roles: Ordered<Bytes, Arc<IndexedRole>>,
     totals: Totals,
-    /// The states before the latest changes, oldest first, each without its own predecessors. In memory only.
-    former: VecDeque<Auth>,
+    /// Whether the latest change may have revoked a permission. In memory only.
+    has_revoked: bool,
+    /// The latest replaced states for which that holds, oldest first. In memory only.
+    former: VecDeque<Former>,
 }
 
 impl Default for Auth {
@@ -87,6 +111,7 @@ impl Default for Auth {
             users: Ordered::default(),
             roles: Ordered::default(),
             totals: Totals::default(),
+            has_revoked: false,
             former: VecDeque::new(),
         }
     }
@@ -134,12 +159,15 @@ impl Auth {
         !grows || self.size_bytes() + request.encoded_len() <= PROPOSED_BYTES_MAX
     }
 
-    /// The states after `earlier`, from this one backwards. They reveal a permission that was revoked and granted again
-    /// in between. They go back at most 64 changes, and not beyond a snapshot.
+    /// This state and, backwards, those that followed a revocation, as far as they are newer than `earlier`. They reveal
+    /// a permission that was revoked and granted again in between. They go back at most 64 revocations, fewer in large
+    /// roles, and not beyond a snapshot.
     pub fn since(&self, earlier: &Auth) -> impl Iterator<Item = &Auth> {
         let position = |auth: &Auth| (auth.revision, auth.is_enabled());
         let known = position(earlier);
-        std::iter::once(self).chain(self.former.iter().rev()).take_while(move |auth| position(auth) != known)
+        let former = self.former.iter().rev().map(|former| &former.auth);
+        let current = (position(self) != known).then_some(self);
+        current.into_iter().chain(former.take_while(move |auth| position(auth) > known))
     }
 
     pub(super) fn user_by_bytes(&self, name: &[u8]) -> Option<&User> {
@@ -152,10 +180,7 @@ impl Auth {
             return true;
         }
         let roles = user.roles.iter().filter_map(|name| self.roles.get(name.as_bytes()));
-        let covered = roles.clone().map(|indexed| match access {
-            Access::Read => &indexed.read,
-            Access::Write => &indexed.write,
-        });
+        let covered = roles.clone().map(|indexed| indexed.coverage(access));
         if !coverage::covers(covered, key, range_end) {
             return false;
         }
@@ -193,15 +218,50 @@ impl Auth {
         self.users().cloned().map(Edit::User).chain(self.roles().cloned().map(Edit::Role)).chain(status)
     }
 
-    /// Applies the edits of one entry, and keeps the state before them for [`Auth::since`].
+    /// Applies the edits of one entry, and keeps the state before them if [`Auth::since`] needs it.
     pub(crate) fn commit(&mut self, edits: Vec<Edit>) {
         let mut former = std::mem::take(&mut self.former);
-        if former.len() == FORMER_MAX {
+        if self.has_revoked {
+            former.push_back(Former { auth: self.clone(), unshared_bytes: 0 });
+        }
+        if let Some(Former { auth, unshared_bytes }) = former.back_mut() {
+            let replaced: usize = edits.iter().map(|edit| self.replaced_bytes(edit)).sum();
+            *unshared_bytes = auth.size_bytes().min(*unshared_bytes + replaced);
+        }
+        self.has_revoked = edits.iter().any(|edit| self.may_revoke(edit));
+        edits.into_iter().for_each(|edit| self.edit(edit));
+        let bytes_max = FORMER_BYTES_MAX.max(2 * self.size_bytes());
+        while former.len() > FORMER_MAX || former.iter().map(|former| former.unshared_bytes).sum::<usize>() > bytes_max
+        {
             former.pop_front();
         }
-        former.push_back(self.clone());
         self.former = former;
-        edits.into_iter().for_each(|edit| self.edit(edit));
+    }
+
+    /// Whether an edit may take a permission away. No request both adds to a user or role and removes from it.
+    fn may_revoke(&self, edit: &Edit) -> bool {
+        match edit {
+            Edit::Status { enabled, .. } => *enabled == Some(true) && !self.is_enabled(),
+            Edit::User(new) => self.users.get(&new.name).is_some_and(|old| new.roles.len() < old.roles.len()),
+            // With the same number of permissions, the type of one has changed.
+            Edit::Role(new) => {
+                self.roles.get(&new.name).is_some_and(|old| new.key_permission.len() <= old.role.key_permission.len())
+            }
+            Edit::UserDeleted(_) | Edit::RoleDeleted(_) => true,
+        }
+    }
+
+    /// The encoded size of the user or role that an edit replaces or deletes.
+    fn replaced_bytes(&self, edit: &Edit) -> usize {
+        match edit {
+            Edit::Status { .. } => 0,
+            Edit::User(User { name, .. }) | Edit::UserDeleted(name) => {
+                self.users.get(name).map_or(0, |old| old.encoded_len())
+            }
+            Edit::Role(Role { name, .. }) | Edit::RoleDeleted(name) => {
+                self.roles.get(name).map_or(0, |old| old.role.encoded_len())
+            }
+        }
     }
 
     pub(crate) fn edit(&mut self, edit: Edit) {
@@ -217,8 +277,7 @@ impl Auth {
             Edit::Role(role) => {
                 self.remove_role(&role.name);
                 self.totals.add(ROLE_SEED, &role);
-                let read = Coverage::new(&role.key_permission, Access::Read);
-                let write = Coverage::new(&role.key_permission, Access::Write);
+                let (read, write) = Default::default();
                 self.roles.insert(role.name.clone(), Arc::new(IndexedRole { role, read, write }));
             }
             Edit::UserDeleted(name) => self.remove_user(&name),

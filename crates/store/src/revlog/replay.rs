@@ -85,6 +85,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
         log: Log { sealed: Arc::new(sealed), active: segment, resident: Resident::new() },
         next_id: id + 1,
         arena: BytesMut::new(),
+        auth_bytes: 0,
         on_full: super::writer::FullDiskPolicy::default(),
         background: super::background::Background::default(),
         written: state.applied,

@@ -39,6 +39,10 @@ const STAGED_BYTES_MAX: u64 = 256 << 10;
 const GROWTH_FACTOR_MAX: u64 = 16;
 /// The absolute limit of that growth. Offsets end at 4 GiB, and the largest batch must still fit below that.
 const GROWTH_BYTES_MAX: u64 = 1 << 30;
+/// A segment is sealed early after this many bytes of users and roles, unless its checkpoint is large.
+const AUTH_BYTES_MAX: u64 = 2 << 20;
+/// The approximate size of a lease in a checkpoint.
+const LEASE_BYTES: usize = 24;
 
 /// The write side of the log. It has a single owner.
 #[derive(Debug)]
@@ -55,6 +59,8 @@ pub(crate) struct Writer<D: Disk> {
     pub(super) next_id: u32,
     pub(super) ledger: Ledger,
     pub(super) arena: BytesMut,
+    /// The size of the users and roles that this process has appended to the active segment.
+    pub(super) auth_bytes: u64,
     /// The last entry in the log, staged or written.
     pub(super) written: Index,
     /// The last entry that is durable.
@@ -114,6 +120,7 @@ impl<D: Disk> Writer<D> {
             log: Log { sealed: Arc::new(sealed), active: reader, resident: Resident::new() },
             next_id: id + 1,
             arena: BytesMut::new(),
+            auth_bytes: 0,
             written: state.applied,
             durable: state.applied,
             on_full: FullDiskPolicy::default(),
@@ -168,6 +175,7 @@ impl<D: Disk> Writer<D> {
             }
         }
         self.log.active.sum = self.log.active.sum.wrapping_add(batch.sum());
+        self.auth_bytes += batch.auth_bytes();
         self.written = state.applied;
         if self.exceeds_staging_limit(0) {
             self.flush()?;
@@ -212,6 +220,14 @@ impl<D: Disk> Writer<D> {
     /// Whether the next batch begins another segment. The users and roles in its checkpoint must not fill a segment.
     pub(crate) fn wants_rotation(&self, state: &State) -> bool {
         self.segment.len() >= self.layout.segment_bytes.max(2 * state.auth.size_bytes() as u64)
+            || self.has_much_old_auth(state)
+    }
+
+    /// Whether the active segment has many replaced versions of users and roles. Each change writes a whole user or
+    /// role, and only sealing the segment makes the old versions reclaimable.
+    fn has_much_old_auth(&self, state: &State) -> bool {
+        self.auth_bytes >= AUTH_BYTES_MAX
+            && self.auth_bytes >= 2 * (state.auth.size_bytes() + state.leases.len() * LEASE_BYTES) as u64
     }
 
     /// Seals the active segment if it is long enough.
@@ -241,6 +257,11 @@ impl<D: Disk> Writer<D> {
             }
         };
         self.next_id += 1;
+        if self.has_much_old_auth(state) {
+            // Nothing reads those versions, but they share their buffers with records. All records are on disk now.
+            self.log.resident = Resident::new();
+        }
+        self.auth_bytes = 0;
         let mut sealed = std::mem::replace(&mut self.log.active, reader);
         sealed.chain = chain;
         self.ledger.seal(&sealed);

@@ -127,3 +127,47 @@ fn a_change_of_one_user_writes_only_that_user() {
     apply(&mut store, grant_role("user7", "one")).unwrap();
     assert!(store.stats().frame_bytes - before < 200);
 }
+
+/// A key or name of 1 kB.
+fn long(number: usize) -> String {
+    format!("{number:01000}")
+}
+
+#[test]
+fn old_versions_of_a_large_role_or_user_are_reclaimed() {
+    let permissions: Vec<Request> = (0..200).map(|number| permit("one", Read, &long(number), "")).collect();
+    let roles = (0..200).flat_map(|number| [add_role(&long(number)), grant_role("ann", &long(number))]).collect();
+    for requests in [permissions, roles] {
+        let disk = disk();
+        let mut store = Store::create(disk.clone(), "store", store::Settings::default()).unwrap();
+        apply_all(&mut store, setup());
+        // Together the versions have 20 MB.
+        for request in requests {
+            assert!(apply_all(&mut store, vec![request, as_root(put("key", "value"))]).refused.is_empty());
+            store.sweep(8 << 20).unwrap();
+            assert!(store.view().size_bytes() < 6 << 20, "{} bytes", store.view().size_bytes());
+        }
+        store.sync().unwrap();
+        let state = |store: &Store<SimDisk>| (content(store), store.view().link(), store.view().hash_kv(0).unwrap());
+        let before = state(&store);
+        drop(store);
+        assert_eq!(state(&Store::open(disk.restart(), "store", store::Settings::default()).unwrap()), before);
+    }
+}
+
+#[test]
+fn only_few_states_after_revocations_are_kept() {
+    let (mut store, _) = protected(vec![permit("one", Read, "a", "")]);
+    let first = store.view();
+    apply_all(&mut store, (0..200).map(|number| permit("one", Read, &long(number), "")).collect());
+    assert_eq!(store.view().auth().since(first.auth()).count(), 1, "grants keep no state");
+
+    for _ in 0..20 {
+        let before = store.view();
+        apply_all(&mut store, vec![permit("one", Write, "a", ""), permit("one", Read, "a", ""), add_user("bob")]);
+        apply_all(&mut store, vec![delete_user("bob")]);
+        assert!(store.view().auth().since(before.auth()).any(|auth| !auth.may_keep_reading("ann", b"a", b"")));
+    }
+    let kept = store.view().auth().since(first.auth()).count();
+    assert!(kept < 8, "{kept} states with a role of 200 kB");
+}
