@@ -3,11 +3,18 @@
 //! The files are checked on every access, which is once per handshake. A failed reload keeps the previous value. For
 //! example, the old pair stays in use while the certificate has been replaced and its key has not.
 
-use std::fs::{self, Metadata};
+use std::fs::{self, File, Metadata};
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
+
+/// The maximum size of a file with certificates or a key. The bundle of all public CAs has less than 1 MiB.
+pub(crate) const PEM_BYTES_MAX: u64 = 32 << 20;
+
+/// The maximum size of a revocation list, enough for millions of certificates.
+pub(crate) const CRL_BYTES_MAX: u64 = 250 << 20;
 
 /// A more recently modified file may change again without getting a new time stamp.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
@@ -21,6 +28,7 @@ type Parse<T> = dyn Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync;
 /// A value parsed from files.
 pub(crate) struct FromFiles<T> {
     paths: Vec<PathBuf>,
+    bytes_max: u64,
     parse: Box<Parse<T>>,
     state: Mutex<State<T>>,
 }
@@ -56,18 +64,19 @@ impl Fingerprint {
 }
 
 impl<T> FromFiles<T> {
-    /// Reads the files for the first time.
+    /// Reads the files for the first time. Each may have up to `bytes_max` bytes.
     ///
     /// # Errors
     /// A message that names the file.
     pub fn read(
         paths: Vec<PathBuf>,
+        bytes_max: u64,
         parse: impl Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync + 'static,
     ) -> Result<FromFiles<T>, String> {
         let seen = fingerprints(&paths);
-        let value = Arc::new(parse(&contents(&paths)?)?);
+        let value = Arc::new(parse(&contents(&paths, bytes_max)?)?);
         let state = Mutex::new(State { value, seen, last_error: None });
-        Ok(FromFiles { paths, parse: Box::new(parse), state })
+        Ok(FromFiles { paths, bytes_max, parse: Box::new(parse), state })
     }
 
     /// The current value, or the last valid one if reloading fails.
@@ -80,7 +89,7 @@ impl<T> FromFiles<T> {
             return state.value.clone();
         }
         state.seen = seen;
-        match contents(&self.paths).and_then(|read| (self.parse)(&read)) {
+        match contents(&self.paths, self.bytes_max).and_then(|read| (self.parse)(&read)) {
             Ok(value) => {
                 state.value = Arc::new(value);
                 state.last_error = None;
@@ -114,18 +123,26 @@ fn fingerprints(paths: &[PathBuf]) -> Option<Vec<Fingerprint>> {
     paths.iter().map(fingerprint).collect()
 }
 
-fn contents(paths: &[PathBuf]) -> Result<Vec<Vec<u8>>, String> {
-    paths.iter().map(|path| read(path)).collect()
+fn contents(paths: &[PathBuf], bytes_max: u64) -> Result<Vec<Vec<u8>>, String> {
+    paths.iter().map(|path| read(path, bytes_max)).collect()
 }
 
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
+    let unreadable = |error: std::io::Error| format!("cannot read {}: {error}", path.display());
+    let file = File::open(path).map_err(unreadable)?;
+    let mut content = Vec::new();
+    // A device or a pipe reports no size.
+    if file.metadata().map_err(unreadable)?.len() > bytes_max
+        || file.take(bytes_max + 1).read_to_end(&mut content).map_err(unreadable)? as u64 > bytes_max
+    {
+        return Err(format!("cannot read {}: it is larger than {bytes_max} bytes; check the path", path.display()));
+    }
+    Ok(content)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::File;
 
     fn text(read: &[Vec<u8>]) -> Result<String, String> {
         let text = String::from_utf8_lossy(&read.concat()).into_owned();
@@ -143,7 +160,7 @@ mod tests {
         let (one, two) = (directory.path().join("one"), directory.path().join("two"));
         put(&one, "a", 3 * SETTLED_AFTER);
         put(&two, "b", 3 * SETTLED_AFTER);
-        let both = FromFiles::read(vec![one.clone(), two.clone()], text).unwrap();
+        let both = FromFiles::read(vec![one.clone(), two.clone()], 9, text).unwrap();
         assert_eq!(*both.get(), "ab");
         let same = both.get();
         assert!(Arc::ptr_eq(&same, &both.get()), "files that did not change are not read again");
@@ -163,7 +180,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("file");
         put(&file, "a", Duration::ZERO);
-        let value = FromFiles::read(vec![file.clone()], text).unwrap();
+        let value = FromFiles::read(vec![file.clone()], 9, text).unwrap();
         let before = fs::metadata(&file).unwrap().modified().unwrap();
         fs::write(&file, "b").unwrap();
         File::options().write(true).open(&file).unwrap().set_modified(before).unwrap();
@@ -171,8 +188,20 @@ mod tests {
     }
 
     #[test]
+    fn a_large_or_endless_file_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("file");
+        put(&file, "123456789", Duration::ZERO);
+        let value = FromFiles::read(vec![file.clone()], 9, text).unwrap();
+        put(&file, "1234567890", Duration::ZERO);
+        assert_eq!(*value.get(), "123456789");
+        let endless = FromFiles::read(vec!["/dev/zero".into()], 9, text).err().unwrap();
+        assert_eq!(endless, "cannot read /dev/zero: it is larger than 9 bytes; check the path");
+    }
+
+    #[test]
     fn an_error_names_the_file() {
-        let missing = FromFiles::read(vec!["/none/such".into()], text).err().unwrap();
+        let missing = FromFiles::read(vec!["/none/such".into()], 9, text).err().unwrap();
         assert!(missing.starts_with("cannot read /none/such: "), "{missing}");
     }
 }

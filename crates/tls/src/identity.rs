@@ -1,6 +1,6 @@
 //! The local certificate and its key.
 
-use crate::files::FromFiles;
+use crate::files::{FromFiles, PEM_BYTES_MAX};
 use crate::pem;
 use crate::verify::CertificateInfo;
 use rustls::crypto::aws_lc_rs;
@@ -25,7 +25,7 @@ pub(crate) type Identity = FromFiles<CertifiedKey>;
 /// Loads the pair, and reloads it when its files change.
 pub(crate) fn identity(pair: &Pair) -> Result<Identity, String> {
     let named = pair.clone();
-    FromFiles::read(vec![pair.certificate.clone(), pair.key.clone()], move |read| {
+    FromFiles::read(vec![pair.certificate.clone(), pair.key.clone()], PEM_BYTES_MAX, move |read| {
         certified(&read[0], &read[1]).map_err(|fault| match fault {
             Fault::Certificate(reason) => format!("{}: {reason}", named.certificate.display()),
             Fault::Key(reason) => format!("{}: {reason}", named.key.display()),

@@ -1,6 +1,6 @@
 //! Trust settings and the rustls verifier, for clients and servers.
 
-use crate::files::FromFiles;
+use crate::files::{CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::identity::Expiry;
 use crate::pem;
 use crate::verify::{self, Allowed, Refusal, RevocationList, Roots, Usage};
@@ -62,7 +62,8 @@ impl Trusted {
             None => Authorities::System(Arc::new(Roots::system())),
             Some(path) => {
                 let file = path.clone();
-                Authorities::Files(FromFiles::read(vec![path.clone()], move |read| CaFile::read(&file, &read[0]))?)
+                let parse = move |read: &[Vec<u8>]| CaFile::read(&file, &read[0]);
+                Authorities::Files(FromFiles::read(vec![path.clone()], PEM_BYTES_MAX, parse)?)
             }
         };
         let revoked = match &trust.revoked {
@@ -72,7 +73,7 @@ impl Trusted {
                 let parse = move |read: &[Vec<u8>]| {
                     RevocationList::parse(&read[0]).map_err(|error| format!("{shown}: {error}"))
                 };
-                Some(FromFiles::read(vec![path.clone()], parse)?)
+                Some(FromFiles::read(vec![path.clone()], CRL_BYTES_MAX, parse)?)
             }
         };
         Ok(Trusted { authorities, revoked, allowed: trust.allowed.clone() })

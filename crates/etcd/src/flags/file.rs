@@ -28,6 +28,8 @@ const WITHOUT_FLAG: [&str; 6] = [
 ];
 /// A duration without a unit is in nanoseconds. A value below this was probably meant as seconds or milliseconds.
 const NANOSECONDS_PLAUSIBLE: i64 = 1_000_000;
+/// The maximum number of warnings about a file.
+const WARNINGS_MAX: usize = 1_000;
 
 /// The parsed configuration file.
 pub(super) struct Settings {
@@ -50,7 +52,10 @@ impl Settings {
         let mut settings = Settings { path: path.to_owned(), values, notes: Vec::new(), locations: BTreeMap::new() };
         let at = |(line, reason): (usize, String)| format!("{path}:{line}: {reason}");
         let text = read::decode(content).map_err(at)?;
-        let document = yaml::parse(&text).map_err(|(line, reason)| at(explain(&text, line, &reason)))?;
+        let document = yaml::parse(&text).map_err(|error| match error {
+            yaml::Error::Syntax(line, reason) => at(explain(&text, line, &reason)),
+            yaml::Error::Limit(line, reason) => at((line, reason)),
+        })?;
         settings.fill(&document, &text).map_err(at)?;
         Ok(settings)
     }
@@ -77,13 +82,18 @@ impl Settings {
 
     /// Reads the keys of a section. `section` ends with a dot, or is empty for the top level.
     fn section(&mut self, section: &str, entries: &[Entry]) -> Result<(), yaml::Problem> {
+        let mut winners = BTreeMap::new();
+        for (number, entry) in entries.iter().enumerate() {
+            let winner = winners.entry(entry.key.to_ascii_lowercase()).or_insert(number);
+            if entry.key >= entries[*winner].key {
+                *winner = number;
+            }
+        }
         for (number, entry) in entries.iter().enumerate() {
             let key = format!("{section}{}", entry.key);
-            let same = entries.iter().enumerate().filter(|(_, other)| other.key.eq_ignore_ascii_case(&entry.key));
-            if let Some((winner, other)) = same.max_by_key(|(number, other)| (other.key.as_str(), *number))
-                && winner != number
-            {
-                let advice = format!("the value in line {} is used", other.line);
+            let winner = winners[&entry.key.to_ascii_lowercase()];
+            if winner != number {
+                let advice = format!("the value in line {} is used", entries[winner].line);
                 self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
                 continue;
             }
@@ -126,13 +136,20 @@ impl Settings {
 
     fn warn_unknown(&mut self, key: &str, entry: &Entry) {
         let is_empty = matches!(&entry.node.value, Tree::Scalar { text, .. } if scalar::is_null(text));
-        if !is_empty && WITHOUT_FLAG.iter().all(|known| !known.eq_ignore_ascii_case(key)) {
+        // A hint is costly to compute.
+        let is_logged = self.notes.len() <= WARNINGS_MAX;
+        if is_logged && !is_empty && WITHOUT_FLAG.iter().all(|known| !known.eq_ignore_ascii_case(key)) {
             self.warn("unknown key in the configuration file is ignored", entry.line, key, &hint::unknown_key(key));
         }
     }
 
     fn warn(&mut self, message: &str, line: usize, key: &str, advice: &str) {
         let location = format!("{}:{line}", self.path);
+        if self.notes.len() >= WARNINGS_MAX {
+            let last = Note::new(Level::Warn, "further warnings about the configuration file are omitted");
+            self.notes.extend((self.notes.len() == WARNINGS_MAX).then(|| last.with("place", location)));
+            return;
+        }
         let note = Note::new(Level::Warn, message).with("key", key).with("place", location);
         self.notes.push(if advice.is_empty() { note } else { note.with("advice", advice) });
     }

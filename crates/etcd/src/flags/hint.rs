@@ -26,10 +26,8 @@ pub(super) fn unknown(name: &str) -> String {
     if REMOVED.contains(&name) {
         return format!("--{name}: this flag was removed from etcd; omit it");
     }
-    let names = FLAGS.iter().flat_map(Flag::names);
-    let close = names.map(|known| (distance(name, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX).min();
-    match close {
-        Some((_, known)) => format!("--{name}: did you mean --{known}?"),
+    match closest(name, FLAGS.iter().flat_map(Flag::names)) {
+        Some(known) => format!("--{name}: did you mean --{known}?"),
         None => "etcd --help lists all flags".to_owned(),
     }
 }
@@ -46,11 +44,15 @@ pub(super) fn unknown_key(key: &str) -> String {
     if let Some(known) = FLAGS.iter().find(moved).and_then(|flag| keys(flag).next()) {
         return format!("did you mean {known}?");
     }
-    let close = FLAGS.iter().flat_map(keys).map(|known| (distance(&typed, known), known));
-    match close.filter(|(edits, _)| *edits <= TYPOS_MAX).min() {
-        Some((_, known)) => format!("did you mean {known}?"),
-        None => String::new(),
-    }
+    closest(&typed, FLAGS.iter().flat_map(keys)).map_or_else(String::new, |known| format!("did you mean {known}?"))
+}
+
+/// The most similar name, if it is within [`TYPOS_MAX`] edits.
+fn closest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let letters = typed.chars().count();
+    let similar = names.filter(|known| known.len().abs_diff(letters) <= TYPOS_MAX);
+    let close = similar.map(|known| (distance(typed, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX);
+    close.min().map(|(_, known)| known)
 }
 
 /// The hint for a missing or invalid flag value.

@@ -15,7 +15,7 @@ pub type Read<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 /// # Errors
 /// The reason and a suggested fix, without the path.
 pub fn read(path: &str) -> Result<Vec<u8>, String> {
-    let bytes_max = if path.starts_with("/proc/") { TABLE_BYTES_MAX } else { BYTES_MAX };
+    let bytes_max = if path.starts_with("/proc/net/") { TABLE_BYTES_MAX } else { BYTES_MAX };
     let mut content = Vec::new();
     let file = std::fs::File::open(path).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut content));
     match file {
@@ -90,6 +90,7 @@ mod tests {
             (directory.to_owned(), "it is a directory; give the path of the file in it"),
             (format!("{directory}/Cargo.toml/etcd.yml"), "Not a directory"),
             ("/dev/zero".to_owned(), "it is larger than 1048576 bytes"),
+            ("/proc/self/root/dev/zero".to_owned(), "it is larger than 1048576 bytes"),
         ] {
             let reason = read(&path).unwrap_err();
             assert!(reason.starts_with(expected), "{path}: {reason}");

@@ -376,6 +376,59 @@ fn errors_name_the_file_line_key_and_fix() {
     assert_eq!(exit.message, "cannot read the configuration file etcd.yml: there is no such file");
 }
 
+fn joined(count: usize, part: impl Fn(usize) -> String) -> String {
+    (0..count).map(part).collect()
+}
+
+#[test]
+fn deep_nesting_is_refused_with_the_line_and_the_limit() {
+    let chain = joined(20_000, |number| format!("- &a{} [*a{number}]\n", number + 1));
+    // The values of this chain are deep, and small enough for the limit on repetition.
+    let (open, close) = ("[".repeat(200), "]".repeat(200));
+    let steps = joined(50, |number| format!("- &a{} {open}*a{number}{close}\n", number + 1));
+    for (text, line, limit) in [
+        (format!("name: m1\nx:\n{}a", "- ".repeat(20_000)), 3, 1000),
+        (format!("x:\n{}a", "- ".repeat(1_000)), 2, 1000),
+        ("? ".repeat(20_000), 1, 1000),
+        (joined(1_200, |number| format!("{}a:\n", " ".repeat(number))), 1001, 1000),
+        (format!("x:\n- &a0 a\n{chain}"), 1001, 1000),
+        (format!("x:\n- &a0 a\n{steps}"), 7, 1000),
+        (format!("name: m1\nx: {}", "[".repeat(20_000)), 2, 255),
+        ("{\"a\":".repeat(20_000), 1, 255),
+    ] {
+        let expected = format!("etcd.yml:{line}: lists and mappings are nested more than {limit} levels deep; ");
+        let message = read(text).unwrap_err();
+        assert!(message.starts_with(&expected), "{expected}: {message}");
+    }
+    assert_eq!(config(&format!("name: m1\nx:\n{}a", "- ".repeat(999))).name, "m1");
+}
+
+#[test]
+fn excessive_repetition_is_refused_with_the_line_and_the_limit() {
+    let long = format!("x: &a {}\n", "a".repeat(400_000));
+    let doubled = joined(64, |number| format!("a{0}: &a{0} [*a{number}, *a{number}]\n", number + 1));
+    let keys = joined(10_000, |number| format!("k{number}: 1, "));
+    for (text, line) in [
+        (format!("{long}log-outputs: [{}]", "*a, ".repeat(5_000)), 2),
+        (format!("{long}{}", "*a : 1\n".repeat(5_000)), 43),
+        (format!("a0: &a0 a\n{doubled}"), 19),
+        (format!("x: &a {{{keys}}}\ny: [{}]", "{<<: *a}, ".repeat(5_000)), 2),
+        (format!("{}{{{keys}}}{}", "{<<: ".repeat(200), "}".repeat(200)), 1),
+    ] {
+        let expected = format!("etcd.yml:{line}: aliases (*) and merge keys (<<) repeat more than 16777216 bytes; ");
+        let message = read(text).unwrap_err();
+        assert!(message.starts_with(&expected), "{expected}: {message}");
+    }
+    assert_eq!(config(&format!("{long}y: [*a, *a]\nname: *a")).name.len(), 400_000);
+}
+
+#[test]
+fn the_number_of_warnings_is_limited() {
+    let logged = warnings(&joined(20_000, |number| format!("k{}: 1\n", number / 2)));
+    assert_eq!(logged.len(), 1_001);
+    assert_eq!(logged[1_000], "further warnings about the configuration file are omitted: etcd.yml:1003");
+}
+
 #[test]
 fn a_wildcard_listener_advertises_the_default_address() {
     let text = "name: m1\nlisten-peer-urls: http://0.0.0.0:1\nlisten-client-urls: http://0.0.0.0:2";
