@@ -79,23 +79,23 @@ impl Access<'_> {
             return Ok(allowed);
         }
         match freshness {
-            Freshness::Local => self.catch_up().await,
+            Freshness::Local => _ = self.catch_up().await,
             Freshness::Rechecked | Freshness::Confirmed => self.handle.linearizable().await?,
         }
         Ok(self.decide(operation).await?)
     }
 
     /// Tries to apply all committed entries, for at most the request timeout. Without a leader, only a token from a
-    /// login that this member has not applied yet is worth the wait.
-    pub async fn catch_up(self) {
+    /// login that this member has not applied yet is worth the wait. Returns whether it has caught up.
+    pub async fn catch_up(self) -> bool {
         let handle = self.handle;
         let login = self.token().and_then(|token| handle.tokens().index_of(token));
         let leader = handle.status().leader;
         // After a failure the local state decides.
         if login.is_some_and(|index| index > handle.view().applied()) {
-            drop(handle.linearizable().await);
-        } else if leader != 0 {
-            drop(handle.unless_leader_changes(leader, handle.linearizable()).await);
+            handle.linearizable().await.is_ok()
+        } else {
+            leader != 0 && matches!(handle.unless_leader_changes(leader, handle.linearizable()).await, Some(Ok(_)))
         }
     }
 

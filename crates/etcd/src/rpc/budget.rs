@@ -64,7 +64,7 @@ pub(super) async fn measured(
     let mut reservation = handle.budget().reserve(2 * PIECE_BYTES + sorted).await;
     // Take the View after waiting for memory, because a View pins its data.
     let view = permit
-        .view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
     let measured = blocking(move || {

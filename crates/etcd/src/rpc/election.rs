@@ -22,9 +22,11 @@ use proto::v3electionpb::{
 };
 use store::{ReadError, Refusal};
 
-pub(super) async fn campaign(permit: Permit<'_>, request: CampaignRequest) -> Result<Bytes, Status> {
+pub(super) async fn campaign(mut permit: Permit<'_>, request: CampaignRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
     let CampaignRequest { name, lease, value } = request;
+    // In etcd every campaign reads the queue with a range.
+    permit.range_view(Queue::new(&name).read()).await.map_err(|error| without_code(&error))?;
     let candidate = Candidate { name: name.clone(), lease, purpose: Purpose::Election(value) };
     let acquired = queue::acquire(Actor::new(&permit), candidate).await?;
     let leader = LeaderKey { name, key: acquired.key, rev: acquired.created, lease: acquired.lease };
@@ -65,7 +67,7 @@ pub(super) async fn leader(mut permit: Permit<'_>, request: LeaderRequest) -> Re
     let handle = permit.handle();
     handle.linearizable().await.map_err(|error| without_code(&error))?;
     let queue = Queue::new(&request.name);
-    let view = permit.view(queue.read()).await.map_err(|error| without_code(&error))?;
+    let view = permit.range_view(queue.read()).await.map_err(|error| without_code(&error))?;
     let revision = view.revision();
     match oldest(view, &queue, revision).await.map_err(read_error)? {
         Some(kv) => Ok(response(handle, revision, kv)),
@@ -82,7 +84,7 @@ pub(super) async fn observe(
     let handle = permit.handle();
     handle.linearizable().await.map_err(|error| without_code(&error))?;
     let queue = Queue::new(&request.name);
-    let mut now = match permit.view(queue.read()).await {
+    let mut now = match permit.range_view(queue.read()).await {
         Ok(view) => view.revision(),
         // As in etcd, a refused call ends without an error.
         Err(Error::Refused(_)) => return Ok(()),

@@ -187,6 +187,27 @@ impl<'a> Permit<'a> {
         self.caller = caller;
         Ok(view)
     }
+
+    /// Like [`Permit::view`], for the calls that are ranges or read-only txns in etcd. These also refuse a JWT with an
+    /// auth revision that the cluster has not reached, such as one from before a restore.
+    pub(super) async fn range_view(&mut self, operation: Operation<'_>) -> Result<View, Error> {
+        let view = self.handle().view();
+        if !self.is_ahead_of(&view) && view.may(&self.caller, operation).is_ok() {
+            return Ok(view);
+        }
+        drop(view);
+        Box::pin(async {
+            // The token may be valid and this member behind. Only a read round shows the difference.
+            let is_current = self.is_ahead_of(&self.handle().view()) && self.gate.access.catch_up().await;
+            let view = self.view(operation).await?;
+            if is_current && self.is_ahead_of(&view) { Err(Refusal::AuthOldRevision.into()) } else { Ok(view) }
+        })
+        .await
+    }
+
+    fn is_ahead_of(&self, view: &View) -> bool {
+        self.caller.revision > view.auth().revision() && view.auth().is_enabled()
+    }
 }
 
 /// The requests of a stream.

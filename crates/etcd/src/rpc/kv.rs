@@ -54,7 +54,7 @@ async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<
         linearizable(handle).await?;
     }
     let view = permit
-        .view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
     if !is_long(&view, request) {
@@ -167,11 +167,11 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
     if !check::is_serializable(&request) {
         linearizable(handle).await?;
         // The size of the response is not revealed to a caller who has lost the permission.
-        permit.view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
+        permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     }
     let (bytes, request) = txn_bytes(handle, request).await;
     let reservation = Box::pin(reserve_response(handle, bytes)).await?;
-    let view = permit.view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
+    let view = permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     let is_long = has_long(&view, &request);
     let handle = handle.clone();
     let read = move || {

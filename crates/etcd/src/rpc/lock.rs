@@ -3,15 +3,21 @@
 use super::actor::Actor;
 use super::answer::{encoded, propose_raw, wire_header, without_code};
 use super::gate::Permit;
-use super::queue::{self, Candidate, Purpose};
+use super::queue::{self, Candidate, Purpose, Queue};
 use crate::grpc::Status;
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, InternalRaftRequest};
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use store::Reply;
+use store::keys::KeyRange;
 
-pub(super) async fn lock(permit: Permit<'_>, request: LockRequest) -> Result<Bytes, Status> {
+pub(super) async fn lock(mut permit: Permit<'_>, request: LockRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
+    let queue = Queue::new(&request.name);
+    // etcd reads the queue with a range only if the lock is held.
+    if handle.view().count(KeyRange::from_wire(&queue.from, &queue.end)) > 0 {
+        permit.range_view(queue.read()).await.map_err(|error| without_code(&error))?;
+    }
     let candidate = Candidate { name: request.name, lease: request.lease, purpose: Purpose::Lock };
     let acquired = queue::acquire(Actor::new(&permit), candidate).await?;
     Ok(encoded(&LockResponse { header: Some(wire_header(&handle.header(acquired.revision))), key: acquired.key }))

@@ -37,7 +37,7 @@ pub(super) async fn range_stream(
         return Box::pin(sorted(permit, request, outbound)).await;
     }
     let view = permit
-        .view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
     let limit = usize::try_from(request.limit).ok().filter(|&limit| limit > 0);

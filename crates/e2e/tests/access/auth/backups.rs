@@ -1,7 +1,12 @@
 //! Backups and imported data directories keep users, roles and passwords, and authentication stays enabled.
 
 use super::fixture::Fixture;
-use super::secrets;
+use super::secrets::{self, key};
+use super::session::{Refusal, range};
+use proto::etcdserverpb::{Compare, LeaseLeasesRequest, RangeRequest, RangeStreamResponse, StatusRequest, TxnRequest};
+use proto::methods::path;
+use proto::v3electionpb::{CampaignRequest, LeaderRequest};
+use proto::v3lockpb::LockRequest;
 use std::path::{Path, PathBuf};
 use testkit::{command, in_time};
 
@@ -53,8 +58,65 @@ async fn a_backup_contains_users() {
     restore_in_turn("backup", &[testkit::our_program(), testkit::our_program()]).await;
 }
 
+/// A JWT that was issued after the backup has an auth revision that the restored cluster has not reached.
+async fn use_a_later_jwt_after_a_restore(title: &str, program: PathBuf) {
+    let mut fixture = Fixture::plan(title, vec![program], &[]);
+    fixture.use_jwt("1h");
+    fixture.start_all().await;
+    fixture.set_up().await;
+    let file = fixture.cluster.directory.join("backup.db");
+    save(&fixture, &file).await;
+    fixture.log_in(0, "root").await.add_user("bob").await;
+    let token = fixture.log_in(0, "alice").await.token().to_owned();
+    fixture.kill(0).await;
+    std::fs::remove_dir_all(&fixture.cluster.members[0].data).expect("the directory exists");
+    restore(&fixture, &file);
+    fixture.start_all().await;
+
+    let alice = fixture.with_token(0, &token);
+    assert_eq!(alice.put("alice/key").await, Ok(()));
+    assert_eq!(alice.call(path::STATUS, StatusRequest {}).await, Ok(()));
+    assert_eq!(alice.call(path::LEASE_LEASES, LeaseLeasesRequest {}).await, Ok(()));
+    assert_eq!(alice.has("other/key").await, Err(Refusal::Denied));
+    assert_eq!(alice.has("alice/key").await, Err(Refusal::OldRevision));
+    let local = RangeRequest { serializable: true, ..range("alice/key") };
+    assert_eq!(alice.call::<()>(path::RANGE, local).await, Err(Refusal::OldRevision));
+    let streamed = alice.call::<RangeStreamResponse>(path::RANGE_STREAM, range("alice/key")).await;
+    assert_eq!(streamed.err(), Some(Refusal::OldRevision));
+    let compare = vec![Compare { key: key("alice/key").into(), ..Compare::default() }];
+    let txn = TxnRequest { compare, ..TxnRequest::default() };
+    assert_eq!(alice.call::<()>(path::TXN, txn).await, Err(Refusal::OldRevision));
+
+    let (name, leases) = (|| key("alice/queue").into(), [alice.grant_lease(600).await, alice.grant_lease(600).await]);
+    assert_eq!(alice.call(path::LOCK, LockRequest { name: name(), lease: leases[0] }).await, Ok(()));
+    let campaign = CampaignRequest { name: name(), lease: leases[1], ..CampaignRequest::default() };
+    for result in [
+        in_time("the held lock", alice.send::<()>(path::LOCK, LockRequest { name: name(), lease: leases[1] })).await,
+        in_time("the campaign", alice.send(path::ELECTION_CAMPAIGN, campaign)).await,
+        alice.send(path::ELECTION_LEADER, LeaderRequest { name: name() }).await,
+    ] {
+        let status = result.expect_err("the call reads its queue");
+        assert_eq!(
+            (status.code(), status.message()),
+            (tonic::Code::Unknown, "etcdserver: revision of auth store is old")
+        );
+    }
+    fixture.expect_account(0, "alice").await;
+    fixture.finish().await;
+}
+
+#[tokio::test]
+async fn a_jwt_from_after_the_backup_reads_no_range() {
+    use_a_later_jwt_after_a_restore("later-jwt", testkit::our_program()).await;
+}
+
 mod with_etcd {
     use super::*;
+
+    #[tokio::test]
+    async fn etcd_treats_a_jwt_from_after_the_backup_alike() {
+        use_a_later_jwt_after_a_restore("later-jwt-etcd", testkit::etcd_3_7("etcd")).await;
+    }
 
     #[tokio::test]
     async fn backups_are_exchanged_with_etcd() {

@@ -4,6 +4,9 @@ use super::fixture::{Fixture, ours};
 use super::secrets::password;
 use super::session::Refusal::{Denied, InvalidToken, NoUser, OldRevision, WrongPassword};
 use super::session::{Session, put, range};
+use proto::etcdserverpb::RangeRequest;
+use proto::methods::path;
+use rustix::process::Signal;
 use std::time::Duration;
 
 #[tokio::test]
@@ -114,6 +117,28 @@ async fn a_jwt_survives_restarts_but_no_change_of_users() {
     fixture.log_in(2, "root").await.add_user("bob").await;
     fixture.expect_access(alice.token(), "alice/key", Err(OldRevision)).await;
     fixture.expect_account(0, "alice").await;
+    fixture.finish().await;
+}
+
+#[tokio::test]
+async fn a_new_jwt_is_valid_at_a_member_that_lags() {
+    let mut fixture = Fixture::plan("jwt-lag", ours(3), &[]);
+    fixture.use_jwt("1h");
+    fixture.start_all().await;
+    fixture.set_up().await;
+    fixture.elect(0).await;
+    let local = RangeRequest { serializable: true, ..range("alice/key") };
+    for user in ["bob", "carol", "dave"] {
+        fixture.cluster.members[2].pause();
+        fixture.log_in(0, "root").await.add_user(user).await;
+        let alice = fixture.with_token(2, fixture.log_in(0, "alice").await.token());
+        // The request is waiting when the member continues.
+        let (read, ()) = tokio::join!(alice.call(path::RANGE, local.clone()), async {
+            tokio::task::yield_now().await;
+            fixture.cluster.members[2].signal(Signal::CONT);
+        });
+        assert_eq!(read, Ok(()));
+    }
     fixture.finish().await;
 }
 
