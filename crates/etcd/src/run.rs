@@ -15,6 +15,7 @@ mod deferred_commits;
 pub mod fail;
 pub mod hub_loop;
 pub mod hub_queue;
+pub mod hub_views;
 pub mod inbox;
 pub mod keeper_loop;
 mod local;

@@ -7,6 +7,10 @@ use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
 
 const OPTIONS: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
 
+/// Longer responses are translated incrementally: a decoded message with many small fields takes sixty times its
+/// length in memory.
+pub(crate) const BUFFERED_BYTES_MAX: usize = 64 * 1024;
+
 /// Appends the JSON of an encoded message.
 pub(crate) fn encode(kind: &MessageDescriptor, message: Bytes, json: &mut Vec<u8>) -> Result<(), Failure> {
     let unreadable = |error: String| Failure::new(INTERNAL, format!("cannot write a {} in JSON: {error}", kind.name()));

@@ -8,12 +8,14 @@
 //! The gateway knows nothing about keys or members. It is a gRPC client of the services over an in-memory stream, so
 //! the services handle limits, deadlines and cancellation.
 
+mod allowance;
 mod call;
 mod decode;
 mod encode;
 mod exchange;
 mod failure;
 mod incremental;
+mod lines;
 mod metadata;
 mod objects;
 mod openapi;
@@ -25,15 +27,16 @@ mod tests;
 mod websocket;
 
 use bytes::Bytes;
-use encode::encode;
+use encode::{BUFFERED_BYTES_MAX, encode};
 use exchange::{Exchange, Progress, Requests};
 use failure::{Failure, INTERNAL, NOT_FOUND, UNAVAILABLE, UNIMPLEMENTED};
-use futures_util::{TryStreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use h2::client::{Builder, SendRequest};
 use http::{Method as HttpMethod, Request, Response};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use incremental::IncrementalEncoder;
+use lines::Lines;
 use objects::Objects;
 use prost_reflect::MessageDescriptor;
 use proto::methods::Method;
@@ -55,10 +58,6 @@ const WINDOW_BYTES: u32 = 1024 * 1024;
 /// The allowed size ratio of JSON to protobuf. JSON is typically a third longer, and more if the message has many small
 /// fields.
 const JSON_FACTOR: usize = 4;
-
-/// Longer unary responses are translated incrementally: a decoded message with many small fields takes sixty times its
-/// length in memory.
-const BUFFERED_BYTES_MAX: usize = 64 * 1024;
 
 /// The gateway of one HTTP connection. Clones share their state.
 #[derive(Clone)]
@@ -176,10 +175,12 @@ fn unary_incremental(exchange: Exchange, encoder: IncrementalEncoder) -> Respons
     json_response(Bytes::new()).map(|_| StreamBody::new(content).boxed_unsync())
 }
 
-/// The HTTP response of a streaming call: one line per message, and a final line if the call fails.
-async fn streamed(mut exchange: Exchange, kind: MessageDescriptor) -> Response<Body> {
+/// The HTTP response of a streaming call: one line per message, and a final line if the call fails. If it fails within
+/// a line, the HTTP body is aborted.
+async fn streamed(exchange: Exchange, kind: MessageDescriptor) -> Response<Body> {
+    let mut lines = Lines::new(exchange, kind);
     // The HTTP status depends on the first message or error.
-    let first = match line(&mut exchange, &kind).await {
+    let first = match lines.next().await {
         Ok(Some(first)) => first,
         Ok(None) => return Response::new(full(Bytes::new())),
         Err(failure) => {
@@ -188,28 +189,14 @@ async fn streamed(mut exchange: Exchange, kind: MessageDescriptor) -> Response<B
             return response;
         }
     };
-    let rest = stream::unfold((Some(first), Some(exchange)), move |(next, exchange)| {
-        let kind = kind.clone();
-        async move {
-            if let Some(ready) = next {
-                return Some((Ok(Frame::data(ready)), (None, exchange)));
-            }
-            let mut exchange = exchange?;
-            match line(&mut exchange, &kind).await {
-                Ok(next) => next.map(|next| (Ok(Frame::data(next)), (None, Some(exchange)))),
-                Err(failure) => Some((Ok(Frame::data(failure.line())), (None, None))),
-            }
+    let rest = stream::unfold(Some(lines), async |lines| {
+        let mut lines = lines?;
+        match lines.next().await {
+            Ok(next) => next.map(|next| (Ok(next), Some(lines))),
+            Err(failure) if lines.is_within_line() => Some((Err(io::Error::other(failure.message)), None)),
+            Err(failure) => Some((Ok(failure.line()), None)),
         }
     });
-    json_response(Bytes::new()).map(|_| StreamBody::new(rest).boxed_unsync())
-}
-
-/// The next response as a line, or `None` if the call ended successfully.
-async fn line(exchange: &mut Exchange, kind: &MessageDescriptor) -> Result<Option<Bytes>, Failure> {
-    let Some(message) = exchange.next().await? else { return Ok(None) };
-    let mut line = Vec::with_capacity(message.len() * 2);
-    line.extend(b"{\"result\":");
-    encode(kind, message, &mut line)?;
-    line.extend(b"}\n");
-    Ok(Some(line.into()))
+    let content = stream::iter([Ok(first)]).chain(rest).map_ok(Frame::data);
+    json_response(Bytes::new()).map(|_| StreamBody::new(content).boxed_unsync())
 }

@@ -2,11 +2,18 @@
 //!
 //! Only finds object boundaries; the decoder validates the JSON. Each byte is scanned once.
 
+use crate::allowance::{Allowance, Share};
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
 
+/// The memory for incomplete objects, beyond [`INCOMPLETE_BYTES_MIN`] of each.
+static INCOMPLETE: Allowance = Allowance::new(256 << 20);
+/// An incomplete object up to this size is always accepted.
+const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
+
 pub(crate) struct Objects {
     received: BytesMut,
+    share: Share,
     /// The number of bytes of `received` that were scanned.
     scanned: usize,
     /// Objects and arrays that are open at `scanned`.
@@ -21,7 +28,15 @@ pub(crate) struct Objects {
 impl Objects {
     /// `bytes_max` is the size limit of one object.
     pub fn new(bytes_max: usize) -> Objects {
-        Objects { received: BytesMut::new(), scanned: 0, depth: 0, in_string: false, is_escaped: false, bytes_max }
+        Objects {
+            received: BytesMut::new(),
+            share: INCOMPLETE.share(),
+            scanned: 0,
+            depth: 0,
+            in_string: false,
+            is_escaped: false,
+            bytes_max,
+        }
     }
 
     /// Appends a chunk of the body.
@@ -58,10 +73,26 @@ impl Objects {
             if self.depth == 0 {
                 let object = self.received.split_to(self.scanned).freeze();
                 self.scanned = 0;
+                if object.len() > INCOMPLETE_BYTES_MIN && self.received.len() < INCOMPLETE_BYTES_MIN {
+                    // The rest would keep the large buffer alive.
+                    self.received = BytesMut::from(&self.received[..]);
+                }
+                self.share.set(0);
                 return if object.len() > self.bytes_max { Err(self.too_long()) } else { Ok(Some(object)) };
             }
         }
-        if self.received.len() > self.bytes_max { Err(self.too_long()) } else { Ok(None) }
+        let failure = if self.received.len() > self.bytes_max {
+            self.too_long()
+        } else if !self.share.set(self.received.len().saturating_sub(INCOMPLETE_BYTES_MIN)) {
+            Failure::new(
+                RESOURCE_EXHAUSTED,
+                "too many bytes of unfinished requests on all connections; try again later",
+            )
+        } else {
+            return Ok(None);
+        };
+        *self = Objects::new(self.bytes_max);
+        Err(failure)
     }
 
     /// Checks that the body did not end in the middle of an object.

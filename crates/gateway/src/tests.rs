@@ -196,6 +196,29 @@ fn incremental_encoding_matches_buffered_encoding() {
     }
 }
 
+#[test]
+fn long_nested_messages_are_translated_as_they_arrive() {
+    use proto::etcdserverpb::response_op::Response;
+    use proto::etcdserverpb::{RangeResponse, ResponseOp, TxnResponse};
+    use proto::mvccpb::KeyValue;
+    let kv = |bytes| KeyValue { key: "k".into(), value: vec![7; bytes].into(), lease: 3, ..KeyValue::default() };
+    let kvs = [vec![kv(1_000); 100], vec![kv(20_000)], vec![kv(0)]].concat();
+    let operation = |response| ResponseOp { response: Some(response) };
+    let range = operation(Response::ResponseRange(RangeResponse { kvs, count: 102, ..RangeResponse::default() }));
+    let txn = |responses| TxnResponse { header: None, succeeded: true, responses };
+    let nested = operation(Response::ResponseTxn(txn(vec![range.clone(), ResponseOp::default()])));
+    let message = txn(vec![range.clone(), ResponseOp::default(), nested, range]).encode_to_vec();
+    let mut whole = Vec::new();
+    encode(&kind("TxnResponse"), message.clone().into(), &mut whole).unwrap();
+    for size in [1, 777] {
+        let mut encoder = IncrementalEncoder::new(kind("TxnResponse"), message.len());
+        let pieces: Vec<Vec<u8>> = message.chunks(size).map(|chunk| encoder.push(chunk).unwrap()).collect();
+        assert!(encoder.is_complete());
+        assert!(pieces.concat() == whole, "chunks of {size}");
+        assert!(pieces.iter().all(|piece| piece.len() < 30_000), "at most one value is buffered");
+    }
+}
+
 fn arbitrary(kind: &MessageDescriptor, rng: &mut Rng, depth: usize) -> DynamicMessage {
     let mut message = DynamicMessage::new(kind.clone());
     for field in kind.fields() {

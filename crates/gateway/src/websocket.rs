@@ -1,10 +1,10 @@
 //! WebSocket transport. Each client message is a chunk of the request body, and each response line is one message.
 
-use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
+use crate::failure::{Failure, INVALID_ARGUMENT};
 use crate::response::{Body, error_response, full};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt, stream};
 use http::header::{
     AUTHORIZATION, CONNECTION, HeaderMap, HeaderName, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
@@ -18,13 +18,15 @@ use hyper_util::rt::TokioIo;
 use sha1::{Digest, Sha1};
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame as SocketFrame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 
 /// RFC 6455, section 1.3.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const BUFFER_BYTES: usize = 8 * 1024;
-/// The limit for a unary response, which is buffered and sent as one message.
-const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// A longer message is sent in several frames, because the library copies each frame into a buffer that never shrinks.
+const FRAME_BYTES_MAX: usize = 128 * 1024;
 
 /// Whether the headers ask for a WebSocket.
 pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
@@ -106,24 +108,31 @@ async fn serve<F: Future<Output = Response<Body>>>(
     *request.method_mut() = Method::POST;
     let answering = async {
         let mut answer = call(request).await.into_body();
-        let mut line = BytesMut::new();
-        while let Some(Ok(frame)) = answer.frame().await {
-            let Ok(data) = frame.into_data() else { continue };
-            line.extend_from_slice(&data);
-            // Each line of a stream arrives in one frame. Only unary responses accumulate here.
-            if line.len() > LINE_BYTES_MAX && !line.ends_with(b"\n") {
-                let text =
-                    format!("the response is longer than {LINE_BYTES_MAX} bytes; send the request without a WebSocket");
-                line = BytesMut::from(&Failure::new(RESOURCE_EXHAUSTED, text).body()[..]);
-                break;
+        let mut is_within_message = false;
+        let mut frame = |data: Bytes, is_final: bool| {
+            let kind = if std::mem::replace(&mut is_within_message, !is_final) { Data::Continue } else { Data::Text };
+            Message::Frame(SocketFrame::message(data, OpCode::Data(kind), is_final))
+        };
+        // A message ends with a line or with the body, so the last data is held back until its end is known.
+        let mut held = Bytes::new();
+        while let Some(next) = answer.frame().await {
+            // An incomplete message is not finished.
+            let Ok(next) = next else { return outgoing.close().await };
+            let Ok(mut data) = next.into_data() else { continue };
+            let ends_line = data.ends_with(b"\n");
+            data.truncate(data.len() - usize::from(ends_line));
+            while !data.is_empty() {
+                let earlier = std::mem::replace(&mut held, data.split_to(data.len().min(FRAME_BYTES_MAX)));
+                if !earlier.is_empty() {
+                    outgoing.send(frame(earlier, false)).await?;
+                }
             }
-            if line.last() == Some(&b'\n') {
-                line.truncate(line.len() - 1);
-                outgoing.send(text(&mut line)).await?;
+            if ends_line {
+                outgoing.send(frame(std::mem::take(&mut held), true)).await?;
             }
         }
-        if !line.is_empty() {
-            outgoing.send(text(&mut line)).await?;
+        if !held.is_empty() {
+            outgoing.send(frame(held, true)).await?;
         }
         outgoing.close().await
     };
@@ -131,11 +140,6 @@ async fn serve<F: Future<Output = Response<Body>>>(
         () = reading => {}
         _closed = answering => {}
     }
-}
-
-fn text(line: &mut BytesMut) -> Message {
-    let text = line.split().freeze();
-    Message::Text(text.try_into().expect("JSON is UTF-8"))
 }
 
 #[cfg(test)]

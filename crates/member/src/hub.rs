@@ -1,6 +1,6 @@
 //! Hub delivers watch events. Every watcher receives each matching event once and in order.
 //!
-//! Each watcher has a *cursor*: the next revision that it must receive. All events pass through [`Hub::deliver`], which
+//! Each watcher has a *cursor*: the next revision that it must receive. All events pass through `Hub::deliver`, which
 //! asserts that they do not precede the cursor and then advances it.
 //!
 //! A watcher is *synced* while it receives events as they are published. It is *behind* if it starts in the past or its
@@ -20,12 +20,19 @@
 //! Every watcher may read its range in Hub's View. One that loses the permission is cancelled before any event of the
 //! new View is sent. etcd checks only when a watch is created.
 //!
+//! Hub builds a response in memory only if it is short. A longer one only names its events ([`LongEvents`]), and the
+//! driver reads them from a View as the client receives them.
+//!
 //! Hub does no I/O. The driver sends each [`Response`] to its stream and then returns [credit](Hub::credit).
 
 mod catch_up;
+mod deliver;
+mod event;
+mod long;
 mod matching;
 mod permission;
 mod response;
+mod select;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -39,17 +46,18 @@ use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use store::auth::Caller;
 use store::{Events, Refusal, View};
-use watch::{End, WatcherId};
+use watch::{End, Watcher, WatcherId};
 
-pub use response::{Delivered, EventKind, Response};
-pub use watch::{StreamId, WatchId};
-
-/// Monotonic time in milliseconds.
-pub type Millis = u64;
+pub use event::{Delivered, EventKind};
+pub use long::{LongEvents, Stop};
+pub use response::Response;
+pub use watch::{Millis, StreamId, WatchId};
 
 const REASON_EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const REASON_DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const REASON_COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+const REASON_TOO_MANY: &str =
+    "etcdserver: too many watchers on this stream or member; cancel watches that are no longer needed";
 
 /// The configuration of Hub.
 #[derive(Clone, Copy, Debug)]
@@ -62,16 +70,28 @@ pub struct Settings {
     pub catch_up_revisions: i64,
     /// Event bytes in one slice of history: see [`limits::WATCH_CATCH_UP_BYTES`].
     pub catch_up_bytes: usize,
+    /// Event bytes in a response that is built in memory: see [`limits::WATCH_INLINE_BYTES_MAX`].
+    pub inline_bytes: usize,
+    /// Events of one revision in such a response: see [`limits::WATCH_INLINE_EVENTS_MAX`].
+    pub inline_events: usize,
+    /// Event bytes in flight to all streams: see [`limits::WATCH_TOTAL_BYTES_MAX`].
+    pub total_bytes: usize,
+    /// The memory of all watchers: see [`limits::WATCHER_BYTES_MAX`].
+    pub watcher_bytes: usize,
 }
 
 impl Settings {
-    /// Returns settings with the default limits for reading history.
+    /// Returns settings with the default limits.
     pub fn new(progress_interval_ms: Millis, fragment_bytes: usize) -> Settings {
         Settings {
             progress_interval_ms,
             fragment_bytes,
             catch_up_revisions: limits::WATCH_CATCH_UP_REVISIONS,
             catch_up_bytes: limits::WATCH_CATCH_UP_BYTES,
+            inline_bytes: limits::WATCH_INLINE_BYTES_MAX,
+            inline_events: limits::WATCH_INLINE_EVENTS_MAX,
+            total_bytes: limits::WATCH_TOTAL_BYTES_MAX,
+            watcher_bytes: limits::WATCHER_BYTES_MAX,
         }
     }
 }
@@ -111,9 +131,26 @@ pub struct Hub<D: Disk> {
     /// Watchers by the time of their next progress notification.
     progress_timers: BTreeSet<(Millis, WatcherId)>,
     out: Vec<(StreamId, Response)>,
+    /// The Views of the long responses in `out`.
+    sources: Vec<Source<D>>,
+    /// Event bytes in flight to all streams.
+    in_flight_bytes: usize,
+    /// The memory of all watchers.
+    watcher_bytes: usize,
     events: u64,
     /// Slices of history that ended at a limit.
     partial_slices: u64,
+}
+
+/// The View from which a long response is read.
+#[derive(Debug)]
+pub struct Source<D: Disk> {
+    /// The stream of the response.
+    pub stream: StreamId,
+    /// The revision of its first event. A later View that is compacted below this revision gives the same response.
+    pub revision: i64,
+    /// The View.
+    pub view: View<D>,
 }
 
 #[derive(Debug, Default)]
@@ -124,38 +161,21 @@ struct Stream {
     ended: BTreeSet<WatchId>,
     in_flight: usize,
     in_flight_bytes: usize,
+    /// The responses in flight up to and including the last long one.
+    until_last_long: usize,
+    watchers: usize,
+    watcher_bytes: usize,
 }
 
 impl Stream {
+    /// Whether its watchers may read the next slice of history. A long response uses no credit for bytes, so the stream
+    /// must read it first.
+    fn can_catch_up(&self) -> bool {
+        self.has_capacity() && self.until_last_long == 0
+    }
+
     fn has_capacity(&self) -> bool {
         self.in_flight < limits::WATCH_RESPONSES_MAX && self.in_flight_bytes < limits::WATCH_BYTES_MAX
-    }
-}
-
-#[derive(Debug)]
-struct Watcher {
-    /// The user who created the watch; empty for nobody.
-    user: Box<str>,
-    key: Bytes,
-    end: End,
-    /// The next revision that this watcher must receive.
-    cursor: i64,
-    previous: bool,
-    fragment: bool,
-    no_put: bool,
-    no_delete: bool,
-    /// When the next progress notification is due, if the watcher requested them.
-    progress_due: Option<Millis>,
-    sent_since_progress: bool,
-}
-
-impl Watcher {
-    fn wants(&self, event: &store::Event) -> bool {
-        let filtered = match event.kind {
-            store::EventKind::Put => self.no_put,
-            store::EventKind::Delete => self.no_delete,
-        };
-        !filtered && self.end.covers(&self.key, &event.key)
     }
 }
 
@@ -174,6 +194,9 @@ impl<D: Disk> Hub<D> {
             round_robin: (0, 0),
             progress_timers: BTreeSet::new(),
             out: Vec::new(),
+            sources: Vec::new(),
+            in_flight_bytes: 0,
+            watcher_bytes: 0,
             events: 0,
             partial_slices: 0,
         }
@@ -187,13 +210,14 @@ impl<D: Disk> Hub<D> {
 
     /// Closes a stream. Nothing more is sent to it.
     pub fn close(&mut self, stream: StreamId) {
-        self.streams.remove(&stream);
+        self.in_flight_bytes -= self.streams.remove(&stream).map_or(0, |state| state.in_flight_bytes);
         let ids: Vec<WatcherId> =
             self.watchers.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).map(|(&id, _)| id).collect();
         for id in ids {
             self.remove_watcher(id);
         }
         self.out.retain(|(to, _)| *to != stream);
+        self.sources.retain(|source| source.stream != stream);
     }
 
     /// Returns credit for `responses` that were sent to the client, with `bytes` of events.
@@ -203,6 +227,8 @@ impl<D: Disk> Hub<D> {
                 stream.in_flight.checked_sub(responses).expect("credit does not exceed the responses in flight");
             stream.in_flight_bytes =
                 stream.in_flight_bytes.checked_sub(bytes).expect("credit does not exceed the bytes in flight");
+            stream.until_last_long = stream.until_last_long.saturating_sub(responses);
+            self.in_flight_bytes -= bytes;
         }
     }
 
@@ -256,6 +282,14 @@ impl<D: Disk> Hub<D> {
             progress_due,
             sent_since_progress: false,
         };
+        let state = self.streams.get_mut(&stream).expect("it was found above");
+        let (bytes, bytes_max) = (watcher.size_bytes(), self.settings.watcher_bytes);
+        if self.watcher_bytes + bytes > bytes_max || state.watcher_bytes + bytes > bytes_max / 2 {
+            return self.refuse(stream, REASON_TOO_MANY);
+        }
+        state.watchers += 1;
+        state.watcher_bytes += bytes;
+        self.watcher_bytes += bytes;
         if let Some(due) = progress_due {
             self.progress_timers.insert((due, id));
         }
@@ -382,7 +416,10 @@ impl<D: Disk> Hub<D> {
             let watcher = self.watchers.get_mut(&id).expect("a scheduled notification has a watcher");
             watcher.progress_due = Some(next);
             let quiet = !std::mem::take(&mut watcher.sent_since_progress);
-            if quiet && !behind && watcher.cursor <= sent_revision + 1 {
+            // Notifications do not accumulate for a stream that is not read.
+            let state = &self.streams[&id.0];
+            let is_read = state.in_flight < limits::WATCH_RESPONSES_MAX + state.watchers;
+            if quiet && is_read && !behind && watcher.cursor <= sent_revision + 1 {
                 let (stream, watch_id) = id;
                 self.send(stream, Response { watch_id, revision: sent_revision, ..Response::default() });
             }
@@ -392,6 +429,11 @@ impl<D: Disk> Hub<D> {
     /// Moves the ready responses to `out`, in order per stream.
     pub fn take(&mut self, out: &mut Vec<(StreamId, Response)>) {
         out.append(&mut self.out);
+    }
+
+    /// Takes the sources of the ready long responses, one for each and in the same order.
+    pub fn take_sources(&mut self) -> Vec<Source<D>> {
+        std::mem::take(&mut self.sources)
     }
 
     /// Returns the current counters.
@@ -404,66 +446,6 @@ impl<D: Disk> Hub<D> {
             pending: self.streams.values().map(|stream| stream.in_flight).sum(),
             most_pending_bytes: self.streams.values().map(|stream| stream.in_flight_bytes).max().unwrap_or(0),
             partial_slices: self.partial_slices,
-        }
-    }
-
-    /// Sends one revision to all matching synced watchers.
-    fn notify_synced(&mut self, change: &Events) -> Result<(), Fault> {
-        let mut matched: BTreeMap<WatcherId, Vec<usize>> = BTreeMap::new();
-        for (position, event) in change.events.iter().enumerate() {
-            self.matching.find(&event.key, |id| matched.entry(id).or_default().push(position));
-        }
-        for (id, positions) in matched {
-            self.notify(id, change, &positions)?;
-        }
-        self.sent_revision = change.revision;
-        Ok(())
-    }
-
-    /// Sends one revision to one synced watcher.
-    fn notify(&mut self, id: WatcherId, change: &Events, positions: &[usize]) -> Result<(), Fault> {
-        let watcher = &self.watchers[&id];
-        if change.revision < watcher.cursor {
-            return Ok(());
-        }
-        let mut events = Vec::with_capacity(positions.len());
-        for &position in positions {
-            let event = &change.events[position];
-            if watcher.wants(event) {
-                events.push(delivered(&self.view, change.revision, event, watcher.previous)?);
-            }
-        }
-        if events.is_empty() {
-            return Ok(());
-        }
-        if self.streams[&id.0].has_capacity() {
-            self.deliver(id, change.revision, change.revision, change.revision, events);
-        } else {
-            let watcher = self.watchers.get_mut(&id).expect("it was found above");
-            watcher.cursor = change.revision;
-            self.matching.remove(id, &watcher.key, &watcher.end);
-            self.behind.insert(id);
-        }
-        Ok(())
-    }
-
-    /// The only function that sends events. `events` are all of the watcher's events in the revisions `first` to
-    /// `last`.
-    fn deliver(&mut self, id: WatcherId, first: i64, last: i64, header_revision: i64, events: Vec<Delivered>) {
-        let watcher = self.watchers.get_mut(&id).expect("the watcher exists");
-        assert!(
-            first >= watcher.cursor && last >= first,
-            "watcher {id:?} expects revision {} but would receive {first} to {last}",
-            watcher.cursor
-        );
-        watcher.cursor = last + 1;
-        watcher.sent_since_progress = true;
-        self.events += events.len() as u64;
-        let (stream, watch_id) = id;
-        let limit = if watcher.fragment { self.settings.fragment_bytes } else { usize::MAX };
-        let base = Response { watch_id, revision: header_revision, ..Response::default() };
-        for response in base.split(events, limit) {
-            self.send(stream, response);
         }
     }
 
@@ -483,13 +465,24 @@ impl<D: Disk> Hub<D> {
     fn send(&mut self, to: StreamId, response: Response) {
         let Some(stream) = self.streams.get_mut(&to) else { return };
         stream.in_flight += 1;
-        stream.in_flight_bytes += response.size_bytes();
+        let bytes = response.size_bytes();
+        stream.in_flight_bytes += bytes;
+        self.in_flight_bytes += bytes;
+        if let Some(long) = &response.long {
+            stream.until_last_long = stream.in_flight;
+            self.sources.push(Source { stream: to, revision: long.revision(), view: self.view.clone() });
+        }
         self.out.push((to, response));
     }
 
     /// Removes all state of a watcher. Returns false if it does not exist.
     fn remove_watcher(&mut self, id: WatcherId) -> bool {
         let Some(watcher) = self.watchers.remove(&id) else { return false };
+        self.watcher_bytes -= watcher.size_bytes();
+        if let Some(state) = self.streams.get_mut(&id.0) {
+            state.watchers -= 1;
+            state.watcher_bytes -= watcher.size_bytes();
+        }
         if !self.behind.remove(&id) {
             self.matching.remove(id, &watcher.key, &watcher.end);
         }
@@ -508,23 +501,14 @@ impl<D: Disk> Hub<D> {
     }
 }
 
-/// The watched range by etcd's conventions; `None` if it is empty.
+/// The watched range by etcd's conventions; `None` if it is empty. The keys are copied, because a slice would keep the
+/// buffer of the request alive.
 fn range_of(request: &WatchCreateRequest) -> Option<(Bytes, End)> {
-    let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key.clone() };
+    let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { Bytes::copy_from_slice(&request.key) };
     match &request.range_end[..] {
         b"" => Some((key, End::Single)),
         b"\0" => Some((key, End::Open)),
-        end if key[..] < *end => Some((key, End::Before(request.range_end.clone()))),
+        end if key[..] < *end => Some((key, End::Before(Bytes::copy_from_slice(end)))),
         _ => None,
     }
-}
-
-/// Converts an event for delivery to a watcher.
-fn delivered<D: Disk>(view: &View<D>, revision: i64, event: &store::Event, previous: bool) -> Result<Delivered, Fault> {
-    let before = if previous && !event.created { view.kv_at(&event.key, revision - 1)? } else { None };
-    let kind = match event.kind {
-        store::EventKind::Put => EventKind::Put,
-        store::EventKind::Delete => EventKind::Delete,
-    };
-    Ok(Delivered { kind, kv: event.kv.clone(), previous: before })
 }

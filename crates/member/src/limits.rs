@@ -77,6 +77,25 @@ pub const WATCH_RESPONSES_MAX: usize = 128;
 /// Event bytes in flight to one watch stream.
 pub const WATCH_BYTES_MAX: usize = 4 << 20;
 
+/// Event bytes in one watch response that is built in memory. A longer one is read from history as the client receives
+/// it. With the other fields, a response of this size stays below 4 MiB, the default limit of gRPC clients.
+pub const WATCH_INLINE_BYTES_MAX: usize = (4 << 20) - 1024;
+
+/// Events of one revision in a watch response that is built in memory.
+pub const WATCH_INLINE_EVENTS_MAX: usize = 1_024;
+
+/// Event bytes in flight to all watch streams, beyond which each stream is limited to [`WATCH_SHARE_BYTES`].
+pub const WATCH_TOTAL_BYTES_MAX: usize = 32 << 20;
+
+/// Event bytes that a stream may have in memory regardless of other streams.
+pub const WATCH_SHARE_BYTES: usize = 128 << 10;
+
+/// Event bytes in a watch response that is always built in memory.
+pub const WATCH_INLINE_BYTES_MIN: usize = 4 << 10;
+
+/// The memory of all watchers, which is enough for two million. One stream may use half of it.
+pub const WATCHER_BYTES_MAX: usize = 1 << 30;
+
 /// Published Views that are queued for Hub with their events. Beyond this Hub receives only the newest View, and
 /// watches read history. The limit is low because each View keeps a version of the key tree alive.
 pub const WATCH_QUEUED_VIEWS_MAX: usize = 128;

@@ -263,6 +263,10 @@ impl Member {
         let hub_settings = hub::Settings {
             catch_up_revisions: tuning.slice.0,
             catch_up_bytes: tuning.slice.1,
+            // The simulated clients read only responses that are in memory.
+            inline_bytes: usize::MAX,
+            inline_events: usize::MAX,
+            total_bytes: usize::MAX,
             ..hub::Settings::new(2_000, tuning.fragment_bytes)
         };
         let leases = Leases::new(&store.view(), now, tuning.checkpoint_ms, tuning.mutant);

@@ -1,17 +1,19 @@
 //! Past events, for watchers that are behind.
 
 use bytes::Bytes;
-use disk::Disk;
+use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
 use crate::event::{Event, EventKind, Events};
 use crate::fault::Fault;
 use crate::revision::Revision;
-use crate::revlog::log::Record;
+use crate::revlog::log::{Log, Record};
 use crate::revlog::walk::Walk;
 
 /// The size of one read.
 const READ_BYTES: usize = 128 << 10;
+/// The size of one read of [`events_from`], whose callers often need only a few events.
+const SHORT_READ_BYTES: usize = 16 << 10;
 
 /// Events in revision order, from [`View::history`](crate::View::history). Later changes and compactions do not affect
 /// the iterator.
@@ -27,7 +29,7 @@ pub struct History<D: Disk> {
 }
 
 impl<D: Disk> History<D> {
-    pub(crate) fn new(log: &crate::revlog::log::Log<D::File>, from: i64, upto: i64) -> History<D> {
+    pub(crate) fn new(log: &Log<D::File>, from: i64, upto: i64) -> History<D> {
         let walk = log.walk_from(Revision { main: from, sub: 0 }, READ_BYTES);
         History { walk, from, upto, next: None, next_main: 0, done: from > upto }
     }
@@ -82,6 +84,18 @@ impl<D: Disk> Iterator for History<D> {
         self.done |= next.is_err();
         next.transpose()
     }
+}
+
+/// The events at and after `from`, one at a time, with their main revisions.
+pub(crate) fn events_from<F: DiskFile>(
+    log: &Log<F>,
+    from: Revision,
+) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<F> {
+    let mut walk = log.walk_from(from, SHORT_READ_BYTES);
+    std::iter::from_fn(move || {
+        let found = walk.next_from(from).transpose()?;
+        Some(found.map(|found| (found.record.change().revision.main, event_of(&found.record))))
+    })
 }
 
 fn event_of(record: &Record) -> Event {

@@ -15,10 +15,11 @@ use proto::raftpb::ConfState;
 use crate::alarm::Alarms;
 use crate::auth::{self, Auth, Caller, Operation};
 use crate::chain::{Link, Report, SnapshotChain};
+use crate::event::Event;
 use crate::fault::Fault;
 use crate::hash::{HashKv, KvHash};
 use crate::hashes::{Hashes, Hashing};
-use crate::history::History;
+use crate::history::{self, History};
 use crate::ids::{Index, LeaseId, MemberId, Term};
 use crate::keys::KeyRange;
 use crate::lease::Lease;
@@ -27,6 +28,7 @@ use crate::read_error::ReadError;
 use crate::records::Records;
 use crate::refusal::Refusal;
 use crate::reply::{Header, RangePart, RangeReply, TxnReply};
+use crate::revision::Revision;
 use crate::revlog::log::Log;
 use crate::roster::{Roster, legacy};
 use crate::settings::Settings;
@@ -220,6 +222,11 @@ impl<D: Disk> View<D> {
     /// revision: the caller has checked that.
     pub fn history(&self, from: i64, upto: i64) -> History<D> {
         History::new(self.log(), from, upto.min(self.revision()))
+    }
+
+    /// Like [`View::history`], but returns one event at a time, with its main revision, and can start within a revision.
+    pub fn events_from(&self, from: Revision) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<D> {
+        history::events_from(self.log(), from)
     }
 
     /// The rows that etcd's key bucket would hold, in revision order, without compacted ones.

@@ -11,6 +11,7 @@ mod slow;
 
 mod catch_up;
 mod keys;
+mod large_responses;
 mod leases;
 mod permissions;
 mod prefixes;

@@ -17,11 +17,9 @@ use super::fields::is_refused;
 use super::message::{Compression, Decoder, Framed, PartialBytes, UnsentBytes};
 use super::metadata::{self, Metadata};
 use super::status::{Code, Status};
-use super::stream::{Inbound, Outbound, Responder, unless_reset};
+use super::stream::{Inbound, MESSAGE_SENT_BYTES_MAX, Outbound, Responder, too_large, unless_reset};
 use super::{Limits, Method, Service, plain};
 
-/// The size limit of an outgoing message (etcd's value).
-const MESSAGE_SENT_BYTES_MAX: usize = i32::MAX as usize;
 /// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
 
@@ -152,7 +150,7 @@ async fn send_long(
                 Err(_) => return Ok::<bool, Status>(false),
             }
             let Some(piece) = message.next().await? else { return Ok(true) };
-            outbound.lock().send_piece(total_bytes.take(), piece)?;
+            outbound.send_piece(total_bytes.take(), piece)?;
         }
     });
     let sent = pin!(with_deadline(deadline, sent));
@@ -162,12 +160,6 @@ async fn send_long(
         Some(Ok(false)) => outbound.lock().reset(Reason::CANCEL),
         None => {}
     }
-}
-
-/// The error text is grpc-go's.
-fn too_large(length: usize) -> Status {
-    let text = format!("grpc: trying to send message larger than max ({length} vs. {MESSAGE_SENT_BYTES_MAX})");
-    Status::new(Code::ResourceExhausted, text)
 }
 
 async fn stream<S: Service>(

@@ -180,6 +180,14 @@ impl PartialBytes {
     }
 }
 
+/// The limit on [`TOTAL_PARTIAL_BYTES`].
+const TOTAL_PARTIAL_BYTES_MAX: usize = 512 << 20;
+/// An incomplete message up to this size is accepted regardless of that limit.
+const PARTIAL_BYTES_MIN: usize = 64 << 10;
+
+/// The sum of [`PartialBytes`] over all connections of this process.
+static TOTAL_PARTIAL_BYTES: AtomicUsize = AtomicUsize::new(0);
+
 /// One stream's share of [`PartialBytes`]. It is subtracted on drop.
 #[derive(Debug)]
 pub struct PartialShare {
@@ -199,10 +207,17 @@ impl PartialShare {
             // This is the common case, and needs no atomic write.
             return self.total.bytes();
         }
-        self.total.0.fetch_add(bytes, Ordering::Relaxed);
-        self.total.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        for total in [&*self.total.0, &TOTAL_PARTIAL_BYTES] {
+            total.fetch_add(bytes, Ordering::Relaxed);
+            total.fetch_sub(self.bytes, Ordering::Relaxed);
+        }
         self.bytes = bytes;
         self.total.bytes()
+    }
+
+    /// Whether this share is large, and all connections together exceed their limit.
+    pub fn exceeds_total(&self) -> bool {
+        self.bytes > PARTIAL_BYTES_MIN && TOTAL_PARTIAL_BYTES.load(Ordering::Relaxed) > TOTAL_PARTIAL_BYTES_MAX
     }
 }
 

@@ -17,6 +17,8 @@ use super::message::{Decoder, Framed, PartialBytes, PartialShare, UnsentBytes};
 use super::status::{Code, Status, ok_trailers};
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
+/// The size limit of an outgoing message (etcd's value).
+pub(super) const MESSAGE_SENT_BYTES_MAX: usize = i32::MAX as usize;
 
 /// The client's messages.
 pub struct Inbound {
@@ -52,6 +54,10 @@ impl Inbound {
                     "grpc: more than {} bytes of unfinished messages on one connection",
                     self.partial_bytes_max
                 );
+                return Poll::Ready(Err(Status::new(Code::ResourceExhausted, text)));
+            }
+            if self.partial.exceeds_total() {
+                let text = "grpc: too many bytes of unfinished messages on all connections; try again later";
                 return Poll::Ready(Err(Status::new(Code::ResourceExhausted, text)));
             }
             if message.is_some() {
@@ -106,9 +112,11 @@ impl Responder {
         self.body()?.send_data(framed, false).map_err(|_| Status::canceled())
     }
 
-    /// Queues a piece of a message. `total_bytes` is its whole length for the first piece, and `None` for later ones.
-    pub(super) fn send_piece(&mut self, total_bytes: Option<usize>, piece: Bytes) -> Result<(), Status> {
+    fn send_piece(&mut self, total_bytes: Option<usize>, piece: Bytes) -> Result<(), Status> {
         let whole = total_bytes.unwrap_or(self.missing);
+        if whole > MESSAGE_SENT_BYTES_MAX {
+            return Err(too_large(whole));
+        }
         self.missing = whole.checked_sub(piece.len()).expect("the pieces do not exceed the declared length");
         let framed = match total_bytes {
             Some(size_bytes) => Framed::begin(size_bytes, piece, &self.unsent),
@@ -128,10 +136,12 @@ impl Responder {
     /// Ends the call with a status. Does nothing if the stream is closed.
     ///
     /// A status cannot follow an incomplete message, because the client would report the truncation instead. The stream
-    /// is reset in that case, which a client reports as a timeout if its deadline has passed.
+    /// is reset in that case, which a client reports as a timeout if its deadline has passed. In place of
+    /// Unavailable, the reason is one after which etcd's clients resume their watches.
     pub(super) fn finish(&mut self, outcome: Result<(), Status>) {
         if self.missing > 0 {
-            return self.reset(Reason::CANCEL);
+            let may_retry = outcome.is_err_and(|status| status.code() == Code::Unavailable);
+            return self.reset(if may_retry { Reason::INTERNAL_ERROR } else { Reason::CANCEL });
         }
         let sent = match (&mut self.body, outcome) {
             (Some(body), Ok(())) => body.send_trailers(ok_trailers()),
@@ -216,6 +226,18 @@ impl Outbound {
     pub fn send(&self, message: Bytes) -> Result<(), Status> {
         self.lock().send(message)
     }
+
+    /// Sends a piece of a message. `total_bytes` is its whole length for the first piece, and `None` for later ones.
+    /// Fails when the stream is closed or the message is too long for gRPC.
+    pub fn send_piece(&self, total_bytes: Option<usize>, piece: Bytes) -> Result<(), Status> {
+        self.lock().send_piece(total_bytes, piece)
+    }
+}
+
+/// The error text is grpc-go's.
+pub(super) fn too_large(length: usize) -> Status {
+    let text = format!("grpc: trying to send message larger than max ({length} vs. {MESSAGE_SENT_BYTES_MAX})");
+    Status::new(Code::ResourceExhausted, text)
 }
 
 /// Runs `work`. Returns `None` if the client resets the stream or disconnects, which is checked only while `work` is

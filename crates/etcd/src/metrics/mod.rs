@@ -32,7 +32,7 @@ use table::TABLE;
 pub use heartbeats::{sending, ticked};
 pub use requests::{Pending, Read, ReadTimer, read};
 pub use scrape::{TEXT, render};
-pub use watches::{hub, watch_response_sent};
+pub use watches::{hub, watch_events_sent, watch_response_sent};
 
 /// Registers all metrics, so that unused ones are exported and the first call does not pay for it.
 pub fn register_all() {

@@ -71,14 +71,18 @@ pub fn hub(stats: member::hub::Stats) {
 
 /// Records the time to send a watch response.
 pub fn watch_response_sent(since: Instant, response: &Response) {
-    let watches = &*WATCHES;
-    let took = since.elapsed();
-    if let Ok(events @ 1..) = u32::try_from(response.events.len()) {
-        watches.send_events.observe(took);
-        watches.send_per_event.observe(took / events);
+    if !response.events.is_empty() {
+        watch_events_sent(since, response.events.len());
     } else if response.created || response.canceled {
-        watches.send_control.observe(took);
+        WATCHES.send_control.observe(since.elapsed());
     } else {
-        watches.send_progress.observe(took);
+        WATCHES.send_progress.observe(since.elapsed());
     }
+}
+
+/// Records the time to send a watch response with this many events.
+pub fn watch_events_sent(since: Instant, events: usize) {
+    let took = since.elapsed();
+    WATCHES.send_events.observe(took);
+    WATCHES.send_per_event.observe(took / events.clamp(1, u32::MAX as usize) as u32);
 }

@@ -1,8 +1,8 @@
 //! Bounds the memory of responses. Large responses are built in pieces where possible, and otherwise wait for memory.
 //!
 //! A response up to [`INLINE_BYTES_MAX`] is built at once and buffered in its connection. A larger range is measured
-//! and then written in pieces of [`PIECE_BYTES`] ([`StreamedRange`]). The result of a txn and the previous values of a
-//! deletion or put exist as a whole ([`BufferedResponse`]).
+//! and then written in pieces of [`PIECE_BYTES`] ([`StreamedRange`]). The result of a txn, the previous values of a
+//! deletion or put, and lists of leases or their keys exist as a whole ([`BufferedResponse`]).
 //!
 //! Both kinds reserve their peak memory from [`BUDGET_BYTES`], wait while it is exhausted, and release what they no
 //! longer need. A client that stops reading delays the large responses of others until it times out. It never delays

@@ -6,9 +6,9 @@ use super::gate::Permit;
 use super::kv::read_range;
 use super::queue::{self, Candidate, Purpose, Queue, Session, decoded};
 use super::streams::Responses;
+use super::watch_long::Pieces;
 use crate::grpc::{Code, Status};
 use crate::handle::{Error, Handle, Unavailable, View};
-use crate::run::hub_loop::WatchStream;
 use bytes::Bytes;
 use member::hub::{EventKind, Response};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -130,8 +130,8 @@ impl Observer<'_> {
             Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Interrupted),
             Err(error) => return Err(read_error(error)),
         };
-        let mut watching = self.actor.handle.watch();
-        watching.create(
+        let mut watching = Pieces::open(&self.actor.handle);
+        watching.stream.create(
             self.actor.caller.clone(),
             WatchCreateRequest { key: kv.key.clone(), start_revision: now + 1, ..Default::default() },
         );
@@ -152,8 +152,8 @@ impl Observer<'_> {
 
     /// Waits for the first candidate of an empty queue. Returns `None` if the watch is canceled.
     async fn first_after(&self, now: i64) -> Result<Option<KeyValue>, Status> {
-        let mut watching = self.actor.handle.watch();
-        watching.create(
+        let mut watching = Pieces::open(&self.actor.handle);
+        watching.stream.create(
             self.actor.caller.clone(),
             WatchCreateRequest {
                 key: self.queue.from.clone(),
@@ -169,7 +169,7 @@ impl Observer<'_> {
 
     /// Waits until the client can receive, then returns the next response with events. Returns `None` if the watch is
     /// canceled.
-    async fn next(&self, watching: &mut WatchStream) -> Result<Option<Response>, Status> {
+    async fn next(&self, watching: &mut Pieces) -> Result<Option<Response>, Status> {
         self.outbound.ready().await?;
         loop {
             match watching.next().await {

@@ -1,9 +1,10 @@
 //! `etcdserverpb.Lease`.
 
 use super::answer::{encoded, propose, status_of, wire_header};
+use super::budget::{reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
-use crate::grpc::Status;
+use crate::grpc::{Answer, Status};
 use crate::handle::Error;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -12,10 +13,13 @@ use proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use store::Lease;
 use store::auth::Operation;
 
 /// The limit on concurrent renewals per stream.
 const RENEWALS_MAX: usize = 64;
+/// The peak memory per element of a list of leases or keys, without the key itself.
+const ELEMENT_BYTES: usize = 48;
 
 pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
@@ -69,18 +73,23 @@ async fn renew(request: Unchecked<'_, LeaseKeepAliveRequest>) -> Result<LeaseKee
     Ok(LeaseKeepAliveResponse { header: Some(wire_header(&header)), id, ttl })
 }
 
-pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiveRequest) -> Result<Bytes, Status> {
+pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiveRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
+    // A follower holds each key twice: in the leader's response and in its own.
+    let of_keys = |lease: &Lease| lease.keys().map(|key| 2 * key.len() + ELEMENT_BYTES).sum();
+    let bytes = if request.keys { handle.view().lease(request.id).map_or(0, of_keys) } else { 0 };
+    let reservation = reserve_temporary(handle, bytes).await;
     let found = handle.time_to_live(request.id, request.keys).await.map_err(|error| status_of(&error))?;
     check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.view().revision());
-    Ok(encoded(&LeaseTimeToLiveResponse {
+    let response = encoded(&LeaseTimeToLiveResponse {
         header: Some(wire_header(&header)),
         id: request.id,
         ttl: found.ttl,
         granted_ttl: found.granted_ttl,
         keys: found.keys,
-    }))
+    });
+    Ok(with_reservation(response, reservation))
 }
 
 /// Checks the keys that the leader has reported. Some may have been attached after the permit was issued.
@@ -94,12 +103,15 @@ async fn check_keys(permit: &mut Permit<'_>, keys: &[Bytes]) -> Result<(), Error
     Ok(())
 }
 
-pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<Bytes, Status> {
+pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
+    let bytes = handle.view().leases().count() * ELEMENT_BYTES;
+    let reservation = reserve_temporary(handle, bytes).await;
     let leases = handle.leases().await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.view().revision());
-    Ok(encoded(&LeaseLeasesResponse {
+    let response = encoded(&LeaseLeasesResponse {
         header: Some(wire_header(&header)),
         leases: leases.into_iter().map(|id| LeaseStatus { id }).collect(),
-    }))
+    });
+    Ok(with_reservation(response, reservation))
 }

@@ -30,6 +30,7 @@ mod snapshot;
 mod streams;
 mod table;
 mod watch;
+mod watch_long;
 mod watch_wire;
 
 #[cfg(test)]

@@ -19,6 +19,7 @@
 use super::actor::Actor;
 use super::answer::{blocking_if, without_code};
 use super::kv::KEYS_INLINE_MAX;
+use super::watch_long::Pieces;
 use crate::grpc::{Code, Status};
 use crate::handle::{Error, Handle, Unavailable, View};
 use bytes::Bytes;
@@ -330,9 +331,9 @@ async fn wait_behind(actor: &Actor, purpose: &Purpose, entry: &Entry, first: Pre
 
 /// Waits until one of `keys` is deleted at revision `from` or later, or the watch is cancelled.
 async fn until_deleted(actor: &Actor, keys: &[&Bytes], from: i64) -> Result<(), Status> {
-    let mut watching = actor.handle.watch();
+    let mut watching = Pieces::open(&actor.handle);
     for &key in keys {
-        watching.create(
+        watching.stream.create(
             actor.caller.clone(),
             WatchCreateRequest {
                 key: key.clone(),

@@ -52,4 +52,12 @@ impl Responses<'_> {
         self.counted.sent(message.len());
         self.outbound.send(message)
     }
+
+    /// Sends a piece of a response. `total_bytes` is its whole length for the first piece, and `None` for later ones.
+    pub(super) fn send_piece(&self, total_bytes: Option<usize>, piece: Bytes) -> Result<(), Status> {
+        if let Some(bytes) = total_bytes {
+            self.counted.sent(bytes);
+        }
+        self.outbound.send_piece(total_bytes, piece)
+    }
 }

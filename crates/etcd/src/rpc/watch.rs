@@ -7,6 +7,7 @@
 use super::answer::status_of;
 use super::gate::{Guarded, Unchecked};
 use super::streams::Responses;
+use super::watch_long;
 use super::watch_wire::encode;
 use crate::access::Credentials;
 use crate::grpc::Status;
@@ -20,6 +21,8 @@ use std::time::Instant;
 
 /// Reading requests pauses while this many responses are queued.
 const QUEUED_RESPONSES_MAX: usize = 64;
+/// At most this many requests of a stream wait for Hub.
+const QUEUED_REQUESTS_MAX: usize = 64;
 
 enum Step<'a> {
     Request(Option<Unchecked<'a, WatchRequest>>),
@@ -38,6 +41,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     // A client that has closed its sending side still receives events.
     let mut is_inbound_open = true;
     let mut is_writable = false;
+    let mut requests = 0;
     loop {
         let step = tokio::select! {
             // Backpressure for a client that does not read its responses.
@@ -47,10 +51,20 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
         };
         match step {
             Step::Request(None) => is_inbound_open = false,
-            Step::Request(Some(request)) => submit(&watching, request).await?,
+            Step::Request(Some(request)) => {
+                submit(&watching, request).await?;
+                requests = (requests + 1) % QUEUED_REQUESTS_MAX;
+                if requests == 0 {
+                    watching.flush().await;
+                }
+            }
             Step::Writable => is_writable = true,
-            Step::Response(Some(response)) => {
+            Step::Response(Some(mut response)) => {
                 is_writable = false;
+                if let Some(events) = response.long.take() {
+                    Box::pin(watch_long::send(handle, &watching.views, &outbound, response, *events)).await?;
+                    continue;
+                }
                 let started = Instant::now();
                 outbound.send(encode(&handle.header(response.revision), &response))?;
                 metrics::watch_response_sent(started, &response);

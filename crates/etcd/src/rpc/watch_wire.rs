@@ -33,7 +33,7 @@ pub(super) fn encode(header: &Header, response: &Response) -> Bytes {
         (FRAGMENT, u64::from(response.fragment)),
     ];
     let reason = response.cancel_reason.as_bytes();
-    let events: usize = response.events.iter().map(|event| delimited_len(event_len(event))).sum();
+    let events: usize = response.events.iter().map(field_len).sum();
     let length = message::encoded_len(HEADER, &header)
         + scalars.iter().map(|(_, value)| scalar_len(*value)).sum::<usize>()
         + if reason.is_empty() { 0 } else { delimited_len(reason.len()) }
@@ -50,7 +50,6 @@ pub(super) fn encode(header: &Header, response: &Response) -> Bytes {
     }
     put_scalar(FRAGMENT, u64::from(response.fragment), &mut out);
     for event in &response.events {
-        put_delimited(EVENTS, event_len(event), &mut out);
         put_event(event, &mut out);
     }
     assert_eq!(out.len(), length, "the computed size is exact");
@@ -69,7 +68,14 @@ fn event_len(event: &Delivered) -> usize {
     scalar_len(kind(event)) + delimited_len(event.kv.len()) + previous
 }
 
-fn put_event(event: &Delivered, out: &mut Vec<u8>) {
+/// The number of bytes that [`put_event`] writes.
+pub(super) fn field_len(event: &Delivered) -> usize {
+    delimited_len(event_len(event))
+}
+
+/// Appends an event to a response. The events are its last field.
+pub(super) fn put_event(event: &Delivered, out: &mut Vec<u8>) {
+    put_delimited(EVENTS, event_len(event), out);
     put_scalar(EVENT_TYPE, kind(event), out);
     put_delimited(EVENT_KV, event.kv.len(), out);
     out.put_slice(&event.kv);

@@ -2,6 +2,7 @@
 
 use super::fail::Fatal;
 use super::hub_queue::{HubInput, HubQueue, HubReceiver};
+use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
 use member::hub::{Hub, Response, Settings, StreamId};
 use proto::etcdserverpb::WatchCreateRequest;
@@ -12,7 +13,7 @@ use std::sync::mpsc::{RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 use store::Refusal;
 use store::auth::Caller;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 type View = store::View<disk::OsDisk>;
 
@@ -20,12 +21,16 @@ type View = store::View<disk::OsDisk>;
 const INPUTS_PER_ROUND: usize = 1_024;
 /// The interval between Hub's ticks.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval at which the Views of long responses are replaced with the latest one.
+const ADVANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Hub, its queue, and the response channel of each stream.
 pub(super) struct HubWorker {
     pub hub: Hub<disk::OsDisk>,
     pub queue: HubReceiver,
-    streams: HashMap<StreamId, mpsc::UnboundedSender<Response>>,
+    streams: HashMap<StreamId, (mpsc::UnboundedSender<Response>, StreamViews)>,
+    /// The streams that may hold Views for long responses.
+    holding: HashMap<StreamId, StreamViews>,
     /// The published View. Store queues no updates while no stream is open.
     published: Arc<ArcSwap<View>>,
     out: Vec<(StreamId, Response)>,
@@ -34,27 +39,34 @@ pub(super) struct HubWorker {
 impl HubWorker {
     pub fn new(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiver) -> HubWorker {
         let hub = Hub::new(settings, View::clone(&published.load()));
-        HubWorker { hub, queue, streams: HashMap::new(), published, out: Vec::new() }
+        HubWorker { hub, queue, streams: HashMap::new(), holding: HashMap::new(), published, out: Vec::new() }
     }
 
     /// Processes one input.
     pub fn process(&mut self, input: HubInput) -> Result<(), member::Fault> {
         let hub = &mut self.hub;
         match input {
-            HubInput::Open(stream, sender) => {
+            HubInput::Open(stream, sender, views) => {
                 // If other streams are open, every published View has also been queued.
                 if self.streams.is_empty() {
                     hub.refresh(View::clone(&self.published.load()));
                 }
-                self.streams.insert(stream, sender);
+                self.streams.insert(stream, (sender, views));
                 hub.open(stream);
             }
             HubInput::Create(stream, request, caller) => hub.create_as(stream, &request, caller),
             HubInput::Cancel(stream, watch_id) => hub.cancel(stream, watch_id),
             HubInput::Progress(stream) => hub.progress(stream),
-            HubInput::Credit(stream, responses, bytes) => hub.credit(stream, responses, bytes),
+            HubInput::Credit(stream, responses, bytes) => {
+                if let Some(views) = self.holding.get(&stream) {
+                    views.touch();
+                }
+                hub.credit(stream, responses, bytes);
+            }
+            HubInput::Barrier(reached) => drop(reached),
             HubInput::Close(stream) => {
                 self.streams.remove(&stream);
+                self.holding.remove(&stream);
                 hub.close(stream);
             }
             HubInput::Publish(view, changes) => {
@@ -73,13 +85,24 @@ impl HubWorker {
 
     /// Sends all ready responses to their streams.
     pub fn send_responses(&mut self) {
+        for source in self.hub.take_sources() {
+            if let Some((_, views)) = self.streams.get(&source.stream) {
+                self.holding.entry(source.stream).or_insert_with(|| views.clone()).push(source);
+            }
+        }
         self.hub.take(&mut self.out);
         for (stream, response) in self.out.drain(..) {
-            if let Some(sender) = self.streams.get(&stream) {
+            if let Some((sender, _)) = self.streams.get(&stream) {
                 // If the client has disconnected, its `Close` follows.
                 let _ = sender.send(response);
             }
         }
+    }
+
+    /// Releases the old Views that long responses hold.
+    pub fn advance_views(&mut self, now: Instant) {
+        let latest = self.published.load();
+        self.holding.retain(|_, views| views.advance(&latest, now));
     }
 }
 
@@ -88,6 +111,7 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
     let mut worker = HubWorker::new(settings, published, queue);
     let started = Instant::now();
     let mut next_tick = started + TICK_INTERVAL;
+    let mut next_advance = started + ADVANCE_INTERVAL;
     loop {
         let inputs = &worker.queue.inputs;
         let received = if worker.hub.has_work() {
@@ -122,6 +146,10 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
             crate::metrics::hub(worker.hub.stats());
         }
         worker.send_responses();
+        if now >= next_advance {
+            next_advance = now + ADVANCE_INTERVAL;
+            worker.advance_views(now);
+        }
     }
 }
 
@@ -133,6 +161,8 @@ pub struct WatchStream {
     id: StreamId,
     hub: HubQueue,
     responses: mpsc::UnboundedReceiver<Response>,
+    /// The Views of its long responses.
+    pub views: StreamViews,
     taken: usize,
     taken_bytes: usize,
 }
@@ -147,8 +177,9 @@ impl WatchStream {
         hub.register_stream();
         let id = ids.fetch_add(1, Ordering::Relaxed);
         let (sender, responses) = mpsc::unbounded_channel();
-        hub.send(HubInput::Open(id, sender));
-        WatchStream { id, hub, responses, taken: 0, taken_bytes: 0 }
+        let views = StreamViews::default();
+        hub.send(HubInput::Open(id, sender, views.clone()));
+        WatchStream { id, hub, responses, views, taken: 0, taken_bytes: 0 }
     }
 
     /// Creates a watch that lasts while `caller` may read its keys. The response arrives through [`WatchStream::next`].
@@ -169,6 +200,13 @@ impl WatchStream {
     /// Requests a progress notification.
     pub fn progress(&self) {
         self.hub.send(HubInput::Progress(self.id));
+    }
+
+    /// Waits until Hub has processed all earlier requests.
+    pub async fn flush(&self) {
+        let (barrier, reached) = oneshot::channel();
+        self.hub.send(HubInput::Barrier(barrier));
+        let _dropped = reached.await;
     }
 
     /// The next response, in order; `None` when the member stops.

@@ -13,6 +13,7 @@
 //!                                       ╰─ stands for the latest View at the time Hub dequeues it
 //! ```
 
+use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
 use disk::OsDisk;
 use member::hub::{Response, StreamId};
@@ -25,17 +26,20 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use store::auth::Caller;
 use store::{Event, Events, Refusal};
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
 
 type View = store::View<OsDisk>;
 
 /// An input for Hub.
 pub enum HubInput {
-    Open(StreamId, UnboundedSender<Response>),
+    Open(StreamId, UnboundedSender<Response>, StreamViews),
     Create(StreamId, Box<WatchCreateRequest>, Result<Caller, Refusal>),
     Cancel(StreamId, i64),
     Progress(StreamId),
     Credit(StreamId, usize, usize),
     Close(StreamId),
+    /// Dropped when Hub has processed all earlier inputs.
+    Barrier(oneshot::Sender<()>),
     Publish(View, Vec<Events>),
     /// The queue has overflowed. [`HubReceiver::take_overflow`] returns the latest View.
     Overflow,

@@ -1,20 +1,22 @@
 //! Reads history in slices for watchers that are behind, many in one pass. Does the same for the synced watchers after
 //! Hub received a View without its events.
 
-use super::{Delivered, End, Hub, Response, WatchId, WatcherId, delivered};
+use super::long::Span;
+use super::select::{Selected, Selector};
+use super::{Delivered, End, Hub, Response, WatchId, Watcher, WatcherId};
 use crate::Fault;
 use crate::limits;
 use disk::Disk;
 use std::collections::BTreeMap;
+use store::Revision;
 
-/// The event bytes of several revisions in one response. With the other fields it stays below 4 MiB, the default limit
-/// of gRPC clients. A larger revision gets its own response.
-const RESPONSE_BYTES_MAX: usize = (4 << 20) - 1024;
+/// In a revision with more events than this, each watcher's events are found by binary search.
+const SCANNED_EVENTS_MAX: usize = 8;
 
 impl<D: Disk> Hub<D> {
     /// Whether [`Hub::catch_up`] has something to do now.
     pub fn has_work(&self) -> bool {
-        self.lags() || self.behind.iter().any(|(stream, _)| self.streams[stream].has_capacity())
+        self.lags() || self.behind.iter().any(|(stream, _)| self.streams[stream].can_catch_up())
     }
 
     /// Advances all synced watchers, and some that are behind, by one slice of history. The slice is limited in
@@ -82,7 +84,7 @@ impl<D: Disk> Hub<D> {
 
     /// Selects watchers whose stream has capacity, starting after the previous batch.
     fn next_batch(&mut self) -> Vec<WatcherId> {
-        let ready = |id: &&WatcherId| self.streams[&id.0].has_capacity();
+        let ready = |id: &&WatcherId| self.streams[&id.0].can_catch_up();
         let after =
             self.behind.range((std::ops::Bound::Excluded(self.round_robin), std::ops::Bound::Unbounded)).filter(ready);
         let before = self.behind.range(..=self.round_robin).filter(ready);
@@ -94,46 +96,59 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Reads the revisions `from..=upto`, or fewer if the byte limit is reached. Returns the events of each watcher and
-    /// the last revision read.
-    #[allow(clippy::type_complexity)]
+    /// the last revision read. A revision that exceeds the limit, or is long for any watcher, is a slice of its own.
     fn gather(
         &self,
         reading: &[WatcherId],
         from: i64,
         upto: i64,
-    ) -> Result<(BTreeMap<WatcherId, Vec<Delivered>>, i64), Fault> {
-        let mut gathered: BTreeMap<WatcherId, Vec<Delivered>> = BTreeMap::new();
-        let bytes_max = self.settings.catch_up_bytes.min(RESPONSE_BYTES_MAX);
+    ) -> Result<(BTreeMap<WatcherId, Selected>, i64), Fault> {
+        let mut gathered: BTreeMap<WatcherId, Selected> = BTreeMap::new();
+        let bytes_max = self.settings.catch_up_bytes.min(limits::WATCH_INLINE_BYTES_MAX);
         let mut bytes = 0;
         // The matches in the current revision.
         let mut found: Vec<(WatcherId, Delivered)> = Vec::new();
-        let has_ranges = reading.iter().any(|id| self.watchers[id].end != End::Single);
-        let mut keys: BTreeMap<&[u8], Vec<WatcherId>> = BTreeMap::new();
+        let mut long: Vec<(WatcherId, Selected)> = Vec::new();
+        let reading: Vec<(WatcherId, &Watcher)> = reading.iter().map(|&id| (id, &self.watchers[&id])).collect();
+        let has_ranges = reading.iter().any(|(_, watcher)| watcher.end != End::Single);
+        let mut keys: BTreeMap<&[u8], Vec<(WatcherId, &Watcher)>> = BTreeMap::new();
         if !has_ranges {
-            for &id in reading {
-                keys.entry(&self.watchers[&id].key).or_default().push(id);
+            for &(id, watcher) in &reading {
+                keys.entry(&watcher.key).or_default().push((id, watcher));
             }
         }
         for change in self.view.history(from, upto) {
             let change = change?;
-            for event in change.events.iter() {
-                let candidates = if has_ranges { reading } else { keys.get(&event.key[..]).map_or(&[][..], |ids| ids) };
-                for &id in candidates {
-                    let watcher = &self.watchers[&id];
-                    if change.revision >= watcher.cursor && watcher.wants(event) {
-                        found.push((id, delivered(&self.view, change.revision, event, watcher.previous)?));
+            let mut selector = Selector::new(&change, self.settings.inline_events);
+            if change.events.len() > SCANNED_EVENTS_MAX {
+                for &(id, watcher) in reading.iter().filter(|(_, watcher)| change.revision >= watcher.cursor) {
+                    match selector.search(&self.view, watcher, self.settings.inline_bytes)? {
+                        Selected::Inline(events) => found.extend(events.into_iter().map(|event| (id, event))),
+                        selected => long.push((id, selected)),
+                    }
+                }
+            } else {
+                for (position, event) in change.events.iter().enumerate() {
+                    let candidates = if has_ranges { Some(&reading) } else { keys.get(&event.key[..]) };
+                    for &(id, watcher) in candidates.into_iter().flatten() {
+                        if change.revision >= watcher.cursor && watcher.wants(event) {
+                            found.push((id, selector.event(&self.view, watcher, position)?));
+                        }
                     }
                 }
             }
             let more: usize = found.iter().map(|(_, event)| event.size_bytes()).sum();
-            if bytes > 0 && bytes + more > bytes_max {
+            if bytes > 0 && (bytes + more > bytes_max || !long.is_empty()) {
                 return Ok((gathered, change.revision - 1));
             }
             bytes += more;
             for (id, event) in found.drain(..) {
-                gathered.entry(id).or_default().push(event);
+                if let Selected::Inline(events) = gathered.entry(id).or_insert(Selected::Inline(Vec::new())) {
+                    events.push(event);
+                }
             }
-            if bytes >= bytes_max {
+            if bytes >= bytes_max || !long.is_empty() {
+                gathered.extend(long);
                 return Ok((gathered, change.revision));
             }
         }
@@ -143,7 +158,7 @@ impl<D: Disk> Hub<D> {
     fn deliver_slice(
         &mut self,
         reading: &[WatcherId],
-        mut gathered: BTreeMap<WatcherId, Vec<Delivered>>,
+        mut gathered: BTreeMap<WatcherId, Selected>,
         reached: i64,
         current: i64,
     ) {
@@ -153,7 +168,14 @@ impl<D: Disk> Hub<D> {
                 continue;
             }
             match gathered.remove(&id) {
-                Some(events) => self.deliver(id, cursor, reached, current, events),
+                Some(Selected::Inline(events))
+                    if events.iter().map(Delivered::size_bytes).sum::<usize>() > self.inline_bytes_max(id.0) =>
+                {
+                    let (first, last) = (Revision { main: cursor, sub: 0 }, Revision { main: reached, sub: u32::MAX });
+                    let span = Span { first, last, events: events.len() };
+                    self.deliver(id, cursor, reached, current, Selected::Long(span));
+                }
+                Some(selected) => self.deliver(id, cursor, reached, current, selected),
                 None => self.watchers.get_mut(&id).expect("the watcher exists").cursor = reached + 1,
             }
             if reached == current {

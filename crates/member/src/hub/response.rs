@@ -1,6 +1,7 @@
 //! Watch responses, before the edge adds their header.
 
-use bytes::Bytes;
+use super::event::{Delivered, begins_fragment};
+use super::long::LongEvents;
 
 /// One message to a watch stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,39 +22,12 @@ pub struct Response {
     pub fragment: bool,
     /// The events, in order.
     pub events: Vec<Delivered>,
-}
-
-/// One event, with its key-values as encoded `mvccpb.KeyValue`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Delivered {
-    /// What happened.
-    pub kind: EventKind,
-    /// The key-value after the event; for a deletion only key and revision.
-    pub kv: Bytes,
-    /// The previous key-value, if it was requested, exists and is not compacted.
-    pub previous: Option<Bytes>,
-}
-
-/// What happened to a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventKind {
-    /// It was written.
-    Put,
-    /// It was deleted.
-    Delete,
-}
-
-/// The encoded size of an event without its key-values, rounded up.
-const EVENT_OVERHEAD_BYTES: usize = 16;
-
-impl Delivered {
-    pub(super) fn size_bytes(&self) -> usize {
-        self.kv.len() + self.previous.as_ref().map_or(0, Bytes::len) + EVENT_OVERHEAD_BYTES
-    }
+    /// Replaces `events` if they are too long to hold in memory. The driver splits them into fragments.
+    pub long: Option<Box<LongEvents>>,
 }
 
 impl Response {
-    /// The size of the events, as charged to the stream's credit.
+    /// The size of the events in memory, as charged to the stream's credit.
     pub fn size_bytes(&self) -> usize {
         self.events.iter().map(Delivered::size_bytes).sum()
     }
@@ -66,7 +40,7 @@ impl Response {
         for event in events {
             let more = event.size_bytes();
             let open = parts.last_mut().expect("there is always a part");
-            if size + more >= limit && !open.events.is_empty() {
+            if begins_fragment(size, more, limit) {
                 open.fragment = true;
                 parts.push(Response { events: Vec::new(), ..self.clone() });
                 size = 0;

@@ -3,6 +3,7 @@
 mod catching_up;
 mod creating;
 mod delivery;
+mod long;
 mod permissions;
 mod progress;
 mod replaced;
@@ -27,6 +28,8 @@ struct Fixture {
     responses: Vec<(StreamId, Response)>,
     /// Whether the streams read their responses and return credit.
     reads: bool,
+    /// The number of long responses so far. They are read at once, and appear in `responses` as the client sees them.
+    long: usize,
 }
 
 impl Fixture {
@@ -37,7 +40,7 @@ impl Fixture {
         let hub_settings = Settings::new(INTERVAL_MS, FRAGMENT_BYTES);
         let mut hub = Hub::new(hub_settings, store.view());
         hub.open(STREAM);
-        Fixture { disk, store, hub, responses: Vec::new(), reads: true }
+        Fixture { disk, store, hub, responses: Vec::new(), reads: true, long: 0 }
     }
 
     /// A store in which `keys` have been put, one revision each from 2 on.
@@ -108,13 +111,31 @@ impl Fixture {
     }
 
     fn receive(&mut self) {
-        let from = self.responses.len();
-        self.hub.take(&mut self.responses);
-        if self.reads {
-            for (stream, response) in &self.responses[from..] {
-                self.hub.credit(*stream, 1, response.size_bytes());
+        let mut ready = Vec::new();
+        self.hub.take(&mut ready);
+        let mut sources = self.hub.take_sources().into_iter();
+        for (stream, mut response) in ready {
+            if self.reads {
+                self.hub.credit(stream, 1, response.size_bytes());
             }
+            if let Some(mut long) = response.long.take() {
+                self.long += 1;
+                let source = sources.next().expect("each long response has a source");
+                assert_eq!(source.stream, stream);
+                loop {
+                    match long.read(&source.view, 100, |event| response.events.push(event)).expect("it is readable") {
+                        Stop::Piece => {}
+                        Stop::Fragment => {
+                            let events = std::mem::take(&mut response.events);
+                            self.responses.push((stream, Response { events, fragment: true, ..response.clone() }));
+                        }
+                        Stop::End => break,
+                    }
+                }
+            }
+            self.responses.push((stream, response));
         }
+        assert!(sources.next().is_none());
     }
 
     /// Takes the received responses, formatted as text.

@@ -1,13 +1,51 @@
-//! The id and the key range of a watch.
+//! The id, the key range and the state of a watch.
 
 use bytes::Bytes;
 
+/// The memory of a watcher without its user and keys, rounded up.
+const WATCHER_BYTES: usize = 512;
+
+/// Monotonic time in milliseconds.
+pub type Millis = u64;
 /// A watch stream of this member.
 pub type StreamId = u64;
 /// A watch on its stream.
 pub type WatchId = i64;
 /// Identifies a watcher within the member.
 pub(super) type WatcherId = (StreamId, WatchId);
+
+/// One watch: its request and its position.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Watcher {
+    /// The user who created the watch; empty for nobody.
+    pub user: Box<str>,
+    pub key: Bytes,
+    pub end: End,
+    /// The next revision that this watcher must receive.
+    pub cursor: i64,
+    pub previous: bool,
+    pub fragment: bool,
+    pub no_put: bool,
+    pub no_delete: bool,
+    /// When the next progress notification is due, if the watcher requested them.
+    pub progress_due: Option<Millis>,
+    pub sent_since_progress: bool,
+}
+
+impl Watcher {
+    /// The approximate memory of this watcher and its index entries.
+    pub fn size_bytes(&self) -> usize {
+        WATCHER_BYTES + self.user.len() + self.key.len() + self.end.range_end().len()
+    }
+
+    pub fn wants(&self, event: &store::Event) -> bool {
+        let filtered = match event.kind {
+            store::EventKind::Put => self.no_put,
+            store::EventKind::Delete => self.no_delete,
+        };
+        !filtered && self.end.covers(&self.key, &event.key)
+    }
+}
 
 /// The end of a watched range. Later ends compare greater.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,6 +3,7 @@
 //! `requests.txt` has requests and etcd's responses.
 
 mod access;
+mod large_revision;
 mod lines;
 mod requests;
 mod streams;

@@ -22,7 +22,7 @@ async fn ask(member: &Single, path: &str, fields: &[(&str, &str)]) -> Response<I
     http1::begin(member.connect().await, request.map(Full::new)).await.expect("a response")
 }
 
-async fn open(member: &Single, path: &str) -> Socket {
+pub(super) async fn open(member: &Single, path: &str) -> Socket {
     let response = ask(member, path, &[("sec-websocket-version", "13")]).await;
     assert_eq!(response.status(), 101);
     assert_eq!(response.headers()["sec-websocket-accept"], "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
@@ -30,12 +30,12 @@ async fn open(member: &Single, path: &str) -> Socket {
     WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Client, None).await
 }
 
-async fn send(socket: &mut Socket, text: &'static str) {
+pub(super) async fn send(socket: &mut Socket, text: &'static str) {
     socket.send(Message::text(text)).await.expect("the message is sent");
 }
 
 /// The next message; none when the member has closed the WebSocket.
-async fn receive(socket: &mut Socket) -> Option<Value> {
+pub(super) async fn receive(socket: &mut Socket) -> Option<Value> {
     loop {
         match in_time("a message", socket.next()).await? {
             Ok(Message::Text(text)) => return Some(serde_json::from_str(&text).expect("JSON")),
@@ -79,9 +79,8 @@ async fn single_calls_end_their_websocket() {
     assert_eq!(receive(&mut socket).await, None);
 }
 
-/// A WebSocket message is buffered completely, so its size must be limited.
 #[tokio::test]
-async fn very_long_responses_are_refused_through_a_websocket() {
+async fn a_very_long_response_is_one_message() {
     let member = Single::start().await;
     let value = "a".repeat((1 << 20) / 3 * 4);
     for number in 0..13 {
@@ -90,7 +89,7 @@ async fn very_long_responses_are_refused_through_a_websocket() {
     }
     let mut socket = open(&member, "/v3/kv/range").await;
     send(&mut socket, r#"{"key":"AA==","range_end":"AA=="}"#).await;
-    assert_eq!(receive(&mut socket).await.expect("a response")["code"], 8);
+    assert_eq!(receive(&mut socket).await.expect("a response")["kvs"].as_array().map(Vec::len), Some(13));
     assert_eq!(receive(&mut socket).await, None);
 }
 

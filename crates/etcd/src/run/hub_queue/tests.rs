@@ -2,14 +2,16 @@
 
 use super::*;
 use crate::run::hub_loop::{HubWorker, WatchStream};
+use crate::run::hub_views::STALL_TIMEOUT;
 use crate::run::scratch::Scratch;
 use futures_util::FutureExt;
-use member::hub::Settings;
+use member::hub::{Settings, Stop};
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest, PutRequest, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
+use std::time::Instant;
 use store::{Entry, EntryKind, Store};
 
 struct Fixture {
@@ -104,7 +106,12 @@ impl Client {
     fn read(&mut self) {
         // The final, empty poll returns credit for the last response.
         while let Some(response) = self.stream.next().now_or_never() {
-            let response = response.expect("the worker keeps the sender");
+            let mut response = response.expect("the worker keeps the sender");
+            if let Some(mut long) = response.long.take() {
+                let view = self.stream.views.current().expect("a long response has a View");
+                while long.read(&view, usize::MAX, |event| response.events.push(event)).unwrap() != Stop::End {}
+                self.stream.views.pop();
+            }
             if response.created {
                 self.created.insert(response.watch_id, response.revision);
             }
@@ -274,4 +281,30 @@ fn compaction_during_overflow_cancels_the_watch() {
         assert!(seen < revision);
         assert_eq!(client.ended, BTreeMap::from([(0, revision)]));
     }
+}
+
+#[test]
+fn an_unread_long_response_holds_an_old_view_only_after_a_compaction_and_not_for_long() {
+    let mut fixture = Fixture::new();
+    let mut client = fixture.stream();
+    client.watch(0);
+    fixture.run_hub(&mut [&mut client]);
+    fixture.put(&vec![7; limits::WATCH_INLINE_BYTES_MAX]);
+    fixture.run_hub(&mut []);
+    let held = || client.stream.views.current().map(|view| view.revision());
+    assert_eq!(held(), Some(2));
+
+    fixture.put(b"small");
+    fixture.worker.advance_views(Instant::now() + 2 * STALL_TIMEOUT);
+    assert_eq!(held(), Some(3), "the latest View has the same events");
+
+    fixture.put(b"small");
+    let compaction = Some(CompactionRequest { revision: 2, physical: false });
+    fixture.apply(InternalRaftRequest { compaction, ..InternalRaftRequest::default() });
+    let before_read = Instant::now();
+    held();
+    fixture.worker.advance_views(before_read);
+    assert_eq!(held(), Some(3), "the latest View lacks the previous values");
+    fixture.worker.advance_views(Instant::now() + STALL_TIMEOUT);
+    assert_eq!(held(), None);
 }

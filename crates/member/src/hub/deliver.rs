@@ -1,0 +1,123 @@
+//! Sends a revision to the synced watchers, and turns a watcher's events into responses.
+
+use super::select::{Selected, Selector};
+use super::{Hub, LongEvents, Response, StreamId, WatcherId};
+use crate::Fault;
+use crate::limits;
+use disk::Disk;
+use std::collections::BTreeMap;
+use store::Events;
+
+/// A revision with more matches than this, plus two for each watcher, is searched once for each watcher instead.
+const MATCHES_MAX: usize = 1 << 16;
+
+impl<D: Disk> Hub<D> {
+    /// Sends one revision to all matching synced watchers.
+    pub(super) fn notify_synced(&mut self, change: &Events) -> Result<(), Fault> {
+        let mut selector = Selector::new(change, self.settings.inline_events);
+        match self.matches(change) {
+            Some(matched) => {
+                for (id, positions) in matched {
+                    self.notify(id, &mut selector, Some(positions))?;
+                }
+            }
+            None => {
+                let synced: Vec<WatcherId> =
+                    self.watchers.keys().filter(|id| !self.behind.contains(id)).copied().collect();
+                for id in synced {
+                    self.notify(id, &mut selector, None)?;
+                }
+            }
+        }
+        self.sent_revision = change.revision;
+        Ok(())
+    }
+
+    /// The positions of the events in the range of each synced watcher; `None` if there are too many.
+    fn matches(&self, change: &Events) -> Option<BTreeMap<WatcherId, Vec<usize>>> {
+        let mut matched: BTreeMap<WatcherId, Vec<usize>> = BTreeMap::new();
+        let mut count = 0;
+        for (position, event) in change.events.iter().enumerate() {
+            if count > MATCHES_MAX + 2 * self.watchers.len() {
+                return None;
+            }
+            self.matching.find(&event.key, |id| {
+                count += 1;
+                matched.entry(id).or_default().push(position);
+            });
+        }
+        Some(matched)
+    }
+
+    /// Sends one revision to one synced watcher. `positions` are those of the events in its range, if they are known.
+    fn notify(
+        &mut self,
+        id: WatcherId,
+        selector: &mut Selector<'_>,
+        positions: Option<Vec<usize>>,
+    ) -> Result<(), Fault> {
+        let (watcher, change) = (&self.watchers[&id], selector.change);
+        if change.revision < watcher.cursor {
+            return Ok(());
+        }
+        let has_capacity = self.streams[&id.0].has_capacity();
+        let bytes_max = if has_capacity { self.inline_bytes_max(id.0) } else { 0 };
+        let selected = match positions {
+            Some(mut positions) => {
+                positions.retain(|&position| watcher.wants(&change.events[position]));
+                selector.at(&self.view, watcher, &positions, bytes_max)?
+            }
+            None => selector.search(&self.view, watcher, bytes_max)?,
+        };
+        if matches!(&selected, Selected::Inline(events) if events.is_empty()) {
+            return Ok(());
+        }
+        if has_capacity {
+            self.deliver(id, change.revision, change.revision, change.revision, selected);
+        } else {
+            let watcher = self.watchers.get_mut(&id).expect("it was found above");
+            watcher.cursor = change.revision;
+            self.matching.remove(id, &watcher.key, &watcher.end);
+            self.behind.insert(id);
+        }
+        Ok(())
+    }
+
+    /// The event bytes up to which the next response of a stream is built in memory.
+    pub(super) fn inline_bytes_max(&self, stream: StreamId) -> usize {
+        if self.in_flight_bytes < self.settings.total_bytes {
+            return self.settings.inline_bytes;
+        }
+        let share = limits::WATCH_SHARE_BYTES.saturating_sub(self.streams[&stream].in_flight_bytes);
+        share.max(limits::WATCH_INLINE_BYTES_MIN).min(self.settings.inline_bytes)
+    }
+
+    /// The only function that sends events. `selected` are all of the watcher's events in the revisions `first` to
+    /// `last`.
+    pub(super) fn deliver(&mut self, id: WatcherId, first: i64, last: i64, header_revision: i64, selected: Selected) {
+        let watcher = self.watchers.get_mut(&id).expect("the watcher exists");
+        assert!(
+            first >= watcher.cursor && last >= first,
+            "watcher {id:?} expects revision {} but would receive {first} to {last}",
+            watcher.cursor
+        );
+        watcher.cursor = last + 1;
+        watcher.sent_since_progress = true;
+        let (stream, watch_id) = id;
+        let limit = if watcher.fragment { self.settings.fragment_bytes } else { usize::MAX };
+        let base = Response { watch_id, revision: header_revision, ..Response::default() };
+        match selected {
+            Selected::Inline(events) => {
+                self.events += events.len() as u64;
+                for response in base.split(events, limit) {
+                    self.send(stream, response);
+                }
+            }
+            Selected::Long(span) => {
+                self.events += span.events as u64;
+                let long = Some(Box::new(LongEvents::new(watcher.clone(), span, limit)));
+                self.send(stream, Response { long, ..base });
+            }
+        }
+    }
+}

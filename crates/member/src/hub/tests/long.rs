@@ -1,0 +1,132 @@
+//! Responses that are not built in memory, and the limits on the memory of all streams.
+
+use super::*;
+
+fn keys(count: usize) -> Vec<String> {
+    // Not in key order.
+    (0..count).map(|number| format!("key/{:04}", number * 7 % count)).collect()
+}
+
+fn put_all(keys: &[String], value: &str) -> pb::InternalRaftRequest {
+    puts_at_once(&keys.iter().map(String::as_str).collect::<Vec<_>>(), value)
+}
+
+/// Watches with every combination of options, for all keys, a range and a single key.
+fn watches(start: i64) -> impl Iterator<Item = pb::WatchCreateRequest> {
+    let ranges = [("", "\0"), ("key/0010", "key/0030"), ("key/0005", ""), ("other", "")];
+    ranges.into_iter().flat_map(move |(key, end)| {
+        (0..12).map(move |options| pb::WatchCreateRequest {
+            prev_kv: options & 1 != 0,
+            fragment: options & 2 != 0,
+            filters: [vec![], vec![0], vec![1]][options / 4].clone(),
+            ..watch(key, end, start)
+        })
+    })
+}
+
+#[test]
+fn long_responses_equal_those_that_are_built_in_memory() {
+    let run = |change: fn(&mut Settings)| {
+        let mut fixture = Fixture::new();
+        // One revision per slice, so that all limits give the same slices.
+        fixture.hub.settings.catch_up_revisions = 1;
+        change(&mut fixture.hub.settings);
+        watches(0).for_each(|request| fixture.watch(request));
+        fixture.publish(vec![put_all(&keys(40), "first")]);
+        fixture.publish(vec![put_all(&keys(40), "second")]);
+        fixture.put("key/0005", "third");
+        fixture.publish(vec![delete("key/0003", "key/0033")]);
+        watches(2).for_each(|request| fixture.watch(request));
+        fixture.catch_up();
+        // The events are compacted before they are sent.
+        fixture.publish(vec![delete("key", "kez"), put("other", "x"), compact(7)]);
+        (fixture.received(), fixture.hub.stats().events, fixture.long)
+    };
+    let (expected, events, long) = run(|_| {});
+    assert_eq!(long, 0);
+    for change in
+        [|settings: &mut Settings| settings.inline_bytes = 0, |settings: &mut Settings| settings.inline_events = 3]
+    {
+        let found = run(change);
+        assert_eq!((&found.0, found.1), (&expected, events));
+        assert!(found.2 > 50, "{} long responses", found.2);
+    }
+}
+
+#[test]
+fn a_large_revision_takes_no_memory_for_its_watchers() {
+    let mut fixture = Fixture::new();
+    let keys = keys(limits::WATCH_INLINE_EVENTS_MAX + 1);
+    fixture.publish(vec![put_all(&keys, "x")]);
+    // These have too many matches to list.
+    for _ in 0..70 {
+        fixture.watch(pb::WatchCreateRequest { prev_kv: true, ..watch("key", "kez", 0) });
+    }
+    fixture.watch(watch("key/0007", "", 0));
+    fixture.watch(watch("other", "", 0));
+    fixture.watch(pb::WatchCreateRequest { filters: vec![1], ..watch("key", "kez", 0) });
+    fixture.reads = false;
+    fixture.publish(vec![delete("key", "kez")]);
+    assert_eq!(fixture.long, 70);
+    assert!(fixture.hub.stats().most_pending_bytes < 100);
+    let counts: Vec<usize> = fixture.events().values().map(Vec::len).collect();
+    assert_eq!(counts, [vec![keys.len(); 70], vec![1]].concat());
+}
+
+#[test]
+fn unread_streams_share_a_limit_and_lose_nothing() {
+    let mut fixture = Fixture::new();
+    fixture.hub.settings.total_bytes = 1 << 20;
+    let value = "x".repeat(100_000);
+    for _ in 0..10 {
+        fixture.put("a", &value);
+    }
+    fixture.reads = false;
+    for stream in 2..12 {
+        fixture.hub.open(stream);
+        fixture.hub.create(stream, &watch("a", "", 2));
+        fixture.catch_up();
+    }
+    assert!(fixture.hub.in_flight_bytes < 3 << 20, "{} bytes", fixture.hub.in_flight_bytes);
+    assert_eq!(fixture.events()[&0].len(), 100);
+
+    // A stream that is read still gets its events from memory.
+    (2..12).for_each(|stream| fixture.hub.cancel(stream, 0));
+    fixture.receive();
+    fixture.reads = true;
+    fixture.watch(watch("a", "", 0));
+    let long = fixture.long;
+    fixture.put("a", &value);
+    assert_eq!((fixture.long, fixture.events()[&0].len()), (long, 1));
+    (2..12).for_each(|stream| fixture.hub.close(stream));
+    assert_eq!(fixture.hub.in_flight_bytes, 0);
+}
+
+#[test]
+fn watchers_are_limited_per_stream_and_in_total() {
+    let mut fixture = Fixture::new();
+    fixture.hub.settings.watcher_bytes = 43_000;
+    let large = watch(&"k".repeat(10_000), "", 0);
+    let create = |fixture: &mut Fixture, stream| {
+        fixture.hub.create(stream, &large);
+        fixture.receive();
+        fixture.responses.pop().expect("a response").1.cancel_reason
+    };
+    fixture.hub.open(2);
+    fixture.hub.open(3);
+    assert_eq!([1, 1, 1].map(|stream| create(&mut fixture, stream)), ["", "", REASON_TOO_MANY]);
+    assert_eq!([2, 2, 3].map(|stream| create(&mut fixture, stream)), ["", "", REASON_TOO_MANY]);
+    fixture.cancel(0);
+    assert_eq!([1, 3].map(|stream| create(&mut fixture, stream)), ["", REASON_TOO_MANY]);
+    fixture.hub.close(2);
+    assert_eq!(create(&mut fixture, 3), "");
+}
+
+#[test]
+fn progress_notifications_do_not_accumulate_for_an_unread_stream() {
+    let mut fixture = Fixture::new();
+    fixture.watch(pb::WatchCreateRequest { progress_notify: true, ..watch("a", "", 0) });
+    fixture.reads = false;
+    (1..500).for_each(|round| fixture.time(round * 2 * INTERVAL_MS));
+    assert_eq!(fixture.hub.stats().pending, limits::WATCH_RESPONSES_MAX + 1);
+}
