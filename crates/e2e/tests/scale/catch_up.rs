@@ -1,7 +1,7 @@
 //! New members catch up with a large store while clients write as fast as they can.
 
 use crate::memory::{self, MIB};
-use proto::etcdserverpb::{CompactionRequest, MemberAddRequest, MemberRemoveRequest, PutRequest};
+use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use std::time::{Duration, Instant};
 use testkit::{Cluster, Member, Process, command};
 use tokio::task::JoinSet;
@@ -76,10 +76,10 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
     memory::reset_peak(&cluster.members[0]);
     let client = cluster.members[0].client();
 
-    let add = MemberAddRequest { peer_urls: vec![cluster.members[3].peer_url()], is_learner: true };
-    let added = testkit::until("a learner is added", async || client.member_add(add.clone()).await.ok()).await;
+    let add = async || client.member_add_as_learner(vec![cluster.members[3].peer_url()]).await.ok();
+    let added = testkit::until("a learner is added", add).await;
     join(&mut cluster, 3, &[0, 1, 2]).await;
-    client.member_remove(MemberRemoveRequest { id: added.member.expect("the learner").id }).await.expect("a removal");
+    client.member_remove(added.member.expect("the learner").id).await.expect("a removal");
     cluster.members[3].kill();
 
     let (endpoint, url) = (cluster.members[0].endpoint(), cluster.members[4].peer_url());
