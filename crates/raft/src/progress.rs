@@ -18,6 +18,10 @@ use std::collections::VecDeque;
 
 use crate::{Config, Entry, Index};
 
+/// The limit on the entries in a probe. A probe is repeated after each heartbeat until it is answered. On a slow link,
+/// the copies of a large one would delay all further entries. A single entry may exceed this.
+const PROBE_BYTES_MAX: usize = 4 << 10;
+
 /// How entries are sent to a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stream {
@@ -189,6 +193,11 @@ impl Progress {
         self.stream != Stream::Replicate || !self.in_flight.is_full()
     }
 
+    /// The limit on the entries in the next message, given that of any message.
+    pub(crate) fn message_bytes(&self, bytes_max: usize) -> usize {
+        if self.stream == Stream::Probe { bytes_max.min(PROBE_BYTES_MAX) } else { bytes_max }
+    }
+
     pub(crate) fn is_paused(&self) -> bool {
         match self.stream {
             Stream::Probe | Stream::Replicate => self.paused,
@@ -254,6 +263,10 @@ impl Progress {
     /// Handles the rejection of the entries after index `rejected`. `hint` is the index at which the logs may match.
     /// Returns false if the rejection is stale.
     pub(crate) fn step_back(&mut self, rejected: Index, hint: Index) -> bool {
+        if matches!(self.stream, Stream::Snapshot { .. }) {
+            // It answers an append from before the snapshot. `next` must stay, so that the log is retained from there.
+            return false;
+        }
         if self.stream == Stream::Replicate {
             if rejected <= self.matched {
                 return false;
@@ -345,6 +358,14 @@ mod tests {
         peer.become_snapshot(30);
         peer.snapshot_ended(false);
         assert_eq!((peer.next, peer.is_paused()), (1, true));
+    }
+
+    #[test]
+    fn a_rejection_during_a_snapshot_is_stale() {
+        let mut peer = progress();
+        peer.become_snapshot(20);
+        assert!(!peer.step_back(20, 3));
+        assert_eq!(peer.next, 21);
     }
 
     #[test]

@@ -137,7 +137,7 @@ impl Raft {
             self.send_snapshot(to);
             return false;
         };
-        let bytes_max = self.config.message_bytes_max;
+        let bytes_max = peer.message_bytes(self.config.message_bytes_max);
         let entries = match peer.takes_entries() {
             true if before < compacted => leader.retained.batch((to, peer), compacted, bytes_max, &mut self.fetches),
             true => self.tail.batch(peer.next, bytes_max),

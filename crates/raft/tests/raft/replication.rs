@@ -144,6 +144,18 @@ fn a_probe_is_sent_once_per_heartbeat() {
     assert_eq!((again[0].to, again[0].index, again[0].entries.len()), (2, 1, 2));
 }
 
+#[test]
+fn a_repeated_probe_is_small() {
+    let mut raft = leading(3, &[1], |_| {});
+    take_all(&mut raft);
+    raft.propose(vec![Bytes::from(vec![0; 1_000]); 100]).unwrap();
+    raft.step(message(HeartbeatResp, 2, 1, 2)).unwrap();
+    let probe = take_all(&mut raft).remove(0);
+    assert_eq!((probe.index, probe.entries.len()), (1, 5), "the first entry of the term, and 4 kB");
+    raft.step(Message { index: 6, ..message(AppResp, 2, 1, 2) }).unwrap();
+    assert_eq!(take_all(&mut raft)[0].entries.len(), 96);
+}
+
 /// Replicates until these logs agree. Returns the number of append messages.
 fn rounds_to_agree(leader: &[Term], follower: &[Term]) -> usize {
     let mut raft = leading(3, leader, |_| {});
