@@ -7,6 +7,7 @@
 //! ```text
 //!   world ── the event queue, ordered by time and insertion
 //!     ├── net      partitions, delays, loss and duplication
+//!     ├── link     limited bandwidth
 //!     ├── member   Core, Log, Store, Hub, Keeper of one running member
 //!     ├── load     clients: puts, deletes, transactions, ranges, leases, watches, users and roles
 //!     ├── faults   the kinds of faults and their schedule
@@ -18,13 +19,14 @@
 //! `scenario` reproduces known bugs as scripted runs. `mutant` breaks the driver on purpose to test the checkers.
 //! `failure` distinguishes their verdicts from other panics.
 //!
-//! A run has three phases. First, faults and load run together. Then the faults end, and the cluster must quiesce and
-//! converge. Finally, the record is checked.
+//! A run has four phases. First, faults and load run together. Then the faults end, and every member must catch up
+//! under load. Then the load ends, and the cluster must quiesce and converge. Finally, the record is checked.
 
 pub mod check;
 pub mod failure;
 pub mod faults;
 pub mod ledger;
+pub mod link;
 pub mod load;
 pub mod member;
 pub mod model;

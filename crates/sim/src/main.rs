@@ -147,12 +147,18 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
         failed.len(),
     );
     println!("peak queue sizes: {:?}; limits reached: {:?}", total.peak_queues, counts.limit_hits);
+    println!(
+        "{} snapshots under load after the faults; {} entries read from the retained log",
+        counts.catch_up_snapshots, counts.fetched
+    );
     print_decisions(&counts);
     print_fault_stats(&total.kinds, false);
     // Fewer seeds, or those of one cluster size, need not cover everything.
     if members.is_none() && total.runs >= SEEDS_FOR_COVERAGE {
         let ineffective = (0..KINDS).filter(|&kind| kind != HEAL && total.kinds.effective[kind] == 0);
-        let missing: Vec<&str> = ineffective.map(|kind| NAMES[kind]).chain(total.never_happened()).collect();
+        let rare = (counts.limit_hits.retained == 0).then_some("a full retained log");
+        let missing: Vec<&str> =
+            ineffective.map(|kind| NAMES[kind]).chain(total.never_happened()).chain(rare).collect();
         if !missing.is_empty() && failed.is_empty() {
             println!("these never happened, so the seeds check too little: {}", missing.join(", "));
             return ExitCode::FAILURE;

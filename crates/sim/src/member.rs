@@ -5,6 +5,7 @@ mod job;
 pub mod leases;
 mod mutations;
 mod store_effects;
+mod tuning;
 
 use crate::check;
 use crate::check::queues::{Bounds, QueueSizes};
@@ -16,10 +17,9 @@ use leases::Leases;
 use member::Fault;
 use member::boot::{self, Opened, ReceivedSnapshots, Start};
 use member::chain_driver::ChainDriver;
-use member::core::{self, Apply, Config, Core, Input, Proposal};
+use member::core::{Apply, Config, Core, Input, Proposal};
 use member::hub::{self, Hub, Response};
 use member::ids::IdGenerator;
-use member::limits;
 use member::log::{Identity, Log, LogReader, Release};
 use member::store_driver::{Effect, StoreDriver, Sync, SyncRule};
 use proto::etcdserverpb::InternalRaftRequest;
@@ -29,106 +29,7 @@ use std::rc::Weak;
 use store::{AppliedEvents, LeaseChange, Settings, View};
 
 pub use job::{Done, Job};
-
-/// The tuning of the members in a run. Many values are small, so that members fall behind the log and need snapshots.
-#[derive(Clone, Copy, Debug)]
-pub struct Tuning {
-    /// Applied entries after which the revision log is synced.
-    pub sync_every: u64,
-    /// Applied bytes after which the revision log is synced.
-    pub sync_bytes: u64,
-    /// Entries kept for members that lag.
-    pub catch_up_entries: u64,
-    /// Length of a segment of the write-ahead log.
-    pub log_segment_bytes: u64,
-    /// Values that Store holds in memory, in bytes; others are read from the disk.
-    pub resident_bytes: usize,
-    /// A longer watch response is split into fragments.
-    pub fragment_bytes: usize,
-    /// Limits on Core's batches and queues.
-    pub core: core::Bounds,
-    /// The revisions and bytes in one slice of Hub's history.
-    pub slice: (i64, usize),
-    /// The size at which the revision log starts a new frame.
-    pub frame_bytes: usize,
-    /// The limit on bytes queued for Store.
-    pub backlog_bytes: u64,
-    /// The limit on uncommitted bytes.
-    pub uncommitted_bytes: usize,
-    /// Bytes in flight to one member.
-    pub in_flight_bytes: usize,
-    /// Bytes of entries in one message.
-    pub message_bytes: usize,
-    /// The interval between lease checkpoints, in milliseconds. `None` disables them.
-    pub checkpoint_ms: Option<u64>,
-    /// The mutant of this run.
-    pub mutant: Option<Mutant>,
-}
-
-impl Tuning {
-    /// Draws the tuning of a run.
-    pub fn draw(rng: &mut fastrand::Rng, mutant: Option<Mutant>) -> Tuning {
-        Tuning {
-            sync_every: [8, 24, 64, 64][rng.usize(..4)],
-            sync_bytes: [4 << 10, limits::UNSYNCED_BYTES_MAX, limits::UNSYNCED_BYTES_MAX][rng.usize(..3)],
-            catch_up_entries: [4, 16, 48, 200][rng.usize(..4)],
-            log_segment_bytes: [2 << 10, 8 << 10, 64 << 10][rng.usize(..3)],
-            resident_bytes: [512, 4 << 10, 16 << 10][rng.usize(..3)],
-            core: draw_core(rng),
-            slice: [SLICE, SLICE, (5, SLICE.1), (SLICE.0, 600)][rng.usize(..4)],
-            frame_bytes: [200, 2 << 10, default_frame_bytes()][rng.usize(..3)],
-            fragment_bytes: [300, 1_000, 4 << 10][rng.usize(..3)],
-            checkpoint_ms: [None, None, Some(500), Some(1_500)][rng.usize(..4)],
-            backlog_bytes: [2 << 10, 16 << 10, limits::APPLY_BACKLOG_BYTES_MAX][rng.usize(..3)],
-            uncommitted_bytes: [8 << 10, 64 << 10, limits::UNCOMMITTED_BYTES_MAX][rng.usize(..3)],
-            message_bytes: [150, 2 << 10, default_message_bytes()][rng.usize(..3)],
-            in_flight_bytes: [64 << 10, limits::IN_FLIGHT_BYTES_MAX][rng.usize(..2)],
-            mutant,
-        }
-    }
-
-    /// Sets the limits on queues and batches to their production values.
-    pub fn with_production_limits(self) -> Tuning {
-        Tuning {
-            backlog_bytes: limits::APPLY_BACKLOG_BYTES_MAX,
-            uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
-            in_flight_bytes: limits::IN_FLIGHT_BYTES_MAX,
-            message_bytes: default_message_bytes(),
-            sync_bytes: limits::UNSYNCED_BYTES_MAX,
-            core: core::Bounds::default(),
-            slice: SLICE,
-            frame_bytes: default_frame_bytes(),
-            ..self
-        }
-    }
-}
-
-/// The production limits on a slice of history.
-const SLICE: (i64, usize) = (limits::WATCH_CATCH_UP_REVISIONS, limits::WATCH_CATCH_UP_BYTES);
-
-/// The production limit on a frame of the revision log.
-fn default_frame_bytes() -> usize {
-    Settings::default().frame_bytes
-}
-
-/// The production limit on the entries in one raft message.
-fn default_message_bytes() -> usize {
-    raft::Config::new(1, 0).message_bytes_max
-}
-
-/// Draws each of Core's limits: either the production value or one so small that the run reaches it.
-fn draw_core(rng: &mut fastrand::Rng) -> core::Bounds {
-    let production = core::Bounds::default();
-    core::Bounds {
-        apply_batch: [production.apply_batch, production.apply_batch, 3][rng.usize(..3)],
-        apply_batch_bytes: [production.apply_batch_bytes, production.apply_batch_bytes, 500][rng.usize(..3)],
-        tail_bytes: [production.tail_bytes, production.tail_bytes, 3_000][rng.usize(..3)],
-        retained_bytes: production.retained_bytes,
-        held: [production.held, production.held, 2][rng.usize(..3)],
-        held_bytes: [production.held_bytes, production.held_bytes, 300][rng.usize(..3)],
-        changes: [production.changes, production.changes, 1][rng.usize(..3)],
-    }
-}
+pub use tuning::Tuning;
 
 /// A running member.
 pub struct Member {
@@ -219,6 +120,13 @@ pub struct Content {
     pub sidecar: Vec<u8>,
 }
 
+impl Content {
+    /// The size in bytes.
+    pub fn size(&self) -> u64 {
+        (self.bytes.len() + self.sidecar.len()) as u64
+    }
+}
+
 impl Member {
     /// Opens the member on `disk`, or creates it.
     pub fn open(
@@ -238,6 +146,15 @@ impl Member {
         core.raft.message_bytes_max = tuning.message_bytes.min(tuning.in_flight_bytes);
         core.raft.uncommitted_bytes_max = tuning.uncommitted_bytes;
         core.bounds = tuning.core;
+        core.bounds.retained_bytes = match tuning.mutant {
+            Some(Mutant::RetainsNothing) => 0,
+            Some(Mutant::RetainsWithoutLimit) => u64::MAX,
+            _ => tuning.core.retained_bytes,
+        };
+        core.raft.retain_ticks = match tuning.mutant {
+            Some(Mutant::RetainsForEver) => u32::MAX,
+            _ => tuning.retain_ticks.unwrap_or(core.raft.retain_ticks),
+        };
         core.checks_changes = false;
         core.backlog_bytes_max = match tuning.mutant {
             Some(Mutant::StoreUnbounded) => u64::MAX,
@@ -311,7 +228,8 @@ impl Member {
     /// Returns the limits on the member's queues.
     pub fn bounds(&self) -> Bounds {
         let Tuning { backlog_bytes, uncommitted_bytes, in_flight_bytes, .. } = self.tuning;
-        Bounds { backlog_bytes: backlog_bytes as usize, uncommitted_bytes, in_flight_bytes }
+        let retained_bytes = self.tuning.core.retained_bytes as usize;
+        Bounds { backlog_bytes: backlog_bytes as usize, uncommitted_bytes, in_flight_bytes, retained_bytes }
     }
 
     /// Returns the sizes of the queues between the components.
@@ -334,12 +252,13 @@ impl Member {
         waiting
     }
 
-    /// Returns the sizes of Core's and Hub's buffers, which are sampled once per tick.
+    /// Returns the sizes of Core's and Hub's buffers and of the retained log, which are sampled once per tick.
     pub fn buffer_sizes(&self) -> QueueSizes {
         let status = self.core.raft_status();
         QueueSizes {
             tail_bytes: status.tail_bytes,
             in_flight_bytes: status.peers.values().map(|peer| peer.inflight_bytes).max().unwrap_or(0),
+            retained_bytes: self.retained_bytes() as usize,
             watch_bytes: self.hub.stats().most_pending_bytes,
             ..QueueSizes::default()
         }
@@ -351,6 +270,7 @@ impl Member {
         let (frames, slices) = (self.store.store().stats().frames, self.hub.stats().partial_slices);
         let limit_hits = LimitHits {
             tails: u64::from(self.core.raft_status().tail_bytes as u64 > bounds.tail_bytes),
+            retained: u64::from(self.retained_bytes() + self.tuning.log_segment_bytes > bounds.retained_bytes),
             frames: (frames - self.limit_hits.frames).saturating_sub(self.batches),
             slices: slices - self.limit_hits.slices,
             ..LimitHits::default()
@@ -443,10 +363,14 @@ impl Member {
         Ok(())
     }
 
-    /// Reads entries from the log for a member that catches up. A failure is not fatal.
-    pub fn fetch(&mut self, fetch: raft::Fetch) {
-        let entries = self.log_reader.read(&fetch).unwrap_or_default();
-        self.core.step(Input::Fetched(fetch, entries));
+    /// The size of the segments that only other members need.
+    pub fn retained_bytes(&self) -> u64 {
+        self.log.retained_bytes()
+    }
+
+    /// Reads entries from the log for a member that catches up.
+    pub fn read_log(&mut self, fetch: &raft::Fetch) -> Result<Vec<raft::Entry>, Fault> {
+        self.log_reader.read(fetch)
     }
 
     /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.

@@ -167,4 +167,10 @@ pub enum Mutant {
     WatchOutlivesPermission,
     /// The revocation of an expired lease is proposed without a caller.
     ExpiresAsNobody,
+    /// A leader releases its log without regard to members that receive or install a snapshot.
+    RetainsNothing,
+    /// The log that a leader retains for other members has no size limit.
+    RetainsWithoutLimit,
+    /// A leader retains its log for a member that makes no progress.
+    RetainsForEver,
 }

@@ -17,6 +17,8 @@ pub struct Rngs {
     pub members: Rng,
     /// Users, roles and callers.
     pub auth: Rng,
+    /// The speeds of slow machines, and the limits and latencies of the retained log.
+    pub catch_up: Rng,
 }
 
 impl Rngs {
@@ -30,6 +32,7 @@ impl Rngs {
             faults: stream(4),
             members: stream(5),
             auth: stream(6),
+            catch_up: stream(7),
         }
     }
 }

@@ -84,6 +84,10 @@ pub struct Counts {
     pub partitions: u64,
     /// Snapshots sent between members.
     pub snapshots: u64,
+    /// Those of them that were sent after the faults had ended, under load.
+    pub catch_up_snapshots: u64,
+    /// Entries that leaders read back from their logs.
+    pub fetched: u64,
     /// Leaders elected.
     pub elections: u64,
     /// Events delivered to watches.
@@ -115,6 +119,8 @@ pub struct LimitHits {
     pub frames: u64,
     /// Ticks at which Core's entries for lagging members exceeded their byte limit.
     pub tails: u64,
+    /// Ticks at which the retained log had no space for another segment.
+    pub retained: u64,
     /// Proposals rejected because too many waited for a leader.
     pub held: u64,
     /// Slices of Hub's history.
@@ -124,10 +130,11 @@ pub struct LimitHits {
 impl LimitHits {
     /// Adds the counts of `other`.
     pub fn add(&mut self, other: &LimitHits) {
-        let LimitHits { batches, frames, tails, held, slices } = *other;
+        let LimitHits { batches, frames, tails, retained, held, slices } = *other;
         self.batches += batches;
         self.frames += frames;
         self.tails += tails;
+        self.retained += retained;
         self.held += held;
         self.slices += slices;
     }

@@ -9,6 +9,8 @@ pub mod all_killed;
 pub mod answer_before_disk;
 pub mod answers_lost;
 pub mod applied_apart_from_data;
+pub mod backlog_on_slow_link;
+pub mod behind_on_slow_link;
 pub mod broken_connections;
 pub mod changes_at_once;
 pub mod checkpoints_over_leaders;
@@ -18,9 +20,12 @@ pub mod deposed_leader_and_leases;
 pub mod doubled_events;
 pub mod full_disk;
 pub mod late_answers;
+pub mod leader_lost_in_catch_up;
 pub mod leaders_come_and_go;
+pub mod learner_on_slow_link;
 pub mod leases_over_leaders;
 pub mod leases_to_the_last;
+pub mod lost_in_catch_up;
 pub mod majority_lost;
 pub mod member_replaced;
 pub mod names_lost;
@@ -67,7 +72,7 @@ pub use variant::Variant;
 pub type Scenario = fn(Variant) -> Outcome;
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 52] = [
+pub const ALL: [(&str, Scenario); 57] = [
     ("alarm_of_nobody", alarm_of_nobody::run),
     ("alarm_then_power", alarm_then_power::run),
     ("alarm_twice", alarm_twice::run),
@@ -75,6 +80,8 @@ pub const ALL: [(&str, Scenario); 52] = [
     ("answer_before_disk", answer_before_disk::run),
     ("answers_lost", answers_lost::run),
     ("applied_apart_from_data", applied_apart_from_data::run),
+    ("backlog_on_slow_link", backlog_on_slow_link::run),
+    ("behind_on_slow_link", behind_on_slow_link::run),
     ("broken_connections", broken_connections::run),
     ("changes_at_once", changes_at_once::run),
     ("checkpoints_over_leaders", checkpoints_over_leaders::run),
@@ -84,9 +91,12 @@ pub const ALL: [(&str, Scenario); 52] = [
     ("doubled_events", doubled_events::run),
     ("full_disk", full_disk::run),
     ("late_answers", late_answers::run),
+    ("leader_lost_in_catch_up", leader_lost_in_catch_up::run),
     ("leaders_come_and_go", leaders_come_and_go::run),
+    ("learner_on_slow_link", learner_on_slow_link::run),
     ("leases_over_leaders", leases_over_leaders::run),
     ("leases_to_the_last", leases_to_the_last::run),
+    ("lost_in_catch_up", lost_in_catch_up::run),
     ("majority_lost", majority_lost::run),
     ("member_replaced", member_replaced::run),
     ("names_lost", names_lost::run),

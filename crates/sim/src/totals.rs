@@ -38,6 +38,8 @@ impl Totals {
         sum.crashes += one.crashes;
         sum.partitions += one.partitions;
         sum.snapshots += one.snapshots;
+        sum.catch_up_snapshots += one.catch_up_snapshots;
+        sum.fetched += one.fetched;
         sum.elections += one.elections;
         sum.events += one.events;
         sum.progress += one.progress;
@@ -60,6 +62,8 @@ impl Totals {
             (self.counts.crashes, "a crash"),
             (self.counts.partitions, "a partition"),
             (self.counts.snapshots, "a snapshot"),
+            (self.counts.catch_up_snapshots, "a snapshot under load after the faults"),
+            (self.counts.fetched, "an entry from the retained log"),
             (self.counts.replaced, "a replaced member"),
             (self.counts.events, "a watch event"),
             (self.counts.progress, "a progress response"),

@@ -3,6 +3,7 @@
 mod auth;
 mod backups;
 mod beyond;
+mod catch_up;
 mod chain_check;
 mod changes;
 mod client_state;
@@ -12,10 +13,12 @@ mod disk_faults;
 mod event;
 mod injection;
 mod leases;
+mod links;
 mod operator;
 mod pending_changes;
 mod queue;
 mod quiesce;
+mod retained;
 mod scripted;
 mod sending;
 mod slot;
@@ -26,6 +29,7 @@ use crate::check;
 use crate::check::queues::QueueSizes;
 use crate::faults::Plan;
 use crate::ledger::{Condition, FaultId, FaultStats, Ledger};
+use crate::link::Link;
 use crate::load::Mix;
 use crate::member::{Content, Image, Member, Tuning};
 use crate::mutant::Mutant;
@@ -69,13 +73,25 @@ pub struct Settings {
     pub beyond: bool,
     /// Add users, roles and permissions to the load.
     pub auth: bool,
+    /// Give some members links of limited bandwidth. Runs beyond the fault model ignore this.
+    pub slow_links: bool,
 }
 
 impl Settings {
-    /// The settings that `cargo x sim` uses for a seed. One seed in four has users and roles.
+    /// The settings that `cargo x sim` uses for a seed. One seed in four has users and roles, and one in five
+    /// has slow links.
     pub fn of(seed: u64) -> Settings {
-        let auth = seed % 4 == 2;
-        Settings { seed, duration: 20 * SECOND, verbose: false, mutant: None, members: None, beyond: false, auth }
+        let (auth, slow_links) = (seed % 4 == 2, seed % 5 == 3);
+        Settings {
+            seed,
+            duration: 20 * SECOND,
+            verbose: false,
+            mutant: None,
+            members: None,
+            beyond: false,
+            auth,
+            slow_links,
+        }
     }
 }
 
@@ -109,7 +125,13 @@ pub struct Outcome {
 pub fn run(settings: Settings) -> Outcome {
     let mut world = World::new(settings);
     world.run_load();
-    if settings.beyond { world.end_beyond() } else { world.finish() }
+    if settings.beyond {
+        return world.end_beyond();
+    }
+    if !world.retains_too_little() {
+        world.catch_up();
+    }
+    world.finish()
 }
 
 /// A cluster, its clients and its faults.
@@ -118,6 +140,8 @@ pub struct World {
     queue: Queue,
     rngs: Rngs,
     net: Net,
+    /// The links of limited bandwidth, by sender and receiver.
+    links: BTreeMap<(usize, usize), Link>,
     plan: Plan,
     tuning: Tuning,
     mix: Mix,
@@ -143,6 +167,9 @@ pub struct World {
     /// Membership changes that scenarios have requested.
     changes: Changes,
     load_ends: Micros,
+    /// The time at which the faults ended.
+    faults_ended: Option<Micros>,
+    /// The load has ended too.
     quiescing: bool,
     /// Any number of disks may be corrupted, and a member that exits on one stays down.
     beyond: bool,
@@ -152,6 +179,10 @@ pub struct World {
     chain_checker_off: bool,
     /// Snapshots in flight. Some may already have arrived.
     images: Vec<Weak<Image>>,
+    /// The size of the largest snapshot so far.
+    snapshot_bytes_max: u64,
+    /// The number of snapshots by receiving slot and term. The catch-up phase restarts the count.
+    snapshots_sent: BTreeMap<(usize, u64), u64>,
     /// For a mutant: the previous snapshot.
     previous_snapshot: Option<Content>,
     /// For a mutant: the original id of each retried request.
@@ -183,7 +214,11 @@ impl World {
             true => Plan::draw_beyond(&mut rngs.faults),
             false => Plan::draw(&mut rngs.faults),
         };
-        World::with(settings, rngs, count, profile, plan)
+        let mut world = World::with(settings, rngs, count, profile, plan);
+        if settings.slow_links && !settings.beyond {
+            world.draw_speeds();
+        }
+        world
     }
 
     fn with(settings: Settings, mut rngs: Rngs, count: usize, profile: NetProfile, plan: Plan) -> World {
@@ -200,8 +235,9 @@ impl World {
             now: 1,
             queue: Queue::default(),
             net: Net::new(profile),
+            links: BTreeMap::new(),
             plan,
-            tuning: Tuning::draw(&mut rngs.faults, settings.mutant),
+            tuning: Tuning::draw(&mut rngs.faults, settings.mutant).with_drawn_retention(&mut rngs.catch_up),
             mix: Mix::default(),
             auth_percent: settings.auth.then(|| [3, 10, 25][rngs.auth.usize(..3)]),
             think_time: [5_000, 20_000, 60_000, 250_000][rngs.load.usize(..4)],
@@ -217,11 +253,14 @@ impl World {
             pending: BTreeMap::new(),
             changes: Changes::default(),
             load_ends: settings.duration,
+            faults_ended: None,
             quiescing: false,
             beyond: settings.beyond,
             quick_restarts: false,
             chain_checker_off: false,
             images: Vec::new(),
+            snapshot_bytes_max: 0,
+            snapshots_sent: BTreeMap::new(),
             previous_snapshot: None,
             original_ids: BTreeMap::new(),
             newest_heartbeats: BTreeMap::new(),
@@ -261,6 +300,11 @@ impl World {
         self.now = self.load_ends;
     }
 
+    /// Whether faults are still injected.
+    fn has_faults(&self) -> bool {
+        self.faults_ended.is_none()
+    }
+
     fn at(&mut self, time: Micros, event: Event) {
         self.queue.push(time, event);
     }
@@ -281,6 +325,8 @@ impl World {
             Event::Log(slot, incarnation) => self.write_log(slot, incarnation),
             Event::Store(slot, incarnation) => self.work_store(slot, incarnation),
             Event::Sync(slot, incarnation) => self.work_sync(slot, incarnation),
+            Event::Fetch(slot, incarnation, fetch) => self.fetch(slot, incarnation, fetch),
+            Event::Packet(from, to) => self.send_packet(from, to),
             Event::Deliver(slot, message, image) => self.deliver(slot, *message, image),
             Event::SnapshotSent(slot, incarnation, to, arrived) => self.snapshot_sent(slot, incarnation, to, arrived),
             Event::Restart(slot) => self.restart(slot),

@@ -1,7 +1,7 @@
-//! Checks that a member's queues stay within their limits, and records their peak sizes. Also checks that no snapshot
-//! files leak.
+//! Checks that a member's queues stay within their limits, and records their peak sizes. Also checks that no snapshots
+//! or retained segments leak.
 
-use disk::{Disk, SimDisk};
+use disk::{Disk, DiskFile, OpenMode, SimDisk};
 use member::core::{self, Core};
 use member::{boot, limits};
 use std::io::ErrorKind;
@@ -23,6 +23,8 @@ pub struct QueueSizes {
     pub held_bytes: usize,
     /// Bytes of entries that Core keeps: not durable, not committed, or for members that lag.
     pub tail_bytes: usize,
+    /// Bytes of the segments that only other members need.
+    pub retained_bytes: usize,
     /// Bytes that Core has sent to one member and that are not acknowledged.
     pub in_flight_bytes: usize,
     /// Event bytes in flight to one watch stream.
@@ -42,6 +44,8 @@ pub struct Bounds {
     pub uncommitted_bytes: usize,
     /// Bytes in flight to one member.
     pub in_flight_bytes: usize,
+    /// Bytes of the segments that only other members need.
+    pub retained_bytes: usize,
 }
 
 impl QueueSizes {
@@ -56,6 +60,7 @@ impl QueueSizes {
         self.held_bytes = self.held_bytes.max(*held_bytes);
         let QueueSizes { tail_bytes, in_flight_bytes, watch_bytes, snapshots, snapshot_bytes, .. } = other;
         self.tail_bytes = self.tail_bytes.max(*tail_bytes);
+        self.retained_bytes = self.retained_bytes.max(other.retained_bytes);
         self.in_flight_bytes = self.in_flight_bytes.max(*in_flight_bytes);
         self.watch_bytes = self.watch_bytes.max(*watch_bytes);
         self.snapshots = self.snapshots.max(*snapshots);
@@ -84,7 +89,7 @@ const WATCH_BYTES_MAX: usize = limits::WATCH_BYTES_MAX + limits::WATCH_CATCH_UP_
 /// # Panics
 /// If a queue exceeds its limit.
 pub fn check(peak: &mut QueueSizes, bounds: &Bounds, waiting: &QueueSizes) {
-    let Bounds { backlog_bytes, uncommitted_bytes, in_flight_bytes } = *bounds;
+    let Bounds { backlog_bytes, uncommitted_bytes, in_flight_bytes, retained_bytes } = *bounds;
     assert!(waiting.entries <= ENTRIES_MAX, "{} entries wait for Store", waiting.entries);
     assert!(waiting.held <= limits::HELD_PROPOSALS_MAX, "{} proposals are held", waiting.held);
     assert!(waiting.snapshots <= SNAPSHOTS_MAX, "{} snapshots of one member are in flight", waiting.snapshots);
@@ -96,6 +101,7 @@ pub fn check(peak: &mut QueueSizes, bounds: &Bounds, waiting: &QueueSizes) {
         (waiting.append_bytes, uncommitted_bytes + REQUEST_BYTES_MAX, "bytes wait for the log"),
         (waiting.held_bytes, limits::HELD_PROPOSAL_BYTES_MAX + REQUEST_BYTES_MAX, "bytes of proposals are held"),
         (waiting.tail_bytes, limits::TAIL_BYTES_MAX as usize + entry_bytes_max, "bytes of entries are kept"),
+        (waiting.retained_bytes, retained_bytes, "bytes of the log are retained"),
         (waiting.in_flight_bytes, in_flight_bytes + REQUEST_BYTES_MAX, "bytes are in flight to one member"),
         (waiting.watch_bytes, WATCH_BYTES_MAX, "bytes are in flight to one watch stream"),
     ];
@@ -116,11 +122,33 @@ pub fn held(core: &Core, bounds: &core::Bounds) {
     assert!(count <= 1 || bytes <= bounds.held_bytes, "{bytes} bytes are held, {} are allowed", bounds.held_bytes);
 }
 
-/// Checks that a member of a quiescent cluster has installed or discarded every received snapshot.
+/// Checks the size of the entries that a leader has read back from its log.
 ///
 /// # Panics
-/// If a snapshot file remains.
+/// If more than the last one is beyond the limit.
+pub fn fetched(fetch: &raft::Fetch, entries: &[raft::Entry]) {
+    let bytes: usize = entries.iter().rev().skip(1).map(|entry| entry.data.len()).sum();
+    assert!(bytes <= fetch.bytes_max, "{bytes} bytes are read for {fetch:?}");
+}
+
+/// Returns the name and size of each file of the write-ahead log on a healthy disk.
+pub fn log_files(disk: &SimDisk) -> Vec<(String, u64)> {
+    let with_size = |name: String| {
+        let bytes = disk.open(&format!("{}/{name}", boot::dirs::LOG), OpenMode::Read)?.len()?;
+        Ok((name, bytes))
+    };
+    let files = disk.list(boot::dirs::LOG).and_then(|names| names.into_iter().map(with_size).collect());
+    files.expect("a healthy disk is readable")
+}
+
+/// Checks that a member of a quiescent cluster has installed or discarded every received snapshot, and retains no
+/// segment for other members.
+///
+/// # Panics
+/// If such a file remains.
 pub fn quiesced(member: usize, disk: &SimDisk) {
+    let retained: Vec<_> = log_files(disk).into_iter().filter(|(name, _)| name.ends_with(".retained")).collect();
+    assert!(retained.is_empty(), "member {member} leaks segments: {retained:?}");
     let left = match disk.list(boot::dirs::SNAPSHOTS) {
         // No snapshot was received.
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),

@@ -9,16 +9,18 @@ use std::fmt;
 /// The kind of run that must detect a mutant.
 #[derive(Clone, Copy)]
 pub enum Detector {
-    /// A random run, as in `cargo x sim`, without users.
+    /// A random run, as in `cargo x sim`, without users and slow links.
     World,
     /// A random run with users and roles.
     WorldWithAuth,
+    /// A random run with links of limited bandwidth.
+    WorldWithSlowLinks,
     /// One scenario.
     Scenario(Scenario),
 }
 
 /// Each mutant, the run that must detect it, and the number of seeds that this may take.
-pub const ALL: [(Mutant, Detector, u64); 78] = [
+pub const ALL: [(Mutant, Detector, u64); 81] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::ForgetsVotes, Detector::Scenario(scenario::votes_forgotten::run), 12),
@@ -97,6 +99,9 @@ pub const ALL: [(Mutant, Detector, u64); 78] = [
     (Mutant::ChecksFirstKeyOnly, Detector::WorldWithAuth, 12),
     (Mutant::WatchOutlivesPermission, Detector::Scenario(scenario::revoked_in_snapshot::run), 12),
     (Mutant::ExpiresAsNobody, Detector::WorldWithAuth, 12),
+    (Mutant::RetainsNothing, Detector::WorldWithSlowLinks, 24),
+    (Mutant::RetainsWithoutLimit, Detector::Scenario(scenario::lost_in_catch_up::run), 6),
+    (Mutant::RetainsForEver, Detector::Scenario(scenario::lost_in_catch_up::run), 6),
 ];
 
 /// The result of running a mutant. All but `Escaped` have the seed that panicked.
@@ -141,8 +146,11 @@ impl Detector {
 
     fn run(self, seed: u64, mutant: Option<Mutant>) -> Result<Outcome, Failure> {
         failure::catch(|| match self {
-            Detector::World => run(Settings { mutant, auth: false, ..Settings::of(seed) }),
-            Detector::WorldWithAuth => run(Settings { mutant, auth: true, ..Settings::of(seed) }),
+            Detector::World => run(Settings { mutant, auth: false, slow_links: false, ..Settings::of(seed) }),
+            Detector::WorldWithAuth => run(Settings { mutant, auth: true, slow_links: false, ..Settings::of(seed) }),
+            Detector::WorldWithSlowLinks => {
+                run(Settings { mutant, auth: false, slow_links: true, ..Settings::of(seed) })
+            }
             Detector::Scenario(scenario) => scenario(Variant { seed, mutant }),
         })
     }
@@ -152,6 +160,7 @@ impl Detector {
         match self {
             Detector::World => "world",
             Detector::WorldWithAuth => "world with auth",
+            Detector::WorldWithSlowLinks => "world with slow links",
             Detector::Scenario(run) => {
                 let known = scenario::ALL.iter().find(|(_, scenario)| std::ptr::fn_addr_eq(*scenario, run));
                 known.map_or("a scenario", |(name, _)| name)

@@ -1,10 +1,16 @@
 //! The steps that most scenarios begin with.
 
 use super::Variant;
+use crate::faults::Fault;
+use crate::link::Speed;
 use crate::load::Mix;
 use crate::member::Tuning;
 use crate::time::SECOND;
 use crate::world::World;
+use raft::Stream;
+
+/// A speed at which the transfer and the installation of a snapshot take about a second each.
+pub(super) const SLOW: Speed = Speed { link: 48_000, install: 50_000 };
 
 /// Runs until there is a leader.
 pub(super) fn await_leader(world: &mut World) -> usize {
@@ -48,4 +54,47 @@ pub(super) fn busy_with_catch_up(
     world.run_for(2 * SECOND);
     let leader = await_leader(&mut world);
     (world, leader)
+}
+
+/// Three members that have taken steady writes and keep few entries in memory. `tune` changes their tuning.
+pub(super) fn steady(variant: Variant, tune: impl FnOnce(&mut Tuning)) -> (World, usize) {
+    let mut world = World::scripted(variant, 3);
+    let production = world.tuning().with_production_limits();
+    let mut tuning = Tuning { sync_every: 8, catch_up_entries: 4, log_segment_bytes: 4 << 10, ..production };
+    tune(&mut tuning);
+    world.set_tuning(tuning);
+    // Without compactions the snapshot grows with every write.
+    world.set_load(Mix { compactions: 0, ..Mix::default() }, 2 * SECOND, None);
+    let leader = await_leader(&mut world);
+    world.write_for(2 * SECOND);
+    (world, leader)
+}
+
+/// Like [`steady`], with a follower that is isolated and has missed many writes. Returns the leader and that follower.
+pub(super) fn isolated_and_behind(variant: Variant, tune: impl FnOnce(&mut Tuning)) -> (World, usize, usize) {
+    let (mut world, leader) = steady(variant, tune);
+    let follower = (leader + 1) % 3;
+    world.inject(Fault::Isolate(follower));
+    world.write_for(2 * SECOND);
+    (world, leader, follower)
+}
+
+/// Connects an isolated follower through a slow link. Writes until the transfer of its snapshot has begun, or has ended.
+pub(super) fn await_snapshot(world: &mut World, follower: usize, has_ended: bool) {
+    world.set_speed(follower, SLOW);
+    world.inject(Fault::Heal);
+    let mut write_until = |is_sent: bool| {
+        for _ in 0..100 {
+            world.write_for(SECOND / 10);
+            if world.progress_of(follower).is_some_and(|peer| matches!(peer.stream, Stream::Snapshot { .. }) == is_sent)
+            {
+                return;
+            }
+        }
+        panic!("no snapshot was transferred within ten seconds");
+    };
+    write_until(true);
+    if has_ended {
+        write_until(false);
+    }
 }

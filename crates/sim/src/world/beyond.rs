@@ -19,7 +19,7 @@ impl World {
     /// # Panics
     /// If a response was wrong, serving members differ, or an entry is committed without a majority.
     pub(super) fn end_beyond(mut self) -> Outcome {
-        self.quiescing = true;
+        (self.faults_ended, self.quiescing) = (Some(self.now), true);
         self.net = Net::new(NetProfile::reliable());
         for slot in &mut self.slots {
             slot.record_disk_effects(&mut self.ledger, self.now);

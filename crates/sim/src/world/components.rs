@@ -3,6 +3,7 @@
 use super::{Event, World};
 use crate::check;
 use crate::faults::Fault;
+use crate::link::time_of;
 use crate::member::{Image, Job, Member};
 use crate::mutant::Mutant;
 use crate::random::between;
@@ -25,7 +26,7 @@ impl World {
         if machine.incarnation != incarnation || machine.alive.is_none() {
             return;
         }
-        if !self.quiescing && machine.frozen.record_blocking(&mut self.ledger, now) {
+        if self.faults_ended.is_none() && machine.frozen.record_blocking(&mut self.ledger, now) {
             let until = machine.frozen.until;
             return self.at(until, Event::Tick(slot, incarnation));
         }
@@ -153,7 +154,7 @@ impl World {
             return; // The message is for a previous member in this slot.
         }
         if let (Some(image), Some(snapshot)) = (&image, &message.snapshot) {
-            if !self.quiescing && self.plan.interrupts_snapshot(&mut self.rngs.faults) {
+            if self.has_faults() && self.plan.interrupts_snapshot(&mut self.rngs.faults) {
                 // Installing a snapshot is the riskiest time for a power loss.
                 let operations = self.rngs.faults.u64(1..40);
                 self.inject(Fault::PowerLossSoon(slot, operations));
@@ -168,7 +169,9 @@ impl World {
                 // A failure to store a snapshot is not fatal. The sender is notified.
                 return self.at(reply_at, Event::SnapshotSent(sender, incarnation, message.to, None));
             }
-            self.at(reply_at, Event::SnapshotSent(sender, incarnation, message.to, Some(image.number)));
+            let machine = &mut self.slots[slot];
+            machine.install_time = machine.speed.map_or(0, |speed| time_of(image.content.size(), speed.install));
+            self.at(reply_at, Event::SnapshotSent(sender, incarnation, message.to, Some(image.clone())));
         }
         if self.tuning.mutant == Some(Mutant::LateAnswersCount)
             && message.kind == MessageKind::HeartbeatResp
@@ -246,6 +249,8 @@ impl World {
         if !member.store_jobs.is_empty() && !member.store_busy {
             member.store_busy = true;
             let mut slow = if machine.store_slow.record_effect(&mut self.ledger, self.now) { 150_000 } else { 0 };
+            let installs = matches!(member.store_jobs.front(), Some(Job::Apply(Apply::Restore(_))));
+            slow += if installs { machine.install_time } else { 0 };
             slow += if machine.full.is_active(self.now) { 50_000 } else { 0 };
             machine.stalled.record_blocking(&mut self.ledger, self.now);
             slow += machine.stalled.until.saturating_sub(self.now);
@@ -320,7 +325,9 @@ impl Executor for Dispatcher<'_> {
     }
 
     fn fetch(&mut self, fetch: raft::Fetch) {
-        self.member().into_iter().for_each(|member| member.fetch(fetch));
+        if self.member().is_some() {
+            self.world.begin_fetch(self.slot, fetch);
+        }
     }
 
     fn release(&mut self, release: member::log::Release) {

@@ -12,9 +12,14 @@ pub(super) enum Event {
     Store(usize, u32),
     /// A sync of the revision log completes.
     Sync(usize, u32),
+    /// A read from the write-ahead log completes.
+    Fetch(usize, u32, raft::Fetch),
+    /// The limited link from one slot to another is free for its next packet.
+    Packet(usize, usize),
     Deliver(usize, Box<Message>, Option<Rc<Image>>),
-    /// The sender learns the number of the snapshot that a peer has stored, or `None` if the transfer failed.
-    SnapshotSent(usize, u32, u64, Option<u64>),
+    /// The sender learns which snapshot a peer has stored, or `None` if the transfer failed. Until then the snapshot
+    /// counts as in flight, and not as lost.
+    SnapshotSent(usize, u32, u64, Option<Rc<Image>>),
     Restart(usize),
     Request(usize),
     Timeout(usize, u64),
@@ -44,11 +49,13 @@ impl Event {
             | Event::Log(slot, _)
             | Event::Store(slot, _)
             | Event::Sync(slot, _)
+            | Event::Fetch(slot, ..)
             | Event::Deliver(slot, ..)
             | Event::SnapshotSent(slot, ..)
             | Event::Compare(slot, _)
             | Event::Credit(slot, ..) => Some(*slot),
             Event::Restart(_)
+            | Event::Packet(..)
             | Event::Request(_)
             | Event::Timeout(..)
             | Event::Connect(_)

@@ -57,16 +57,18 @@ impl World {
             self.replace(slot);
         }
         self.pending.retain(|(member, _), _| *member != slot);
+        self.reset_links(|ends| ends.contains(&slot));
         self.changes.hang_up(slot);
         self.disconnect(slot);
         let down = if self.quick_restarts {
             50_000
-        } else if self.quiescing {
+        } else if !self.has_faults() {
             100_000
         } else {
             between(&mut self.rngs.faults, 50_000, 4_000_000)
         };
         let back = self.now + down;
+        self.slots[slot].restarts_at = back;
         self.at(back, Event::Restart(slot));
         // The downtime after an exit on a corrupt disk counts as an effect of the corruption.
         corrupted_by.into_iter().for_each(|by| self.ledger.extend_effect(by, back));
@@ -105,7 +107,7 @@ impl World {
                 self.at(first, Event::Tick(slot, incarnation));
                 self.at(first, Event::Compare(slot, incarnation));
                 let machine = &mut self.slots[slot];
-                if let Some((left, by)) = machine.crashes_left.take_if(|_| !self.quiescing) {
+                if let Some((left, by)) = machine.crashes_left.take_if(|_| self.faults_ended.is_none()) {
                     machine.crashes_left = (left > 1).then_some((left - 1, by));
                     machine.outputs_left = Some((self.rngs.faults.u32(1..30), by));
                 }
@@ -120,7 +122,7 @@ impl World {
     }
 
     pub(super) fn fault(&mut self) {
-        if self.quiescing {
+        if !self.has_faults() {
             return;
         }
         let fault = self.plan.next(&mut self.rngs.faults, self.slots.len());
@@ -131,7 +133,7 @@ impl World {
     }
 
     pub(super) fn fault_of(&mut self, kind: usize) {
-        if !self.quiescing {
+        if self.has_faults() {
             let fault = Fault::of(kind, &mut self.rngs.faults, self.slots.len());
             self.trace.note(self.now, [5, fault.kind() as u64, 1], || format!("follow-up fault: {fault:?}"));
             self.inject(fault);
@@ -212,7 +214,7 @@ impl World {
                 let slow = condition(time);
                 (self.slots[slot].slow, self.slots[slot].store_slow) = (slow, slow);
             }
-            Fault::Stall(slot, time) => self.slots[slot].stalled = condition(time),
+            Fault::Stall(slot, time) => self.slots[slot].stall(condition(time)),
             Fault::PowerLossSoon(..) | Fault::BadDisk(_) | Fault::BadReads(_) | Fault::FullDisk(..) => {
                 self.inject_disk_error(&fault, by);
             }

@@ -115,7 +115,7 @@ impl World {
 
     /// Takes a link down or up, and schedules the next change.
     pub(super) fn flap(&mut self, from: usize, to: usize, left: u32, by: FaultId) {
-        if self.quiescing || left == 0 {
+        if !self.has_faults() || left == 0 {
             self.net.join(from, to);
             return self.net.join(to, from);
         }
@@ -134,7 +134,7 @@ impl World {
     pub(super) fn reset(&mut self, from: usize, to: usize, by: FaultId) {
         let ids = (self.slots[from].id, self.slots[to].id);
         let torn = self.tuning.mutant == Some(Mutant::TornMessages);
-        let mut lost = 0;
+        let mut lost = self.reset_links(|ends| ends == [from, to] || ends == [to, from]);
         self.queue.retain(|event| match event {
             Event::Deliver(machine, message, _) => {
                 let breaks = *machine == to && message.from == ids.0 || *machine == from && message.from == ids.1;

@@ -55,7 +55,7 @@ impl World {
             trace_hash: self.trace.hash(),
             traced_events: self.trace.lines(),
             simulated: self.now,
-            under_faults: self.load_ends.min(self.now),
+            under_faults: self.faults_ended.unwrap_or(self.now),
             members: self.slots.len(),
             counts: self.record.counts,
             peak_queues: self.record.peak_queues,
@@ -63,10 +63,10 @@ impl World {
         }
     }
 
-    /// Stops faults and load. All requests must complete, and all members must converge.
-    fn quiesce(&mut self) {
+    /// Ends the faults, except for pauses and disk stalls that have begun.
+    pub(super) fn end_faults(&mut self) {
         self.views().iter().for_each(|view| self.record.holds(view));
-        self.quiescing = true;
+        self.faults_ended.get_or_insert(self.now);
         self.net = Net::new(NetProfile::reliable());
         for slot in 0..self.slots.len() {
             let machine = &mut self.slots[slot];
@@ -80,6 +80,12 @@ impl World {
                 self.crash(slot, false);
             }
         }
+    }
+
+    /// Stops faults and load. All requests must complete, and all members must converge.
+    fn quiesce(&mut self) {
+        self.end_faults();
+        self.quiescing = true;
         let deadline = self.pauses_end() + QUIESCE_TIMEOUT;
         let mut next_check = self.now + SECOND;
         while let Some((at, event)) = self.queue.pop_before(deadline) {
@@ -117,6 +123,9 @@ impl World {
             // Renewals have stopped, so every lease must expire.
             if status.leader == 0 || status.applied != status.commit || member.current_view().leases().next().is_some()
             {
+                return false;
+            }
+            if member.retained_bytes() > 0 {
                 return false;
             }
             applied.insert(status.applied);

@@ -34,6 +34,11 @@ impl World {
         (0..self.slots.len()).filter(|target| leads(target).is_some()).max_by_key(leads)
     }
 
+    /// Returns the leader's view of a member, if there is a leader that knows it.
+    pub fn progress_of(&self, slot: usize) -> Option<raft::PeerStatus> {
+        self.slots[self.leader()?].alive.as_ref()?.core.raft_status().peers.remove(&self.slots[slot].id)
+    }
+
     /// Returns the statistics so far.
     pub fn counts(&self) -> Counts {
         self.record.counts

@@ -3,6 +3,7 @@
 use super::{Event, World};
 use crate::check;
 use crate::check::queues::QueueSizes;
+use crate::link::Transfer;
 use crate::member::Image;
 use crate::mutant::Mutant;
 use member::core::Input;
@@ -26,11 +27,6 @@ impl World {
         if message.kind == MessageKind::TimeoutNow {
             self.transfer.record_effect(&mut self.ledger, self.now);
         }
-        let mut arrivals = self.net.arrivals(&mut self.rngs.net, &mut self.ledger, self.now, from, to);
-        if message.kind == MessageKind::Prop {
-            // Streams deliver at most once, and proposals are never resent. A duplicate would be applied twice.
-            arrivals.truncate(1);
-        }
         let mut image = None;
         if message.kind == MessageKind::Snap {
             match self.make_snapshot(from, &mut message) {
@@ -38,12 +34,11 @@ impl World {
                 None => return,
             }
         }
-        let Some(last) = arrivals.pop() else { return };
-        for wait in arrivals {
-            let event = Event::Deliver(to, Box::new(message.clone()), image.clone());
-            self.at(self.now + wait, event);
+        if let Some(image) = &image {
+            self.snapshot_bytes_max = self.snapshot_bytes_max.max(image.content.size());
+            *self.snapshots_sent.entry((to, message.term)).or_default() += 1;
         }
-        self.at(self.now + last, Event::Deliver(to, Box::new(message), image));
+        self.transmit(from, to, Transfer { message, image });
     }
 
     /// Creates the snapshot for an outgoing message. At most one is in flight to each peer; a second one is reported to
@@ -72,7 +67,7 @@ impl World {
         let image = Rc::new(image);
         self.images.retain(|image| image.strong_count() > 0);
         self.images.push(Rc::downgrade(&image));
-        let size = |image: Rc<Image>| image.content.bytes.len() + image.content.sidecar.len();
+        let size = |image: Rc<Image>| image.content.size() as usize;
         let snapshot_bytes = self.images.iter().filter_map(Weak::upgrade).map(size).sum();
         let member = self.slots[from].alive.as_mut().expect("the sender is running");
         member.snapshots_in_flight.insert(message.to, Rc::downgrade(&image));
@@ -84,9 +79,9 @@ impl World {
     }
 
     /// Notifies the sender that a snapshot was stored, or that the transfer failed (`None`).
-    pub(super) fn snapshot_sent(&mut self, slot: usize, incarnation: u32, to: u64, arrived: Option<u64>) {
+    pub(super) fn snapshot_sent(&mut self, slot: usize, incarnation: u32, to: u64, arrived: Option<Rc<Image>>) {
         let Some(member) = self.running(slot, incarnation) else { return };
-        if arrived.is_some_and(|number| !member.has_arrived(to, number)) {
+        if arrived.as_ref().is_some_and(|image| !member.has_arrived(to, image.number)) {
             return; // The snapshot was a duplicate.
         }
         member.core.step(Input::SnapshotSent(to, arrived.is_some()));

@@ -2,6 +2,7 @@
 
 use super::disk_faults::{DiskFault, DiskFaults};
 use crate::ledger::{Condition, FaultId, Ledger};
+use crate::link::Speed;
 use crate::member::Member;
 use crate::time::{Micros, TICK};
 use disk::{SimDisk, SimFaults};
@@ -13,6 +14,12 @@ pub(super) struct Slot {
     pub disk: SimDisk,
     pub incarnation: u32,
     pub alive: Option<Box<Member>>,
+    /// The speed of a slow machine. On others, neither messages nor snapshots take time for their size.
+    pub speed: Option<Speed>,
+    /// The time that the installation of the last received snapshot takes.
+    pub install_time: Micros,
+    /// The time of the restart after the last exit.
+    pub restarts_at: Micros,
     pub paused: Condition,
     /// Slows down the log.
     pub slow: Condition,
@@ -53,6 +60,9 @@ impl Slot {
             disk: SimDisk::new(members.u64(..), SimFaults::default()),
             incarnation: 0,
             alive: None,
+            speed: None,
+            install_time: 0,
+            restarts_at: 0,
             paused: Condition::default(),
             slow: Condition::default(),
             store_slow: Condition::default(),
@@ -79,6 +89,13 @@ impl Slot {
     pub fn pause(&mut self, paused: Condition) {
         if paused.until > self.paused.until {
             self.paused = paused;
+        }
+    }
+
+    /// Stalls the disk. Like a pause, a stall is never shortened.
+    pub fn stall(&mut self, stalled: Condition) {
+        if stalled.until > self.stalled.until {
+            self.stalled = stalled;
         }
     }
 

@@ -290,6 +290,31 @@ fn users_and_roles_survive_a_restore_and_restarts() {
 }
 
 #[test]
+fn a_follower_on_a_slow_link_catches_up_with_one_snapshot() {
+    run_seeds(scenario::behind_on_slow_link::run);
+}
+
+#[test]
+fn a_learner_on_a_slow_link_is_promoted_after_one_snapshot() {
+    run_seeds(scenario::learner_on_slow_link::run);
+}
+
+#[test]
+fn missing_entries_cross_a_slow_link_without_many_copies() {
+    run_seeds(scenario::backlog_on_slow_link::run);
+}
+
+#[test]
+fn a_follower_catches_up_although_the_leader_changes() {
+    run_many(4, scenario::leader_lost_in_catch_up::run);
+}
+
+#[test]
+fn the_log_is_bounded_if_a_follower_stops_while_it_catches_up() {
+    run_many(6, scenario::lost_in_catch_up::run);
+}
+
+#[test]
 fn corrupt_disks_on_any_number_of_members_cause_no_wrong_response() {
     let (mut halted, mut answered) = (0, 0);
     for seed in 0..24 {
