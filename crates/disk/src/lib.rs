@@ -13,7 +13,7 @@ pub mod segment;
 mod sim;
 
 pub use error_path::{PathAndReason, path_and_reason};
-pub use os::{DirectoryLock, OsDisk, OsFile, is_same_directory};
+pub use os::{Change, DirectoryLock, OsDisk, OsFile, is_same_directory};
 pub use overlay::{Overlay, OverlayFile};
 pub use segment::{
     Ending, Frame, LogKind, SegmentError, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail,

@@ -1,23 +1,36 @@
 //! A disk backed by a directory in the operating system's file system.
 //!
-//! Directories are created with mode 0700 and files with 0600, even if the umask allows more, so that only the owner
-//! can read keys. Methods are thin wrappers of system calls that add the path to errors.
+//! Files are addressed relative to open directories. If a directory is moved, the disk follows it, and never touches
+//! one that takes its place. Directories are created with mode 0700 and files with 0600, even if the umask allows more,
+//! so that only the owner can read keys. Methods are thin wrappers of system calls that add the path to errors.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+mod changes;
+mod directory;
+
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+
+use rustix::fs::{AtFlags, OFlags};
 
 use crate::error_path::named;
-use crate::{Disk, DiskFile, OpenMode, check_path};
+use crate::{Disk, DiskFile, OpenMode, check_path, parent};
+use changes::{KnownFiles, Sampled, directory_change, lock};
+use directory::{At, not_synced};
+
+pub use changes::Change;
+pub use directory::{DirectoryLock, is_same_directory};
 
 /// The files below one root directory.
 #[derive(Debug, Clone)]
 pub struct OsDisk {
     root: Arc<PathBuf>,
-    /// Subdirectories that are mapped to other paths.
-    mapped: Arc<Vec<(String, PathBuf)>>,
+    /// The root, and the subdirectories that are held open or mapped to other paths.
+    places: Arc<Mutex<BTreeMap<String, At>>>,
+    files: Arc<KnownFiles>,
     /// False if syncs are skipped.
     syncs: bool,
 }
@@ -25,34 +38,22 @@ pub struct OsDisk {
 /// An open file of an [`OsDisk`].
 #[derive(Debug)]
 pub struct OsFile {
-    file: File,
+    open: Arc<Sampled>,
     root: Arc<PathBuf>,
     /// Relative to the root.
     path: String,
     syncs: bool,
 }
 
-/// Holds a data directory for this process until dropped.
-#[derive(Debug)]
-pub struct DirectoryLock {
-    directory: File,
-}
-
-impl Drop for DirectoryLock {
-    /// Closing the file is not enough: a forked child process holds a copy of the descriptor until it calls exec.
-    fn drop(&mut self) {
-        // If this fails, the lock is released when the last descriptor is closed.
-        let _ = self.directory.unlock();
-    }
-}
-
 impl OsDisk {
     /// Opens the disk at `root`, creating the directory if it is missing.
     pub fn new(root: impl AsRef<Path>) -> io::Result<OsDisk> {
-        let root = root.as_ref().to_path_buf();
-        let root = Arc::new(root);
-        make_directories(&root, Some(&root))?;
-        Ok(OsDisk { root, mapped: Arc::default(), syncs: true })
+        let root = root.as_ref();
+        let places = Arc::new(Mutex::new(BTreeMap::from([(String::new(), At::path(root))])));
+        let disk = OsDisk { root: Arc::new(root.to_owned()), places, files: Arc::default(), syncs: true };
+        disk.create_dir("")?;
+        disk.hold("")?;
+        Ok(disk)
     }
 
     /// Disables syncs. A power loss may then lose any data.
@@ -60,37 +61,49 @@ impl OsDisk {
         OsDisk { syncs: false, ..self }
     }
 
-    /// Maps the subdirectory `dir` to the path `place`.
-    pub fn with_directory(mut self, dir: &str, place: PathBuf) -> OsDisk {
-        Arc::make_mut(&mut self.mapped).push((dir.to_owned(), place));
+    /// Maps the subdirectory `dir` to the path `place`, also in the clones of this disk. Holds it if it exists.
+    pub fn with_directory(self, dir: &str, place: PathBuf) -> OsDisk {
+        lock(&self.places).insert(dir.to_owned(), At::path(&place));
+        // The first use of the directory reports any error.
+        let _ = self.hold(dir);
         self
+    }
+
+    /// Keeps the existing directory `dir` open, and addresses its files relative to it from now on.
+    pub fn hold(&self, dir: &str) -> io::Result<()> {
+        let at = self.locate(dir, true)?;
+        let base = Some(at.directory().map_err(self.with_path(dir))?);
+        lock(&self.places).insert(dir.to_owned(), At { base, base_path: at.shown(), below: PathBuf::new() });
+        Ok(())
     }
 
     /// Creates a symbolic link below the root to a mapped directory ([`OsDisk::with_directory`]), so that it can be
     /// found without the mapping. Replaces another link or an empty directory. Does nothing if both paths are already
     /// the same directory, as with a bind mount. Durable when this returns.
     pub fn link_directory(&self, dir: &str) -> io::Result<()> {
-        let (link, place) = (self.root.join(dir), self.full(dir, false)?);
-        let is_linked = fs::read_link(&link).is_ok_and(|target| target == place);
-        if link == place || is_linked || (!link.is_symlink() && is_same_directory(&link, &place)) {
+        let place = self.locate(dir, false)?.shown();
+        let above = self.locate(parent(dir), true)?;
+        let link = above.with(above.below.join(dir.rsplit('/').next().unwrap_or(dir)));
+        let target = link.link();
+        let is_same = target.is_none() && is_same_directory(&link.shown(), &place);
+        if link.shown() == place || target.as_ref() == Some(&place) || is_same {
             return Ok(());
         }
-        let Some(parent) = link.parent() else { return Ok(()) };
-        make_directories(parent, Some(&self.root))?;
-        let with_path = self.with_path(dir);
-        if link.is_dir() && !link.is_symlink() {
-            fs::remove_dir(&link).map_err(&with_path)?;
-        }
-        let new = link.with_extension("new");
-        match fs::remove_file(&new) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(with_path(error)),
-            _ => {}
-        }
-        std::os::unix::fs::symlink(&place, &new).and_then(|()| fs::rename(&new, &link)).map_err(&with_path)?;
-        sync_directory(parent).map_err(with_path)
+        self.create_dir(parent(dir))?;
+        let replace = || {
+            if target.is_none() && link.is_dir() {
+                rustix::fs::unlinkat(link.fd(), link.name(), AtFlags::REMOVEDIR)?;
+            }
+            let new = link.with(link.below.with_extension("new"));
+            new.remove_if_exists()?;
+            rustix::fs::symlinkat(&place, new.fd(), new.name())?;
+            new.rename(&link)?;
+            above.sync_directory()
+        };
+        replace().map_err(self.with_path(dir))
     }
 
-    /// The root directory.
+    /// The path under which the root directory was opened.
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -98,30 +111,41 @@ impl OsDisk {
     /// Takes the advisory exclusive lock of a data directory (created if missing) until the returned guard is dropped.
     /// Another holder, in this or another process, gives `ResourceBusy`.
     pub fn lock(directory: impl AsRef<Path>) -> io::Result<DirectoryLock> {
-        let path = directory.as_ref();
-        let root = Arc::new(path.to_path_buf());
-        make_directories(path, Some(&root))?;
-        let with_path = |error| named(Some(&root), "", error);
-        let directory = File::open(path).map_err(with_path)?;
-        match directory.try_lock() {
-            Ok(()) => Ok(DirectoryLock { directory }),
-            Err(TryLockError::WouldBlock) => {
-                Err(with_path(io::Error::new(io::ErrorKind::ResourceBusy, "it is already in use by another process")))
-            }
-            Err(TryLockError::Error(error)) => Err(with_path(error)),
-        }
+        OsDisk::new(directory)?.lock_directory("")
     }
 
-    fn full(&self, path: &str, root_allowed: bool) -> io::Result<PathBuf> {
+    /// Like [`OsDisk::lock`], for a directory of this disk. Holds it, so the disk uses the very directory that is locked.
+    pub fn lock_directory(&self, dir: &str) -> io::Result<DirectoryLock> {
+        self.create_dir(dir)?;
+        self.hold(dir)?;
+        self.locate(dir, true)?.directory().and_then(DirectoryLock::take).map_err(self.with_path(dir))
+    }
+
+    /// Looks for changes by other programs: to the held directories among `dirs`, and to the files that this disk has
+    /// opened and for whose path `matters` is true. Returns the most serious one. Opens no descriptor, and does not
+    /// make writers wait for the file system.
+    pub fn find_change(&self, dirs: &[&str], matters: impl Fn(&str) -> bool) -> Option<Change> {
+        let of_file = self.files.find_change(|path| self.locate(path, false).ok().filter(|_| matters(path)));
+        of_file.or_else(|| {
+            let held = dirs.iter().filter_map(|dir| self.locate(dir, true).ok().filter(At::is_base));
+            let changes = held.filter_map(|at| directory_change(&at.base_path, at.base.as_ref()?));
+            changes.min_by_key(|change| matches!(change, Change::DirectoryMoved { .. }))
+        })
+    }
+
+    /// Resolves a path relative to the nearest directory above it that is held or mapped.
+    fn locate(&self, path: &str, root_allowed: bool) -> io::Result<At> {
         check_path(path, root_allowed)?;
-        let mapped = self.mapped.iter().find_map(|(dir, place)| match path.strip_prefix(dir.as_str())? {
-            "" => Some(place.clone()),
-            below => Some(place.join(below.strip_prefix('/')?)),
-        });
-        Ok(match mapped {
-            Some(full) => full,
-            None if path.is_empty() => self.root.to_path_buf(),
-            None => self.root.join(path),
+        let places = lock(&self.places);
+        let mut dir = path;
+        // The root is always present.
+        while !places.contains_key(dir) {
+            dir = parent(dir);
+        }
+        let place = &places[dir];
+        Ok(match path[dir.len()..].trim_start_matches('/') {
+            "" => place.clone(),
+            below => place.with(place.below.join(below)),
         })
     }
 
@@ -131,71 +155,110 @@ impl OsDisk {
     }
 }
 
+/// Opens a file. A file that is opened for writing never shares its contents with another directory.
+fn open_file(at: &At, mode: OpenMode) -> io::Result<File> {
+    let file = at.open(match mode {
+        OpenMode::Read => OFlags::RDONLY,
+        OpenMode::ReadWrite => OFlags::RDWR,
+        OpenMode::Create => OFlags::RDWR | OFlags::CREATE | OFlags::EXCL,
+    })?;
+    let found = file.metadata()?;
+    // The operating system allows opening a directory for reading; `Disk` does not.
+    if found.is_dir() {
+        return Err(io::ErrorKind::IsADirectory.into());
+    }
+    let is_shared = mode == OpenMode::ReadWrite && found.is_file() && (found.nlink() > 1 || at.link().is_some());
+    if is_shared { unshare(at, file) } else { Ok(file) }
+}
+
+/// Replaces a link to a file, as `cp -al` and `cp -as` create, with a durable copy of the file.
+fn unshare(at: &At, mut shared: File) -> io::Result<File> {
+    let new = at.with(at.below.with_added_extension("tmp"));
+    new.remove_if_exists()?;
+    let mut copy = new.open(OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
+    if let Err(error) = io::copy(&mut shared, &mut copy) {
+        // The next attempt removes the file otherwise.
+        let _ = new.remove();
+        return Err(error);
+    }
+    copy.sync_all().map_err(not_synced)?;
+    new.rename(at)?;
+    at.parent().sync_directory()?;
+    Ok(copy)
+}
+
 impl Disk for OsDisk {
     type File = OsFile;
 
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<OsFile> {
-        let full = self.full(path, false)?;
-        let mut options = OpenOptions::new();
-        options.read(true).mode(0o600);
-        match mode {
-            OpenMode::Read => &mut options,
-            OpenMode::ReadWrite => options.write(true),
-            OpenMode::Create => options.write(true).create_new(true),
-        };
-        let file = options.open(&full).map_err(self.with_path(path))?;
-        // The operating system allows opening a directory for reading; `Disk` does not.
-        if file.metadata().map_err(self.with_path(path))?.is_dir() {
-            return Err(self.with_path(path)(io::ErrorKind::IsADirectory.into()));
-        }
-        Ok(OsFile { file, root: self.root.clone(), path: path.to_owned(), syncs: self.syncs })
+        let at = self.locate(path, false)?;
+        let open = Arc::new(Sampled::new(open_file(&at, mode).map_err(self.with_path(path))?));
+        self.files.opened(path, &open, mode != OpenMode::Read);
+        Ok(OsFile { open, root: self.root.clone(), path: path.to_owned(), syncs: self.syncs })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let (full, to) = (self.full(from, false)?, self.full(to, false)?);
-        if full.is_dir() {
+        let (source, target) = (self.locate(from, false)?, self.locate(to, false)?);
+        if source.is_dir() {
             return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
         }
-        fs::rename(&full, &to).map_err(self.with_path(from))
+        let (moved, replaced) = (self.files.take(from), self.files.take(to));
+        if let Err(error) = source.rename(&target) {
+            self.files.put(from, moved);
+            self.files.put(to, replaced);
+            return Err(self.with_path(from)(error));
+        }
+        self.files.put(to, moved);
+        Ok(())
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        fs::remove_file(self.full(path, false)?).map_err(self.with_path(path))
+        let at = self.locate(path, false)?;
+        self.files.take(path);
+        at.remove().map_err(self.with_path(path))
     }
 
     fn free_bytes(&self, dir: &str) -> io::Result<Option<u64>> {
-        let full = self.full(dir, true)?;
-        let stats = rustix::fs::statvfs(&full).map_err(|error| self.with_path(dir)(error.into()))?;
+        let stats = self.locate(dir, true)?.directory().and_then(|dir| Ok(rustix::fs::fstatvfs(&dir)?));
+        let stats = stats.map_err(self.with_path(dir))?;
         // Some file systems report no block counts.
         Ok((stats.f_blocks > 0).then(|| stats.f_bavail.saturating_mul(stats.f_frsize)))
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(self.full(dir, true)?).map_err(self.with_path(dir))? {
-            let name = entry.map_err(self.with_path(dir))?.file_name();
-            // Quorate creates only UTF-8 names.
-            if let Ok(name) = name.into_string() {
-                names.push(name);
+        let at = self.locate(dir, true)?;
+        let read = || {
+            let mut names = Vec::new();
+            for entry in rustix::fs::Dir::new(at.open(OFlags::DIRECTORY)?)? {
+                // Quorate creates only UTF-8 names.
+                match entry?.file_name().to_str() {
+                    Ok("." | "..") | Err(_) => {}
+                    Ok(name) => names.push(name.to_owned()),
+                }
             }
-        }
-        names.sort_unstable();
-        Ok(names)
+            names.sort_unstable();
+            Ok(names)
+        };
+        read().map_err(self.with_path(dir))
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
-        make_directories(&self.full(dir, true)?, Some(&self.root))
+        self.locate(dir, true)?.make_directories().map_err(|(path, error)| match path.strip_prefix(&*self.root) {
+            Ok(below) => named(Some(&self.root), &below.to_string_lossy(), error),
+            Err(_) => named(None, &path.to_string_lossy(), error),
+        })
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
-        let full = self.full(dir, true)?;
-        if self.syncs { sync_directory(&full).map_err(self.with_path(dir)) } else { Ok(()) }
+        let at = self.locate(dir, true)?;
+        if self.syncs { at.sync_directory().map_err(self.with_path(dir)) } else { Ok(()) }
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
-        match self.full(path, true)?.try_exists() {
-            Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
-            answer => answer.map_err(self.with_path(path)),
+        match self.locate(path, true)?.stat() {
+            Ok(_) => Ok(true),
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
+            Err(error) => Err(self.with_path(path)(error)),
         }
     }
 }
@@ -210,7 +273,7 @@ impl DiskFile for OsFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() {
-            match self.file.read_at(&mut buffer[filled..], offset + filled as u64) {
+            match self.open.file.read_at(&mut buffer[filled..], offset + filled as u64) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -224,8 +287,8 @@ impl DiskFile for OsFile {
         // The standard library has no positioned gathered write; one copy is cheaper than a second system call.
         match data {
             [] => Ok(()),
-            [one] => self.file.write_all_at(one, offset),
-            many => self.file.write_all_at(&many.concat(), offset),
+            [one] => self.open.write_at(offset, one),
+            many => self.open.write_at(offset, &many.concat()),
         }
         .map_err(|error| self.with_path(error))
     }
@@ -234,7 +297,7 @@ impl DiskFile for OsFile {
         if !self.syncs {
             return Ok(());
         }
-        self.file.sync_data().map_err(|error| self.with_path(not_synced(error)))
+        self.open.file.sync_data().map_err(|error| self.with_path(not_synced(error)))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -242,95 +305,23 @@ impl DiskFile for OsFile {
         if present >= len {
             return Ok(());
         }
-        rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), present, len - present)
+        rustix::fs::fallocate(&self.open.file, rustix::fs::FallocateFlags::empty(), present, len - present)
             .map_err(|error| self.with_path(error.into()))
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len).map_err(|error| self.with_path(error))
+        self.open.truncate(len).map_err(|error| self.with_path(error))
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata().map_err(|error| self.with_path(error))?.len())
-    }
-}
-
-/// Whether two paths resolve to the same existing directory, through any links and mounts.
-pub fn is_same_directory(one: &Path, other: &Path) -> bool {
-    let inode = |path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
-    matches!((inode(one), inode(other)), (Ok(one), Ok(other)) if one == other)
-}
-
-/// Creates `path` and its missing parents with mode 0700, and syncs the parent of each. Paths in errors are relative to
-/// `root` if they are below it.
-fn make_directories(path: &Path, root: Option<&Arc<PathBuf>>) -> io::Result<()> {
-    if path.as_os_str().is_empty() || path.is_dir() {
-        return Ok(());
-    }
-    if let Some(parent) = path.parent() {
-        make_directories(parent, root)?;
-    }
-    let with_path = |path: &Path, error| {
-        let below = root.and_then(|root| Some((root, path.strip_prefix(&**root).ok()?)));
-        match below {
-            Some((root, below)) => named(Some(root), &below.to_string_lossy(), error),
-            None => named(None, &path.to_string_lossy(), error),
-        }
-    };
-    match fs::DirBuilder::new().mode(0o700).create(path) {
-        Ok(()) => {}
-        // It was created concurrently.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
-        Err(error) => return Err(with_path(path, error)),
-    }
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    sync_directory(parent).map_err(|error| with_path(parent, error))
-}
-
-fn sync_directory(path: &Path) -> io::Result<()> {
-    OpenOptions::new()
-        .read(true)
-        .custom_flags(rustix::fs::OFlags::DIRECTORY.bits() as i32)
-        .open(path)?
-        .sync_all()
-        .map_err(not_synced)
-}
-
-/// Converts a sync error so that it never counts as a full disk, which callers would retry.
-fn not_synced(error: io::Error) -> io::Error {
-    match crate::is_full(&error) {
-        true => io::Error::other(format!("cannot be synced: {error}")),
-        false => error,
+        Ok(self.open.file.metadata().map_err(|error| self.with_path(error))?.len())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_failed_sync_is_not_reported_as_a_full_disk() {
-        for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
-            assert!(crate::is_full(&named(None, "member/log", kind.into())));
-            let error = named(None, "member/log", not_synced(kind.into()));
-            assert!(
-                !crate::is_full(&error) && error.to_string().starts_with("member/log: cannot be synced: "),
-                "{error}"
-            );
-        }
-        assert_eq!(not_synced(io::ErrorKind::InvalidInput.into()).kind(), io::ErrorKind::InvalidInput);
-    }
-
-    #[test]
-    fn a_lock_is_released_although_a_child_holds_its_file() {
-        let scratch = tempfile::tempdir().unwrap();
-        let lock = OsDisk::lock(&scratch).unwrap();
-        let inherited = lock.directory.try_clone().unwrap();
-        OsDisk::lock(&scratch).unwrap_err();
-        drop(lock);
-        OsDisk::lock(&scratch).unwrap();
-        drop(inherited);
-    }
+    use std::fs;
 
     #[test]
     fn a_directory_can_be_mapped_to_another_path() {

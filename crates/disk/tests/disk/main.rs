@@ -2,5 +2,6 @@
 
 mod crashes;
 mod disks_agree;
+mod other_programs;
 mod segments;
 mod simulated_disk;
