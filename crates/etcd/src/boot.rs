@@ -49,8 +49,7 @@ pub struct Booted {
 
 /// Locks a member's files against other processes.
 pub struct Locks {
-    _data: DirectoryLock,
-    _log: Option<DirectoryLock>,
+    _directories: Vec<DirectoryLock>,
 }
 
 /// Opens this member's data, or creates it.
@@ -59,9 +58,8 @@ pub struct Locks {
 /// One line that names the cause and the flag.
 pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     writable::check_file_size_limit(config)?;
-    let data = data_dir::lock(config)?;
     let disk = data_dir::open(config)?;
-    let lock = Locks { _data: data, _log: wal_dir::lock(config, &disk)? };
+    let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
     let settings = Settings::new(config, plan.identity.member_id, plan.identity.cluster_id);
     import::import(config, &disk, store_settings(config, plan.identity))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
@@ -83,6 +81,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
         return Err(format!("data directory {data_dir} was claimed by another member while this one was starting"));
     }
     refuse_many_learners(config, opened.store.view().roster().members())?;
+    data_dir::claim(config, &disk)?;
     Ok(Booted {
         lock,
         disk,

@@ -13,6 +13,7 @@ mod combiner;
 mod core_loop;
 mod deferred_commits;
 pub mod fail;
+mod file_check;
 pub mod hub_loop;
 pub mod hub_queue;
 pub mod hub_views;
@@ -74,6 +75,7 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &t
     let committed_at_start = core.status().commit;
     let wiring = Wiring::new(options, disk, &core, store.view());
 
+    wiring.start_file_check();
     let keeper = wiring.start_keeper(store.view());
     let hub = wiring.start_hub();
     let (store, store_thread) = wiring.start_store(store, committed_at_start, &hub, &keeper);

@@ -16,6 +16,7 @@ mod error;
 mod file;
 mod freshest;
 mod hash_kv;
+pub mod links;
 mod location;
 mod restore;
 mod source;

@@ -10,8 +10,8 @@ use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{Log, Recovered};
 use store::{Settings, Store};
 
-use crate::Error;
 use crate::file::Backup;
+use crate::{Error, links};
 
 /// The path of etcd's database, relative to its data directory.
 pub(crate) const DATABASE: &str = "member/snap/db";
@@ -71,7 +71,7 @@ pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backu
 pub(crate) struct Locked<D: Disk> {
     /// Its store.
     pub(crate) store: Store<D>,
-    _lock: DirectoryLock,
+    _locks: Vec<DirectoryLock>,
 }
 
 /// Opens the store of a Quorate data directory without modifying any file.
@@ -81,7 +81,13 @@ pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locke
 
 /// Opens the store of a Quorate data directory for writing.
 pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<OsDisk>, Error> {
+    store_links(dir).try_for_each(|part| links::check_link(dir, part)).map_err(Error::Refused)?;
     lock_and_open(dir, lock_timeout, |disk| disk)
+}
+
+/// The links on the way to the store. Copies of the data directory share their targets.
+fn store_links(dir: &Path) -> impl Iterator<Item = &'static str> {
+    links::linked(dir).into_iter().filter(|part| *part != dirs::LOG)
 }
 
 fn lock_and_open<D: Disk>(
@@ -89,10 +95,13 @@ fn lock_and_open<D: Disk>(
     lock_timeout: LockTimeout,
     wrap: impl FnOnce(OsDisk) -> D,
 ) -> Result<Locked<D>, Error> {
-    let lock = lock(dir, lock_timeout)?;
-    let disk = wrap(OsDisk::new(dir).map_err(Error::file("open", dir))?);
-    let store = Store::open(disk, dirs::STORE, Settings::default())?;
-    Ok(Locked { store, _lock: lock })
+    let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
+    let mut locks = vec![wait_for_lock(dir, lock_timeout, || disk.lock_directory(""))?];
+    for part in store_links(dir) {
+        locks.push(wait_for_lock(&dir.join(part), lock_timeout, || disk.lock_directory(part))?);
+    }
+    let store = Store::open(wrap(disk), dirs::STORE, Settings::default())?;
+    Ok(Locked { store, _locks: locks })
 }
 
 /// Reads the write-ahead log of a locked data directory. The log may be a symlink, which copies of the data directory
@@ -107,13 +116,24 @@ pub(crate) fn read_log(dir: &Path, lock_timeout: LockTimeout) -> Result<Recovere
         }
         Err(_) => None,
     };
+    if links::linked(dir).contains(&dirs::LOG) {
+        links::check_log_unchanged(dir).map_err(Error::Refused)?;
+    }
     let disk = Overlay::new(OsDisk::new(dir).map_err(Error::file("open", dir))?);
     Ok(Log::open(disk, dirs::LOG, LOG_SEGMENT_BYTES)?.1)
 }
 
 /// Locks a data directory.
 pub(crate) fn lock(dir: &Path, lock_timeout: LockTimeout) -> Result<DirectoryLock, Error> {
-    wait(dir, lock_timeout, || match OsDisk::lock(dir) {
+    wait_for_lock(dir, lock_timeout, || OsDisk::lock(dir))
+}
+
+fn wait_for_lock(
+    dir: &Path,
+    lock_timeout: LockTimeout,
+    take: impl Fn() -> std::io::Result<DirectoryLock>,
+) -> Result<DirectoryLock, Error> {
+    wait(dir, lock_timeout, || match take() {
         Ok(lock) => Ok(Some(lock)),
         Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => Ok(None),
         Err(error) => Err(Error::file("lock", dir)(error)),

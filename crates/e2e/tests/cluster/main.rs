@@ -24,6 +24,7 @@ mod odd_sizes;
 mod playground;
 mod quiet;
 mod refusals;
+mod replaced_files;
 mod requests;
 mod require_leader;
 mod restarts;

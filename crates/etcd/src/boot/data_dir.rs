@@ -4,6 +4,8 @@ use super::errors::unusable;
 use super::wal_dir;
 use crate::config::Config;
 use disk::{DirectoryLock, OsDisk};
+use member::boot::dirs;
+use offline::links;
 
 /// Opens the data directory, and creates it if it is missing.
 pub fn open(config: &Config) -> Result<OsDisk, String> {
@@ -15,4 +17,40 @@ pub fn open(config: &Config) -> Result<OsDisk, String> {
 /// Locks the data directory against other processes.
 pub fn lock(config: &Config) -> Result<DirectoryLock, String> {
     OsDisk::lock(&config.data_dir).map_err(|error| unusable(config, &error))
+}
+
+/// Locks the directory of `disk`, and its parts that are elsewhere, because a copy links to the same ones.
+pub fn lock_all(config: &Config, disk: &OsDisk) -> Result<Vec<DirectoryLock>, String> {
+    let mut locks = vec![disk.lock_directory("").map_err(|error| unusable(config, &error))?];
+    for part in outside(config) {
+        locks.push(disk.lock_directory(part).map_err(|error| match part {
+            dirs::LOG => wal_dir::unusable(config, &error),
+            _ => unusable(config, &error),
+        })?);
+    }
+    if config.wal_dir.is_some() {
+        disk.link_directory(dirs::LOG).map_err(|error| unusable(config, &error))?;
+    }
+    Ok(locks)
+}
+
+/// Holds the parts of an opened data directory, and records it as the owner of those that are elsewhere.
+pub fn claim(config: &Config, disk: &OsDisk) -> Result<(), String> {
+    links::PARTS.iter().try_for_each(|part| disk.hold(part)).map_err(|error| unusable(config, &error))?;
+    for part in outside(config) {
+        // A member must be able to start on a full disk.
+        if let Err(error) = links::record_owner(disk, part) {
+            tracing::warn!(%error, "cannot record the owner of {part}; a copy of the data directory may not be refused");
+        }
+    }
+    Ok(())
+}
+
+/// The parts that are not inside the data directory.
+fn outside(config: &Config) -> Vec<&'static str> {
+    let mut parts = links::linked(&config.data_dir);
+    if config.wal_dir.is_some() && !parts.contains(&dirs::LOG) {
+        parts.push(dirs::LOG);
+    }
+    parts
 }

@@ -5,14 +5,19 @@
 //! ```
 //!
 //! The link lets `etcdutl`, and a member started without the flag, find the log. This module never moves a log, because
-//! only the operator knows the mount layout.
+//! only the operator knows the mount layout. `offline::links` keeps a copy of the data directory from using the link.
 
-use super::errors::unusable;
 use super::first_start;
 use crate::config::Config;
-use disk::{DirectoryLock, OsDisk};
+use disk::OsDisk;
 use member::boot::{dirs, import};
+use member::log::{Identity, Log};
+use offline::links;
 use std::path::{Path, PathBuf};
+
+/// Advice for a member that has lost one of its two directories.
+const IF_LOST: &str = "If the other members have a majority, replace this member (docs/operating.md, \"A member has lost its \
+                       data\"). Otherwise, as for a single member, restore a backup";
 
 /// The absolute path of `--wal-dir`.
 fn dir(config: &Config) -> Option<PathBuf> {
@@ -30,40 +35,85 @@ pub fn check(config: &Config) -> Result<(), String> {
     let data = config.data_dir.display();
     let inside = config.data_dir.join(dirs::LOG);
     let link = std::fs::read_link(&inside).ok();
+    let mut used =
+        links::linked(&config.data_dir).into_iter().filter(|part| *part != dirs::LOG || config.wal_dir.is_none());
+    used.try_for_each(|part| links::check_link(&config.data_dir, part))?;
     let Some(dir) = dir(config) else {
         return match link {
-            Some(target) if !target.is_dir() => Err(missing(config, &target)),
+            Some(target) if !inside.is_dir() => Err(missing(config, &target)),
             _ => check_log_exists(config, dirs::LOG),
         };
     };
     let (wanted, dir) = (log(config), dir.display());
     let is_elsewhere = holds_files(&inside) && !disk::is_same_directory(&inside, &wanted);
-    let other = link.as_ref().unwrap_or(&inside);
+    // A relative link starts at the directory that contains it.
+    let other = link.as_ref().map_or_else(|| inside.clone(), |target| inside.with_file_name("").join(target));
     match holds_files(&wanted) {
-        true if is_elsewhere => Err(format!(
-            "--wal-dir {dir} has a write-ahead log, and --data-dir {data} has another one in {other}. If you were moving the \
-             log to --wal-dir, it is complete there: delete {other}. Otherwise give this member a --wal-dir of its own",
-            other = other.display()
-        )),
         true if !config.data_dir.join(dirs::STORE).is_dir() => Err(format!(
-            "--wal-dir {dir} has the write-ahead log of a member whose data is not in --data-dir {data}: put the data back. If it \
-             is lost, delete {}; if it belongs to another member, give this one a --wal-dir of its own",
+            "--wal-dir {dir} has the write-ahead log of a member whose data is not in --data-dir {data}: put the data back, or \
+             give its directory. If the log belongs to another member, give this one a --wal-dir of its own. If the data is \
+             lost, move {} aside. {IF_LOST}",
             wanted.display()
         )),
-        true => Ok(()),
+        true => {
+            links::check_owner(&config.data_dir, dirs::LOG, &wanted)?;
+            if is_elsewhere { check_two_logs(config, &wanted, &other) } else { Ok(()) }
+        }
         false if is_elsewhere => Err(format!(
-            "the write-ahead log of --data-dir {data} is in {}, and not in --wal-dir {dir}. To move it, run `{}`, and start again",
+            "the write-ahead log of --data-dir {data} is in {}, and not in --wal-dir {dir}. To copy it there, run `{}` while no \
+             member uses it, and start again",
             other.display(),
-            move_command(other, &wanted)
+            copy_command(&other, &wanted, link.is_none())
         )),
         // The link is only created after its target, so a dangling link means a missing log.
-        false if link.as_ref().is_some_and(|target| !target.is_dir()) => Err(missing(config, &wanted)),
+        false if link.is_some() && !inside.is_dir() => Err(missing(config, &wanted)),
         false if !config.data_dir.join("member").exists() && has_etcd_log(config) => Err(format!(
             "--wal-dir {dir} has the log of an etcd member whose data is not in --data-dir {data}: put the data back, or give \
              this member a --wal-dir of its own"
         )),
         false => check_log_exists(config, &wanted.display().to_string()),
     }
+}
+
+/// Decides whether the log in `--wal-dir` may take the place of the `other` one, which the data directory has or links
+/// to. It may if it is a complete copy, or if both directories were copied. The other log is left as it is.
+fn check_two_logs(config: &Config, wanted: &Path, other: &Path) -> Result<(), String> {
+    let inside = config.data_dir.join(dirs::LOG);
+    let (is_link, is_complete) = (inside.is_symlink(), contains_all(wanted, other));
+    let is_foreign = identity(wanted).zip(identity(other)).is_some_and(|(wanted, other)| wanted != other);
+    if is_link && (is_complete || (!is_foreign && links::is_copied(&config.data_dir, dirs::LOG))) {
+        return Ok(());
+    }
+    let both = format!(
+        "--wal-dir has a write-ahead log in {}, and --data-dir {} has another one in {}",
+        wanted.display(),
+        config.data_dir.display(),
+        other.display()
+    );
+    if is_complete {
+        return Err(format!("{both}. The first is a complete copy: run `{}`, and start again", aside_command(other)));
+    }
+    Err(format!(
+        "{both}. {}. To use the second, omit --wal-dir or give an empty directory. Only if you know that the first is the \
+         latest log of this data directory, move {}{} aside",
+        if is_foreign { "They belong to different members or clusters" } else { "They differ" },
+        if is_link { "the link " } else { "" },
+        inside.display()
+    ))
+}
+
+/// The member that the log in an existing directory belongs to, if it can be read.
+fn identity(log: &Path) -> Option<Identity> {
+    let disk = OsDisk::new(log.parent()?).ok()?.with_directory(dirs::LOG, log.to_owned());
+    Log::identity_in(&disk, dirs::LOG).ok()?
+}
+
+/// Whether every file of the log `original` is in `copy`, with the same contents.
+fn contains_all(copy: &Path, original: &Path) -> bool {
+    files(original).all(|file| {
+        let copied = file.file_name().and_then(|name| std::fs::read(copy.join(name)).ok());
+        copied.is_some() && copied == std::fs::read(file).ok()
+    })
 }
 
 /// Refuses member data without a log. This must happen before the first-start marker is written, because the marker
@@ -76,20 +126,27 @@ fn check_log_exists(config: &Config, log: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "--data-dir {} has the data of a member, but there is no write-ahead log in {log}: put it back, or remove this member and \
-         add it again with an empty data directory (docs/operating.md, \"A member has lost its data\"). If the log is in DIR/log, \
-         give --wal-dir DIR",
+        "--data-dir {} has the data of a member, but there is no write-ahead log in {log}: put it back. If the log is in \
+         DIR/log, give --wal-dir DIR. If it is lost, move the data directory aside. {IF_LOST}",
         data.display()
     ))
 }
 
-/// The shell command that moves a log. It can be interrupted and repeated: the copy gets its final name only when it is
-/// complete, and the original is deleted after that.
-fn move_command(from: &Path, to: &Path) -> String {
-    let quoted = |path: &Path, end: &str| format!("'{}{end}'", path.display().to_string().replace('\'', r"'\''"));
-    let (new, to, parent) = (quoted(to, ".new"), quoted(to, ""), quoted(to.parent().unwrap_or(to), ""));
-    let (all, from) = (quoted(from, "/."), quoted(from, ""));
-    format!("mkdir -p {parent} && rm -rf {new} && cp -a {all} {new} && sync && mv -T {new} {to} && rm -r {from}")
+/// The shell command that copies a log. It can be interrupted and repeated: the copy gets its final name only when it is
+/// complete. Only a log inside the data directory is then moved aside; another data directory may use any other.
+fn copy_command(from: &Path, to: &Path, is_inside: bool) -> String {
+    let (all, new, parent) = (quoted(from, "/."), quoted(to, ".new"), quoted(to.parent().unwrap_or(to), ""));
+    let copy =
+        format!("mkdir -p {parent} && rm -rf {new} && cp -a {all} {new} && sync && mv -T {new} {}", quoted(to, ""));
+    if is_inside { format!("{copy} && {}", aside_command(from)) } else { copy }
+}
+
+fn aside_command(log: &Path) -> String {
+    format!("mv -T --backup=numbered {} {}", quoted(log, ""), quoted(log, ".old"))
+}
+
+fn quoted(path: &Path, end: &str) -> String {
+    format!("'{}{end}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
 fn missing(config: &Config, log: &Path) -> String {
@@ -101,15 +158,18 @@ fn missing(config: &Config, log: &Path) -> String {
     )
 }
 
+fn files(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).filter(|path| !links::is_record(path))
+}
+
 fn holds_files(dir: &Path) -> bool {
-    std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
+    files(dir).next().is_some()
 }
 
 /// Whether `--wal-dir` contains a log written by etcd.
 fn has_etcd_log(config: &Config) -> bool {
-    let entries = dir(config).and_then(|dir| std::fs::read_dir(dir).ok());
-    let mut paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
-    paths.any(|path| path.extension().is_some_and(|extension| extension == "wal"))
+    dir(config).is_some_and(|dir| files(&dir).any(|path| path.extension().is_some_and(|extension| extension == "wal")))
 }
 
 /// Maps the directories of this member's log and of etcd's log into `disk`.
@@ -129,17 +189,9 @@ pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
     if has_old { disk.with_directory(import::OLD_WAL, old) } else { disk }
 }
 
-/// Locks a log outside the data directory, because a copy of the data directory links to the same log.
-pub fn lock(config: &Config, disk: &OsDisk) -> Result<Option<DirectoryLock>, String> {
-    if config.wal_dir.is_none() && !config.data_dir.join(dirs::LOG).is_symlink() {
-        return Ok(None);
-    }
-    let log = log(config);
-    let lock = OsDisk::lock(&log).map_err(|error| {
-        format!("cannot use the write-ahead log in {}: {}", log.display(), disk::path_and_reason("", &error))
-    })?;
-    if config.wal_dir.is_some() {
-        disk.link_directory(dirs::LOG).map_err(|error| unusable(config, &error))?;
-    }
-    Ok(Some(lock))
+/// The error message for a log that cannot be locked.
+pub fn unusable(config: &Config, error: &std::io::Error) -> String {
+    let disk::PathAndReason { file, reason } = disk::path_and_reason(dirs::LOG, error);
+    let file = if file == dirs::LOG { String::new() } else { format!("{file}: ") };
+    format!("cannot use the write-ahead log in {}: {file}{reason}", log(config).display())
 }

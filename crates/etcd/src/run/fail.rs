@@ -1,6 +1,7 @@
 //! Disk error handling: writes are retried while the disk is full, and any other fault exits the process.
 
-use disk::PathAndReason;
+use super::file_check;
+use disk::{OsDisk, PathAndReason};
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
@@ -55,6 +56,8 @@ pub struct Fatal {
     /// The time of the last warning about space that cannot be reclaimed.
     last_reclaim_warning: Arc<Mutex<Option<Instant>>>,
     data_dir: PathBuf,
+    /// The disk whose files are checked for changes by other programs.
+    disk: Option<OsDisk>,
     stopping: Arc<AtomicBool>,
 }
 
@@ -84,6 +87,18 @@ impl Fatal {
         // Log absolute paths: the operator may not know the working directory.
         let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
         Fatal { data_dir, stopping, ..Fatal::default() }
+    }
+
+    /// Enables the check for files that another program has replaced or deleted.
+    pub fn with_disk(self, disk: OsDisk) -> Fatal {
+        Fatal { disk: Some(disk), ..self }
+    }
+
+    /// Exits the process if files are replaced or deleted. Returns when the member stops.
+    pub fn check_files(&self) {
+        if let Some(loss) = self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping)) {
+            self.exit(&loss);
+        }
     }
 
     /// Whether the disk is full. Writes are refused while it is.
@@ -191,6 +206,14 @@ impl Fatal {
 
     /// Logs the fault and exits the process. A restart recovers from the write-ahead log.
     pub fn stop(&self, fault: &Fault) {
+        // The fault may be the result of a loss that the periodic check has not seen yet.
+        match self.disk.as_ref().filter(|_| is_sign_of_loss(fault)).and_then(file_check::loss) {
+            Some(loss) => self.exit(&format!("{fault}; {loss}")),
+            None => self.exit(&fault.to_string()),
+        }
+    }
+
+    fn exit(&self, fault: &str) {
         let data_dir = self.data_dir.display();
         tracing::error!("data-dir" = %data_dir, error = %fault, "fatal error; this member is exiting");
         crate::logging::plain(&format!("etcd: data directory {data_dir}: {fault}"));
@@ -201,6 +224,14 @@ impl Fatal {
     fn waiting(&self, kind: LogKind) -> std::sync::MutexGuard<'_, Option<Waiting>> {
         self.waiting[kind as usize - 1].lock().expect("the timestamp lock is not poisoned")
     }
+}
+
+/// False for the errors of a failing disk, on which a further check could hang.
+fn is_sign_of_loss(fault: &Fault) -> bool {
+    use std::io::ErrorKind::{AlreadyExists, NotFound, StaleNetworkFileHandle, UnexpectedEof};
+    fault.disk_error().is_none_or(|error| {
+        matches!(error.reason.kind(), AlreadyExists | NotFound | StaleNetworkFileHandle | UnexpectedEof)
+    })
 }
 
 /// Records that a log is waiting. Returns the time waited so far if a log line is due.

@@ -92,7 +92,7 @@ impl Wiring {
             waiters: Arc::default(),
             removed: watch::Sender::default(),
             has_run: watch::Sender::new(None),
-            fatal: Fatal::new(disk.root(), stopping.clone()),
+            fatal: Fatal::new(disk.root(), stopping.clone()).with_disk(disk.clone()),
             view: Arc::new(ArcSwap::from_pointee(view)),
             ids: Arc::new(Mutex::new(IdGenerator::new(options.settings.member_id, options.id_seed))),
             latest_status: Arc::new(ArcSwap::from_pointee(core.status())),
@@ -105,6 +105,12 @@ impl Wiring {
             options,
             disk,
         }
+    }
+
+    /// Starts the thread that checks the member's files.
+    pub fn start_file_check(&self) {
+        let fatal = self.fatal.clone();
+        spawn("file-check", move || fatal.check_files());
     }
 
     /// Starts the keeper thread with the leases in `view`.

@@ -1,0 +1,81 @@
+//! Ends a member whose files another program has replaced or deleted, because a restart would not find its writes.
+//!
+//! A directory that was only moved does not end the member. All its data is intact, and the move can be undone. After
+//! an exit, a service manager would start an empty member in its place at once.
+
+use disk::{Change, OsDisk};
+use member::boot::dirs;
+use offline::links;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// The interval between checks.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between log lines about a moved directory.
+const MOVED_LOG_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Checks the files until the member stops. Returns the message to exit with, if there is one.
+pub fn run(disk: &OsDisk, stopping: &AtomicBool) -> Option<String> {
+    let mut logged: Option<Instant> = None;
+    loop {
+        std::thread::sleep(INTERVAL);
+        let change = find(disk);
+        if stopping.load(Ordering::Relaxed) {
+            return None;
+        }
+        match change {
+            Some(Change::DirectoryMoved { .. }) if logged.is_some_and(|at| at.elapsed() < MOVED_LOG_INTERVAL) => {}
+            Some(moved @ Change::DirectoryMoved { .. }) => {
+                logged = Some(Instant::now());
+                tracing::error!(error = describe(&moved), "a restart would not find the data of this member");
+            }
+            Some(loss) => return Some(describe(&loss)),
+            None if logged.take().is_some() => tracing::warn!("the data of this member is at its original path again"),
+            None => {}
+        }
+    }
+}
+
+/// The message to exit with, if files were replaced or deleted.
+pub fn loss(disk: &OsDisk) -> Option<String> {
+    find(disk).filter(|change| !matches!(change, Change::DirectoryMoved { .. })).as_ref().map(describe)
+}
+
+fn find(disk: &OsDisk) -> Option<Change> {
+    let [member, store, log] = links::PARTS;
+    let is_data =
+        |path: &str| matches!(disk::parent(path), dirs::LOG | dirs::STORE) && !links::is_record(Path::new(path));
+    disk.find_change(&["", member, store, log], is_data)
+}
+
+fn describe(change: &Change) -> String {
+    let place = |now: &Option<PathBuf>| now.as_ref().map_or("another place".into(), |now| now.display().to_string());
+    let lost = |file: &Path, what: &str| {
+        format!(
+            "{} was {what} while this member was running, so its files may lack acknowledged writes. Do not start it on what \
+             is left of them or on an older copy: move them aside. If the other members have a majority, replace this member \
+             (docs/operating.md, \"A member has lost its data\"). Otherwise, as for a single member, restore a backup. A \
+             directory that `etcdutl snapshot restore` has created meanwhile is intact",
+            file.display()
+        )
+    };
+    match change {
+        Change::DirectoryMoved { path, now } => format!(
+            "{} was moved to {} while this member is running. The member continues there. Move the directory back, or give \
+             the new path before the next start",
+            path.display(),
+            place(now)
+        ),
+        Change::DirectoryReplaced { path, now } => format!(
+            "{} was replaced by another directory while this member was running. Nothing was written to the new one. The old \
+             one is now in {}, with all acknowledged writes. If `etcdutl snapshot restore` created the new one, start the \
+             member again. Otherwise move it aside and put the old one back first",
+            path.display(),
+            place(now)
+        ),
+        Change::FileDeleted(file) => lost(file, "deleted"),
+        Change::FileReplaced(file) => lost(file, "replaced"),
+        Change::FileOverwritten(file) => lost(file, "overwritten"),
+    }
+}

@@ -1,0 +1,171 @@
+//! Parts of a data directory that are symbolic links to other places, such as the log with `--wal-dir`.
+//!
+//! A copy of the data directory has the same links, and must not write through them. The target of a link therefore has
+//! a file `owner` with the path of the data directory that used it last. Another data directory may use the target only
+//! if that one no longer links to it. Moving a data directory thus needs no further step.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+
+use disk::{Disk, DiskFile, OpenMode, OsDisk, is_same_directory};
+use member::boot::dirs;
+
+/// The name of the file with the path of the data directory. `owner.new` is its temporary name.
+const OWNER: &str = "owner";
+/// The number of directories next to a missing owner that are searched for it.
+const NEIGHBOURS_MAX: usize = 1000;
+
+/// The directories that a member writes to, each after its parent.
+pub const PARTS: [&str; 3] = ["member", dirs::STORE, dirs::LOG];
+
+/// The [`PARTS`] of `data` that are links to existing directories outside it.
+pub fn linked(data: &Path) -> Vec<&'static str> {
+    let is_outside = |link: &Path| Some(!link.canonicalize().ok()?.starts_with(data.canonicalize().ok()?));
+    PARTS
+        .into_iter()
+        .filter(|part| data.join(part).is_symlink() && is_outside(&data.join(part)) == Some(true))
+        .collect()
+}
+
+/// Whether a file is the record of an owner, and not data.
+pub fn is_record(path: &Path) -> bool {
+    path.file_stem() == Some(OsStr::new(OWNER))
+}
+
+/// Durably records that the data directory of `disk` uses `part`.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn record_owner(disk: &OsDisk, part: &str) -> io::Result<()> {
+    let data = disk.root().canonicalize()?;
+    if recorded(&data.join(part)).as_ref() == Some(&data) {
+        return Ok(());
+    }
+    let (path, new) = (format!("{part}/{OWNER}"), format!("{part}/{OWNER}.new"));
+    disk.remove_if_exists(&new)?;
+    let file = disk.open(&new, OpenMode::Create)?;
+    file.write_at(0, &[data.as_os_str().as_bytes(), b"\n"])?;
+    file.sync()?;
+    disk.rename(&new, &path)?;
+    disk.sync_dir(part)
+}
+
+fn recorded(target: &Path) -> Option<PathBuf> {
+    let line = fs::read(target.join(OWNER)).ok()?;
+    Some(OsStr::from_bytes(line.strip_suffix(b"\n")?).into())
+}
+
+/// The data directory other than `data` that uses `target` as its `part`.
+fn other_owner(data: &Path, part: &str, target: &Path) -> Option<PathBuf> {
+    let owner = recorded(target).filter(|owner| !is_same_directory(owner, data))?;
+    let uses = |dir: &Path| is_same_directory(&dir.join(part), target);
+    if uses(&owner) {
+        return Some(owner);
+    }
+    if !is_unused_copy(data, part) {
+        return None;
+    }
+    // The original may have been renamed since it was copied.
+    let neighbours = fs::read_dir(owner.parent()?).ok()?.take(NEIGHBOURS_MAX).flatten();
+    neighbours.map(|entry| entry.path()).find(|dir| uses(dir) && !is_unused_copy(dir, part))
+}
+
+/// When the directory that contains the link `part` was created. The last change of the link stands in if the file
+/// system does not record that.
+fn created(data: &Path, part: &str) -> Option<SystemTime> {
+    fs::metadata(data.join(disk::parent(part))).and_then(|found| found.created()).ok().or_else(|| {
+        let link = fs::symlink_metadata(data.join(part)).ok()?;
+        let since_epoch = Duration::new(link.ctime().try_into().ok()?, link.ctime_nsec().try_into().ok()?);
+        SystemTime::UNIX_EPOCH.checked_add(since_epoch)
+    })
+}
+
+fn last_write(dir: &Path) -> Option<SystemTime> {
+    let files = fs::read_dir(dir).ok()?.flatten().filter(|entry| !is_record(&entry.path()));
+    files.filter_map(|entry| entry.metadata().ok()?.modified().ok()).max()
+}
+
+/// Whether `data` is a copy on which no member has run. A member writes to both logs at each start, so an original is
+/// older than the last write to either.
+fn is_unused_copy(data: &Path, part: &str) -> bool {
+    let written = [dirs::STORE, dirs::LOG].into_iter().filter_map(|dir| last_write(&data.join(dir))).min();
+    written.zip(created(data, part)).is_some_and(|(written, created)| written < created)
+}
+
+/// Whether the link `part` of `data` was copied from another data directory, or leads to the files of another one.
+pub fn is_copied(data: &Path, part: &str) -> bool {
+    other_owner(data, part, &data.join(part)).is_some() || is_unused_copy(data, part)
+}
+
+/// Refuses `target` as the `part` of `data` if another data directory uses it.
+///
+/// # Errors
+/// One line with the cause and the remedies.
+pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), String> {
+    let Some(owner) = other_owner(data, part, target) else { return Ok(()) };
+    Err(format!(
+        "{} belongs to the data directory {}, and not to {}. {}. If this directory replaces that one, move the link {} aside",
+        resolved(target).display(),
+        owner.display(),
+        data.display(),
+        advice_for_copies(part),
+        owner.join(part).display()
+    ))
+}
+
+/// Refuses to write through the link `part` of `data` if its target may belong to another data directory.
+///
+/// # Errors
+/// One line with the cause and the remedies.
+pub fn check_link(data: &Path, part: &str) -> Result<(), String> {
+    let target = resolved(&data.join(part));
+    check_owner(data, part, &target)?;
+    // A restore and earlier builds record no owner.
+    if recorded(&target).is_some() || !is_unused_copy(data, part) {
+        return Ok(());
+    }
+    let claim = match target.parent() {
+        Some(dir) if part == dirs::LOG && target.ends_with("log") => format!("give --wal-dir {}", dir.display()),
+        _ => format!("write the line {} to the file {}", resolved(data).display(), target.join(OWNER).display()),
+    };
+    Err(format!(
+        "{} is a copy, and its link {part} leads to {}, which the original may still use. {}. If this directory replaces \
+         the original, {claim}",
+        data.display(),
+        target.display(),
+        advice_for_copies(part)
+    ))
+}
+
+/// Refuses to read a linked log that another data directory has written to since `data` was copied.
+pub(crate) fn check_log_unchanged(data: &Path) -> Result<(), String> {
+    let log = data.join(dirs::LOG);
+    if other_owner(data, dirs::LOG, &log).is_none() || last_write(&log) <= created(data, dirs::LOG) {
+        return Ok(());
+    }
+    let target = resolved(&log);
+    Err(format!(
+        "the link {} leads to the write-ahead log in {}, to which another data directory has written since this one was \
+         made. Point the link to the copy of the log that was made with this directory. To include the later writes, point \
+         it to a new copy of that log",
+        log.display(),
+        target.display()
+    ))
+}
+
+fn advice_for_copies(part: &str) -> &'static str {
+    match part {
+        dirs::LOG => {
+            "Each member needs a --wal-dir of its own; for a copy of a data directory, copy the --wal-dir too and give the new path"
+        }
+        _ => "Copy a data directory with `cp -aL`, which also copies what its links lead to",
+    }
+}
+
+fn resolved(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
