@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, RwLock};
 
 use rustix::fs::{AtFlags, OFlags};
 
@@ -31,6 +31,9 @@ pub struct OsDisk {
     /// The root, and the subdirectories that are held open or mapped to other paths.
     places: Arc<Mutex<BTreeMap<String, At>>>,
     files: Arc<KnownFiles>,
+    /// Shared by renames and removals. A reader records its file only if none of them is in progress, because the name
+    /// could already be gone.
+    names: Arc<RwLock<()>>,
     /// False if syncs are skipped.
     syncs: bool,
 }
@@ -50,7 +53,13 @@ impl OsDisk {
     pub fn new(root: impl AsRef<Path>) -> io::Result<OsDisk> {
         let root = root.as_ref();
         let places = Arc::new(Mutex::new(BTreeMap::from([(String::new(), At::path(root))])));
-        let disk = OsDisk { root: Arc::new(root.to_owned()), places, files: Arc::default(), syncs: true };
+        let disk = OsDisk {
+            root: Arc::new(root.to_owned()),
+            places,
+            files: Arc::default(),
+            names: Arc::default(),
+            syncs: true,
+        };
         disk.create_dir("")?;
         disk.hold("")?;
         Ok(disk)
@@ -192,8 +201,12 @@ impl Disk for OsDisk {
 
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<OsFile> {
         let at = self.locate(path, false)?;
+        let writes = mode != OpenMode::Read;
+        let stable_names = if writes { None } else { self.names.try_write().ok() };
         let open = Arc::new(Sampled::new(open_file(&at, mode).map_err(self.with_path(path))?));
-        self.files.opened(path, &open, mode != OpenMode::Read);
+        if writes || stable_names.is_some() {
+            self.files.opened(path, &open, writes);
+        }
         Ok(OsFile { open, root: self.root.clone(), path: path.to_owned(), syncs: self.syncs })
     }
 
@@ -202,6 +215,7 @@ impl Disk for OsDisk {
         if source.is_dir() {
             return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
         }
+        let _names = self.names.read();
         let (moved, replaced) = (self.files.take(from), self.files.take(to));
         if let Err(error) = source.rename(&target) {
             self.files.put(from, moved);
@@ -214,6 +228,7 @@ impl Disk for OsDisk {
 
     fn remove(&self, path: &str) -> io::Result<()> {
         let at = self.locate(path, false)?;
+        let _names = self.names.read();
         self.files.take(path);
         at.remove().map_err(self.with_path(path))
     }

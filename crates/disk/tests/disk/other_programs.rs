@@ -119,6 +119,8 @@ fn the_work_of_the_disk_itself_is_no_change() {
             }
         });
         while !writer.is_finished() {
+            // A reader competes with the rename and the removal.
+            let _readers = ["log/new", "log/2"].map(|path| disk.open(path, OpenMode::Read));
             assert_eq!(fixture.change(), None);
         }
     });

@@ -44,8 +44,12 @@ pub fn loss(disk: &OsDisk) -> Option<String> {
 
 fn find(disk: &OsDisk) -> Option<Change> {
     let [member, store, log] = links::PARTS;
-    let is_data =
-        |path: &str| matches!(disk::parent(path), dirs::LOG | dirs::STORE) && !links::is_record(Path::new(path));
+    // Files that are retained for other members are not part of the log.
+    let is_data = |path: &str| match disk::parent(path) {
+        dirs::LOG => path.ends_with(".wal"),
+        dirs::STORE => !links::is_record(Path::new(path)),
+        _ => false,
+    };
     disk.find_change(&["", member, store, log], is_data)
 }
 
