@@ -5,7 +5,10 @@
 //! (`fuzz/` holds the programs); `tests/fuzz` runs all of them in every
 //! check, over the stored corpus, the seeds, and mutations of both.
 
+mod certificates;
+mod config_file;
 mod framing;
+mod json_gateway;
 mod log;
 mod mutator;
 mod peers;
@@ -31,7 +34,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 11] = [
+pub const ALL: [Target; 14] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
@@ -43,6 +46,9 @@ pub const ALL: [Target; 11] = [
     Target { name: "peer_requests", run: peers::peer_requests, seeds: peers::seeds },
     Target { name: "flags", run: streams::flags, seeds: streams::flag_seeds },
     Target { name: "tokens", run: tokens::resolve, seeds: tokens::seeds },
+    Target { name: "config_file", run: config_file::parse, seeds: config_file::seeds },
+    Target { name: "certificates", run: certificates::check, seeds: certificates::seeds },
+    Target { name: "json_gateway", run: json_gateway::request, seeds: json_gateway::seeds },
 ];
 
 /// Looks up a target by name.

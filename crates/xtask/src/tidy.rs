@@ -30,7 +30,7 @@ const LAYERS: [(&str, &[&str]); 21] = [
     ("compat", &["client", "proto", "testkit"]),
     ("chaos", &["client", "proto", "sim", "testkit"]),
     ("soak", &["client", "proto", "testkit"]),
-    ("fuzz", &["etcd", "member", "store", "raft", "disk", "bolt", "proto"]),
+    ("fuzz", &["etcd", "member", "store", "raft", "disk", "bolt", "proto", "tls", "gateway"]),
     ("xtask", &[]),
 ];
 

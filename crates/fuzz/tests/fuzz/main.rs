@@ -7,13 +7,13 @@ use std::path::Path;
 const MUTATIONS: u64 = 3_000;
 /// Fewer for `services`, whose inputs are dozens of calls each.
 const SERVICE_MUTATIONS: u64 = 1_000;
-/// The only target that may have seeds alone.
-const WITHOUT_CORPUS: &str = "tokens";
+/// The targets that may have seeds alone.
+const WITHOUT_CORPUS: [&str; 4] = ["tokens", "config_file", "certificates", "json_gateway"];
 
 /// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
 fn corpus(target: Target) -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
-    if target.name == WITHOUT_CORPUS && !folder.exists() {
+    if WITHOUT_CORPUS.contains(&target.name) && !folder.exists() {
         return Vec::new();
     }
     let files = std::fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
@@ -31,7 +31,9 @@ fn run(name: &str) {
         (target.run)(input);
     }
     let mut mutator = Mutator::new(name.len() as u64);
-    for number in 0..if name == "services" { SERVICE_MUTATIONS } else { MUTATIONS } {
+    let usual = if name == "services" { SERVICE_MUTATIONS } else { MUTATIONS };
+    let given = std::env::var("QUORATE_FUZZ_MUTATIONS");
+    for number in 0..given.map_or(usual, |count| count.parse().expect("QUORATE_FUZZ_MUTATIONS is a number")) {
         let from = mutator.below(inputs.len());
         let mutated = mutator.mutate(&inputs[from], &inputs);
         let outcome = std::panic::catch_unwind(|| (target.run)(&mutated));
@@ -52,4 +54,5 @@ macro_rules! each {
 
 each! {
     wal_file wal_frames revisions_file revisions_frames snapshot peer_stream entries services peer_requests flags tokens
+    config_file certificates json_gateway
 }
