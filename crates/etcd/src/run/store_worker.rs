@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use store::View;
+use store::auth::AuthChange;
 use tokio::sync::oneshot;
 
 /// Work for Store.
@@ -62,6 +63,8 @@ pub struct Worker {
     context: Context,
     /// Callers that are waiting for the defragmentation to finish.
     defragmenting: Vec<oneshot::Sender<()>>,
+    /// Whether the current job has changed users or roles.
+    has_changed_auth: bool,
 }
 
 impl Worker {
@@ -71,7 +74,7 @@ impl Worker {
             full.wait(LogKind::Revisions, fault.io_error());
             true
         }));
-        Worker { driver, context, defragmenting: Vec::new() }
+        Worker { driver, context, defragmenting: Vec::new(), has_changed_auth: false }
     }
 
     /// Runs the job if it is cheap and cannot block. Otherwise returns it.
@@ -111,6 +114,9 @@ impl Worker {
         };
         if let Err(fault) = result.and_then(|()| self.execute()) {
             self.context.fatal.stop(&fault);
+        } else if std::mem::take(&mut self.has_changed_auth) {
+            // Each such change leaves a whole user or role to reclaim, and many of them keep Store from being idle.
+            self.sweep();
         }
     }
 
@@ -127,6 +133,7 @@ impl Worker {
         let catches_up = self.driver.is_replaying();
         self.driver.apply(entries, |applied, store| {
             let took = started.elapsed();
+            self.has_changed_auth |= applied.auth.contains(&AuthChange::Changed);
             crate::metrics::applied(took, entries, applied, &store.stats());
             // Log replay at startup uses large batches, which are expected to be slow.
             if took > slow_threshold && !catches_up {
@@ -160,7 +167,7 @@ impl Worker {
         }
     }
 
-    /// Runs one step of reclaiming disk space. Called while Store is idle.
+    /// Runs one step of reclaiming disk space. Called while Store is idle, and after changes of users or roles.
     pub fn sweep(&mut self) {
         if !self.driver.store().wants_sweep() {
             if !self.defragmenting.is_empty() {
