@@ -386,21 +386,21 @@ fn deep_nesting_is_refused_with_the_line_and_the_limit() {
     // The values of this chain are deep, and small enough for the limit on repetition.
     let (open, close) = ("[".repeat(200), "]".repeat(200));
     let steps = joined(50, |number| format!("- &a{} {open}*a{number}{close}\n", number + 1));
-    for (text, line, limit) in [
-        (format!("name: m1\nx:\n{}a", "- ".repeat(20_000)), 3, 1000),
-        (format!("x:\n{}a", "- ".repeat(1_000)), 2, 1000),
-        ("? ".repeat(20_000), 1, 1000),
-        (joined(1_200, |number| format!("{}a:\n", " ".repeat(number))), 1001, 1000),
-        (format!("x:\n- &a0 a\n{chain}"), 1001, 1000),
-        (format!("x:\n- &a0 a\n{steps}"), 7, 1000),
-        (format!("name: m1\nx: {}", "[".repeat(20_000)), 2, 255),
-        ("{\"a\":".repeat(20_000), 1, 255),
+    for (text, line) in [
+        (format!("name: m1\nx:\n{}a", "- ".repeat(20_000)), 3),
+        (format!("x:\n{}a", "- ".repeat(255)), 2),
+        ("? ".repeat(20_000), 1),
+        (joined(300, |number| format!("{}a:\n", " ".repeat(number))), 256),
+        (format!("x:\n- &a0 a\n{chain}"), 256),
+        (format!("x:\n- &a0 a\n{steps}"), 4),
+        (format!("name: m1\nx: {}", "[".repeat(20_000)), 2),
+        ("{\"a\":".repeat(20_000), 1),
     ] {
-        let expected = format!("etcd.yml:{line}: lists and mappings are nested more than {limit} levels deep; ");
+        let expected = format!("etcd.yml:{line}: lists and mappings are nested more than 255 levels deep; ");
         let message = read(text).unwrap_err();
         assert!(message.starts_with(&expected), "{expected}: {message}");
     }
-    assert_eq!(config(&format!("name: m1\nx:\n{}a", "- ".repeat(999))).name, "m1");
+    assert_eq!(config(&format!("name: m1\nx:\n{}a", "- ".repeat(254))).name, "m1");
 }
 
 #[test]

@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 
 /// The maximum number of nested lists and mappings, including those that aliases refer to.
-const DEPTH_MAX: usize = 1_000;
-/// The parser's own limit on nested `[` and `{`, and its message.
-const FLOW_DEPTH_MAX: u8 = u8::MAX;
+const DEPTH_MAX: usize = 255;
+/// The parser applies the same limit to `[` and `{` when it reads ahead, with this message.
 const FLOW_TOO_DEEP: &str = "recursion limit exceeded";
 /// The maximum size of all that aliases and merge keys repeat.
 const REPEATED_BYTES_MAX: usize = 16 << 20;
@@ -111,9 +110,7 @@ impl<'a> Events<'a> {
     fn next(&mut self) -> Result<(Event<'a>, Span), Error> {
         match self.parser.next_event() {
             Some(Ok(event)) => Ok(event),
-            Some(Err(error)) if error.info() == FLOW_TOO_DEEP => {
-                Err(too_deep(error.marker().line(), FLOW_DEPTH_MAX.into()))
-            }
+            Some(Err(error)) if error.info() == FLOW_TOO_DEEP => Err(too_deep(error.marker().line())),
             Some(Err(error)) => Err(Error::Syntax(error.marker().line(), error.info().to_owned())),
             None => Ok((Event::StreamEnd, Span::default())),
         }
@@ -127,10 +124,10 @@ impl<'a> Events<'a> {
                 let known = self.anchors.get(&anchor).cloned();
                 let node = known.ok_or_else(|| Error::Syntax(line, "a value cannot contain itself".to_owned()))?;
                 self.repeat(line, node.size_bytes)?;
-                return if depth + node.depth > DEPTH_MAX { Err(too_deep(line, DEPTH_MAX)) } else { Ok(node) };
+                return if depth + node.depth > DEPTH_MAX { Err(too_deep(line)) } else { Ok(node) };
             }
             Event::SequenceStart(..) | Event::MappingStart(..) if depth == DEPTH_MAX => {
-                return Err(too_deep(line, DEPTH_MAX));
+                return Err(too_deep(line));
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let is_text = tag.is_some_and(|tag| tag.is_yaml_core_schema() && tag.suffix == "str");
@@ -209,8 +206,8 @@ impl<'a> Events<'a> {
     }
 }
 
-fn too_deep(line: usize, limit: usize) -> Error {
-    let problem = format!("lists and mappings are nested more than {limit} levels deep");
+fn too_deep(line: usize) -> Error {
+    let problem = format!("lists and mappings are nested more than {DEPTH_MAX} levels deep");
     Error::Limit(line, format!("{problem}; no setting needs that, so remove the value"))
 }
 
