@@ -31,9 +31,10 @@
 //! up), `writes` (writes in flight), `voters` and `quorum` (configurations and majorities), `role` (per-role state),
 //! `election`, `replication` (leader), `follower`, `change` (membership), `progress` (one peer as the leader sees it),
 //! `read` (linearizable reads), `step` (validation and dispatch of messages), `contradiction` (protocol violations),
-//! `error`, `output`, `status`.
+//! `compaction`, `error`, `output`, `status`.
 
 mod change;
+mod compaction;
 mod contradiction;
 mod election;
 mod error;
@@ -61,9 +62,10 @@ pub use message::{
     CAMPAIGN_TRANSFER, ConfState, Entry, EntryKind, HardState, Index, MemberId, Message, MessageKind, NO_MEMBER,
     Snapshot, SnapshotMeta, Term, UnknownNumber,
 };
-pub use output::{Append, AppendMark, Fetch, Output, ReadReady, SoftState};
+pub use output::{Append, AppendMark, Output, ReadReady, SoftState};
 pub use progress::Stream;
 pub use read::READS_WAITING_MAX;
+pub use retained::Fetch;
 pub use role::Role;
 pub use status::{PeerStatus, Status};
 pub use voters::{ChangeError, ChangeKind, ConfChange, Transition};

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use crate::{Entry, HardState, Index, MemberId, Message, Role, Snapshot, SnapshotMeta, Term};
+use crate::{Entry, Fetch, HardState, Index, MemberId, Message, Role, Snapshot, SnapshotMeta, Term};
 
 /// Work for the driver. See the module documentation.
 #[derive(Clone, Debug, Default)]
@@ -77,22 +77,6 @@ pub struct Append {
     /// Whether the write must be synced before `appended` is called. If false, only the commit index has changed, and
     /// losing it is harmless.
     pub must_sync: bool,
-}
-
-/// A request for compacted entries that a peer needs. Each must be answered with
-/// [`Raft::fetched`](crate::Raft::fetched).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Fetch {
-    /// The peer.
-    pub to: MemberId,
-    /// The first entry.
-    pub first: Index,
-    /// The last entry that may be returned.
-    pub last: Index,
-    /// The term of all these entries.
-    pub term: Term,
-    /// No further entry is wanted once this size is reached.
-    pub bytes_max: usize,
 }
 
 /// A read may be answered from any state that has applied `index`.

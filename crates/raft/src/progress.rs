@@ -16,7 +16,7 @@
 
 use std::collections::VecDeque;
 
-use crate::{Config, Entry, Index};
+use crate::{Entry, Index};
 
 /// The limit on the entries in a probe. A probe is repeated after each heartbeat until it is answered. On a slow link,
 /// the copies of a large one would delay all further entries. A single entry may exceed this.
@@ -143,10 +143,10 @@ impl Progress {
 
     /// The position after which the leader should retain entries for this member, if any. A member that is down holds
     /// none, unless that would waste a snapshot. No member holds entries for ever without making progress.
-    pub(crate) fn needs_after(&self, config: &Config) -> Option<Index> {
-        let is_live = self.is_recovering || self.silent_ticks < config.election_ticks;
+    pub(crate) fn needs_after(&self, election_ticks: u32, retain_ticks: u32) -> Option<Index> {
+        let is_live = self.is_recovering || self.silent_ticks < election_ticks;
         let position = if self.stream == Stream::Replicate { self.matched } else { self.next - 1 };
-        (is_live && self.stalled_ticks < config.retain_ticks).then_some(position)
+        (is_live && self.stalled_ticks < retain_ticks).then_some(position)
     }
 
     fn reset(&mut self, stream: Stream) {

@@ -11,12 +11,27 @@
 use std::collections::VecDeque;
 
 use crate::progress::{Progress, Stream};
-use crate::role::State;
 use crate::tail::batch;
-use crate::{Entry, Fetch, Index, MemberId, Raft, Term};
+use crate::{Entry, Index, MemberId, Term};
 
 /// One fetch reads the entries for this many messages.
 const FETCH_MESSAGES: usize = 8;
+
+/// A request for compacted entries that a peer needs. Each must be answered with
+/// [`Raft::fetched`](crate::Raft::fetched).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Fetch {
+    /// The peer.
+    pub to: MemberId,
+    /// The first entry.
+    pub first: Index,
+    /// The last entry that may be returned.
+    pub last: Index,
+    /// The term of all these entries.
+    pub term: Term,
+    /// No further entry is wanted once this size is reached.
+    pub bytes_max: usize,
+}
 
 /// The terms of the retained positions. They end just before the first entry of the tail.
 #[derive(Debug, Default)]
@@ -27,7 +42,7 @@ pub(crate) struct Retained {
 
 impl Retained {
     /// The position just before the first retained entry. `None` if nothing is retained.
-    fn start(&self) -> Option<Index> {
+    pub(crate) fn start(&self) -> Option<Index> {
         self.runs.front().map(|run| run.0)
     }
 
@@ -47,8 +62,15 @@ impl Retained {
         higher.map_or(index, |run| index.min(run.0.saturating_sub(1)))
     }
 
+    /// Adds a position at the end.
+    pub(crate) fn push(&mut self, index: Index, term: Term) {
+        if self.runs.back().is_none_or(|run| run.1 != term) {
+            self.runs.push_back((index, term));
+        }
+    }
+
     /// Forgets the entries up to and including `index`.
-    fn release(&mut self, index: Index) {
+    pub(crate) fn release(&mut self, index: Index) {
         self.runs.drain(..self.runs_up_to(index).saturating_sub(1));
         if let Some(first) = self.runs.front_mut() {
             first.0 = first.0.max(index);
@@ -80,78 +102,5 @@ impl Retained {
             fetches.push(Fetch { to, first, last, term: self.runs[runs - 1].1, bytes_max });
         }
         Vec::new()
-    }
-}
-
-impl Raft {
-    /// Removes the entries up to and including `index` from memory. They must be applied. A leader retains those that
-    /// its peers still need, see [`Raft::retained_after`]. Other members that need them get a snapshot.
-    pub fn compact(&mut self, index: Index) {
-        assert!(index <= self.applied, "entry {index} is not applied and cannot be compacted");
-        let needed = self.needed_after().unwrap_or(index);
-        if let State::Leader(leader) = &mut self.state
-            && needed < index
-        {
-            let runs = &mut leader.retained.runs;
-            for position in needed.max(self.tail.first() - 1)..=index {
-                let term = self.tail.term(position).expect("applied entries are in the tail until they are compacted");
-                if runs.back().is_none_or(|run| run.1 != term) {
-                    runs.push_back((position, term));
-                }
-            }
-        }
-        self.tail.compact(index);
-        self.release_retained(needed);
-    }
-
-    /// The entries after this index must stay readable for a [`Fetch`]. It never decreases.
-    pub fn retained_after(&self) -> Index {
-        let State::Leader(leader) = &self.state else { return self.tail.first() - 1 };
-        leader.retained.start().unwrap_or(self.tail.first() - 1)
-    }
-
-    /// Delivers the result of a fetch: its first entries, or none if they cannot be read.
-    pub fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
-        for (entry, index) in entries.iter().zip(fetch.first..) {
-            assert_eq!((entry.index, entry.term), (index, fetch.term), "the Log returns the requested entries");
-        }
-        if entries.is_empty() {
-            self.release_retained(fetch.first);
-        }
-        if let State::Leader(leader) = &mut self.state
-            && let Some(peer) = leader.progress.get_mut(&fetch.to)
-        {
-            (peer.is_fetching, peer.fetched) = (false, entries.into());
-            leader.broadcast = true;
-        }
-    }
-
-    /// Advances the timeouts of the peers, and releases the entries that no peer holds any more.
-    pub(crate) fn tick_retained(&mut self) {
-        let State::Leader(leader) = &mut self.state else { return };
-        let last = self.tail.last_index();
-        leader.progress.values_mut().for_each(|peer| peer.tick(last));
-        self.release_retained(self.needed_after().unwrap_or(Index::MAX));
-    }
-
-    /// The lowest position from which a peer that holds entries can continue.
-    fn needed_after(&self) -> Option<Index> {
-        let State::Leader(leader) = &self.state else { return None };
-        let peers = leader.progress.iter().filter(|(id, _)| **id != self.config.id);
-        let start = self.retained_after();
-        peers.filter_map(|(_, peer)| peer.needs_after(&self.config)).filter(|index| *index >= start).min()
-    }
-
-    /// Forgets the retained entries up to and including `index`.
-    fn release_retained(&mut self, index: Index) {
-        let State::Leader(leader) = &mut self.state else { return };
-        match index >= self.tail.first() - 1 {
-            true => leader.retained.runs.clear(),
-            false => leader.retained.release(index),
-        }
-        let readable = leader.retained.start().unwrap_or(Index::MAX)..self.tail.first();
-        for peer in leader.progress.values_mut().filter(|peer| !readable.contains(&(peer.next - 1))) {
-            peer.fetched = VecDeque::new();
-        }
     }
 }

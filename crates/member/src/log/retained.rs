@@ -52,7 +52,7 @@ impl Retained {
     /// Deletes the `count` oldest segments, or all if there are fewer.
     pub fn remove<D: Disk>(&mut self, disk: &D, dir: &str, count: usize) -> Result<(), Fault> {
         let mut oldest = self.0.drain(..count.min(self.0.len()));
-        oldest.try_for_each(|(segment, _)| remove(disk, retained_path_of(dir, segment.sequence)))
+        oldest.try_for_each(|(segment, _)| remove(disk, dir, retained_path_of(dir, segment.sequence)))
     }
 }
 
@@ -62,9 +62,10 @@ pub(super) fn remove_leftovers<D: Disk>(disk: &D, dir: &str) -> Result<(), Fault
     names
         .iter()
         .filter(|name| name.ends_with(RETAINED_SUFFIX))
-        .try_for_each(|name| remove(disk, format!("{dir}/{name}")))
+        .try_for_each(|name| remove(disk, dir, format!("{dir}/{name}")))
 }
 
-fn remove<D: Disk>(disk: &D, path: String) -> Result<(), Fault> {
-    disk.remove_if_exists(&path).map_err(|source| Fault::Log { path, source })
+/// The space may count as free only when the removal is durable.
+fn remove<D: Disk>(disk: &D, dir: &str, path: String) -> Result<(), Fault> {
+    disk.remove_if_exists(&path).and_then(|()| disk.sync_dir(dir)).map_err(|source| Fault::Log { path, source })
 }
