@@ -8,11 +8,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tls::Socket;
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 /// There is one thread per processor, within these bounds.
 const THREADS_MIN: usize = 2;
 const THREADS_MAX: usize = 8;
+/// The limit on threads for slow work, for each edge thread. Snapshots and a profile can occupy nine for a long time.
+const BLOCKING_THREADS_MAX: usize = 16;
+
+/// Permits for [`blocking`]. They bound the queues of the thread pools, where the work of cancelled calls stays.
+static BLOCKING: Semaphore = Semaphore::const_new(THREADS_MAX * BLOCKING_THREADS_MAX);
 
 /// The period of the timer in [`run_until_stopped`]. It is well below the shortest request timeout.
 const TIMER_PERIOD: Duration = Duration::from_millis(500);
@@ -63,7 +68,7 @@ impl Edge {
 
 impl Thread {
     fn start() -> io::Result<Thread> {
-        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let runtime = Builder::new_current_thread().max_blocking_threads(BLOCKING_THREADS_MAX).enable_all().build()?;
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel();
         std::thread::Builder::new().name("edge".to_owned()).spawn(move || {
@@ -72,6 +77,23 @@ impl Thread {
             runtime.shutdown_background();
         })?;
         Ok(Thread { runtime: handle, _stop: stop })
+    }
+}
+
+/// Runs slow work on the blocking thread pool.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let permit = BLOCKING.acquire().await;
+    let running = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        work()
+    });
+    match running.await {
+        Ok(outcome) => outcome,
+        Err(error) => match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            // The runtime is shutting down, and will drop the caller.
+            Err(_) => std::future::pending().await,
+        },
     }
 }
 
@@ -117,6 +139,21 @@ mod tests {
             threads.insert(name);
         }
         assert_eq!(threads.len(), edge.threads.len(), "each connection has a thread of its own");
+    }
+
+    #[tokio::test]
+    async fn slow_work_uses_a_bounded_number_of_threads() {
+        let edge = Thread::start().unwrap();
+        let work = || {
+            std::thread::sleep(Duration::from_millis(10));
+            format!("{:?}", std::thread::current().id())
+        };
+        let calls: Vec<_> = (0..100).map(|_| edge.runtime.spawn(blocking(work))).collect();
+        let mut threads = BTreeSet::new();
+        for call in calls {
+            threads.insert(call.await.unwrap());
+        }
+        assert!(threads.len() <= BLOCKING_THREADS_MAX, "{threads:?}");
     }
 
     #[tokio::test]

@@ -7,7 +7,7 @@ use crate::boot::{self, Booted};
 use crate::config::Config;
 use crate::dial::Dialer;
 use crate::edge::Edge;
-use crate::listen::{self, Endpoint, TlsMode};
+use crate::listen::{self, Endpoint, Protocols, TlsMode};
 use crate::run::{self, Running};
 use crate::{clock, cluster, serve};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -52,7 +52,7 @@ impl Embedded {
         runtime.spawn(async move {
             cluster::publish(&handle, &name, &urls).await;
             let endpoint = Endpoint { listener: tls::Listener::Tcp(listener), tls_mode: TlsMode::Plain };
-            listen::serve(endpoint, edge, handle, stopped).await;
+            listen::serve(endpoint, Protocols::All, edge, handle, stopped).await;
         });
         Ok(Embedded { address, stop, running: Some(running), runtime: Some(runtime), _lock: lock })
     }

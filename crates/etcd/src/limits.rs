@@ -17,7 +17,7 @@ pub fn raise_open_files() {
 
 /// The current limit on open files.
 pub fn open_files() -> usize {
-    getrlimit(Resource::Nofile).current.map_or(UNLIMITED, |limit| usize::try_from(limit).unwrap_or(UNLIMITED)).max(64)
+    getrlimit(Resource::Nofile).current.map_or(UNLIMITED, |limit| usize::try_from(limit).unwrap_or(UNLIMITED))
 }
 
 /// Locks all current and future memory of this process, so that it is not swapped out.

@@ -5,8 +5,8 @@
 //!                                                    └─ HTTP/1 ─▶ pages ─▶ http
 //! ```
 //!
-//! The accept loop never waits for a client. A connection whose protocol is still unknown is closed after a timeout, or
-//! earlier if many new connections arrive.
+//! The accept loop never reads from a client. A connection whose protocol is still unknown is closed after a timeout, or
+//! earlier if many new connections arrive. `connections` limits their number.
 
 mod accept;
 mod limits;
@@ -16,6 +16,7 @@ pub(crate) mod rejected;
 mod shutdown;
 
 use crate::access::Client;
+use crate::connections::{CLIENTS, METRICS};
 use crate::edge::Edge;
 use crate::grpc::{self, Limits};
 use crate::handle::Handle;
@@ -35,15 +36,31 @@ pub use accept::Endpoint;
 pub(crate) use limits::client_limits;
 pub use protocol::TlsMode;
 
+/// The protocols of a client listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocols {
+    /// gRPC and HTTP.
+    All,
+    /// HTTP without gRPC.
+    Http,
+}
+
 /// Serves clients until `stopped` is true or its sender is dropped.
-pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
+pub async fn serve(
+    endpoint: Endpoint,
+    protocols: Protocols,
+    edge: Arc<Edge>,
+    handle: Handle,
+    stopped: watch::Receiver<bool>,
+) {
     let limits = client_limits(handle.settings());
     until_ready(&handle, stopped.clone()).await;
-    accept(endpoint, &edge, limits.handshake_timeout, stopped, move |accepted, stopped| {
+    accept(endpoint, &CLIENTS, &edge, limits.handshake_timeout, stopped, move |accepted, mut slot, stopped| {
         let handle = handle.clone();
         async move {
-            let Accepted { stream, first, is_http2 } = accepted;
-            if is_http2 {
+            slot.id().confirm();
+            if accepted.is_http2 && protocols == Protocols::All {
+                let Accepted { stream, first, .. } = accepted;
                 let router = Arc::new(Router::new(handle.clone(), Client::of(&stream, &handle), serve_non_grpc));
                 let client = stream.peer();
                 let serving = slow::serving(client, async move {
@@ -55,9 +72,10 @@ pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped:
                     Ok(())
                 });
                 // Disconnects and protocol errors are not logged.
-                let _ended = InlineConnection::new(tokio::runtime::Handle::current()).run(serving).await;
+                let connection = InlineConnection::new(tokio::runtime::Handle::current());
+                let _ended = slot.unless_evicted(pin!(connection.run(serving))).await;
             } else {
-                pages::serve(pages::Prefixed { first, stream }, false, Listener::Client, handle, stopped).await;
+                pages::serve(accepted, slot, Listener::Client, handle, stopped).await;
             }
         }
     })
@@ -66,14 +84,8 @@ pub async fn serve(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped:
 
 /// Like [`serve`], but for `/metrics`, `/health` and the probes (`--listen-metrics-urls`).
 pub async fn serve_http(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
-    accept(endpoint, &edge, Limits::default().handshake_timeout, stopped, move |accepted, stopped| {
-        let handle = handle.clone();
-        async move {
-            let Accepted { stream, first, is_http2 } = accepted;
-            // As with Go's server, HTTP/2 needs TLS.
-            let is_http2 = is_http2 && stream.is_tls();
-            pages::serve(pages::Prefixed { first, stream }, is_http2, Listener::Metrics, handle, stopped).await;
-        }
+    accept(endpoint, &METRICS, &edge, Limits::default().handshake_timeout, stopped, move |accepted, slot, stopped| {
+        pages::serve(accepted, slot, Listener::Metrics, handle.clone(), stopped)
     })
     .await;
 }

@@ -15,10 +15,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tls::Stream;
 use tls::verify::{self, CertificateInfo};
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// The timeout of all look-ups for one connection together.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Permits for concurrent look-ups. Each needs a thread and a socket.
+static LOOKUPS: Semaphore = Semaphore::const_new(16);
 
 /// A client's certificate does not match its address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,6 +73,7 @@ pub async fn check(stream: &Stream) -> Result<(), AddressMismatch> {
 }
 
 async fn look_up(address: IpAddr, allowed: &[String]) -> Result<(), String> {
+    let _permit = LOOKUPS.acquire().await;
     // Reading files may block, and the calling thread may also send raft heartbeats.
     let names = tokio::task::spawn_blocking(Names::of_system).await.map_err(|error| error.to_string())?;
     names.check_address(address, allowed).await

@@ -5,10 +5,11 @@ use crate::config::{Config, Url, url};
 use crate::dial::Dialer;
 use crate::edge::Edge;
 use crate::handle::{Handle, Settings};
+use crate::listen::Protocols;
 use crate::run::{self, Options, Running};
 use crate::secure::{TlsAcceptor, TlsContext, expiry};
 use crate::signals::{Signals, exit_by_signal};
-use crate::{clock, cluster, compactor, leaderless, limits, listen, logging, notify, upkeep};
+use crate::{clock, cluster, compactor, descriptors, leaderless, limits, listen, logging, notify, upkeep};
 use bind::Bound;
 use disk::OsDisk;
 use std::sync::Arc;
@@ -30,6 +31,9 @@ const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 pub fn main(config: &Config) -> i32 {
     exit_on_panic();
     limits::raise_open_files();
+    if let Err(reason) = descriptors::check_limit(config.quota_bytes.unwrap_or(0)) {
+        return fail(&reason);
+    }
     // The lock also covers threads and caches that are created later.
     if config.memory_mlock
         && let Err(reason) = limits::lock_memory()
@@ -83,10 +87,14 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
     let peer_listeners = bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut files).await?;
     tracing::info!(listen_client_urls = ?url::to_strings(&config.listen_client_urls), "configuring client listeners");
     lifecycle_log::plain_clients(config);
-    let mut client_listeners =
-        bind::shared(config, &config.listen_client_urls, "listen-client-urls", &mut files).await?;
-    client_listeners
-        .extend(bind::shared(config, &config.listen_client_http_urls, "listen-client-http-urls", &mut files).await?);
+    let grpc_listeners = bind::shared(config, &config.listen_client_urls, "listen-client-urls", &mut files).await?;
+    let http_listeners =
+        bind::shared(config, &config.listen_client_http_urls, "listen-client-http-urls", &mut files).await?;
+    // Without the gateway, operators expect that an HTTP port gives no access to data.
+    let http_protocols = if config.enable_grpc_gateway { Protocols::All } else { Protocols::Http };
+    let client_listeners = (grpc_listeners.into_iter().map(|bound| (bound, Protocols::All)))
+        .chain(http_listeners.into_iter().map(|bound| (bound, http_protocols)))
+        .collect();
     let metrics_listeners =
         bind::shared(config, &config.listen_metrics_urls, "listen-metrics-urls", &mut files).await?;
 
@@ -101,6 +109,7 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
     let running = run::start(disk.clone(), opened, run_options(config, settings, secure.dialer.clone()), runtime);
     let edge = Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?;
     let edge = Arc::new(edge);
+    runtime.spawn(descriptors::divide());
     let (stop, stopped) = watch::channel(false);
     let handle = running.handle.clone();
     if is_first_start {
@@ -207,7 +216,7 @@ async fn serve_clients(
     disk: &OsDisk,
     edge: &Arc<Edge>,
     handle: Handle,
-    (listeners, secured): (Vec<Bound>, Option<&TlsAcceptor>),
+    (listeners, secured): (Vec<(Bound, Protocols)>, Option<&TlsAcceptor>),
     stopped: &watch::Receiver<bool>,
 ) -> String {
     if let Err(reason) = cluster::complete_first_start(&handle, disk).await {
@@ -215,9 +224,9 @@ async fn serve_clients(
     }
     cluster::publish(&handle, &config.name, &config.advertise_client_urls).await;
     let mut serving = tokio::task::JoinSet::new();
-    for bound in listeners {
-        lifecycle_log::serving_clients(&bound);
-        serving.spawn(listen::serve(bound.endpoint(secured), edge.clone(), handle.clone(), stopped.clone()));
+    for (bound, protocols) in listeners {
+        lifecycle_log::serving_clients(&bound, protocols);
+        serving.spawn(listen::serve(bound.endpoint(secured), protocols, edge.clone(), handle.clone(), stopped.clone()));
     }
     notify::ready();
     while serving.join_next().await.is_some() {}

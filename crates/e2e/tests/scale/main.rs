@@ -16,6 +16,7 @@ mod leases;
 mod permissions;
 mod prefixes;
 mod pressure;
+mod unfinished;
 mod unread;
 mod watchers;
 mod whole;

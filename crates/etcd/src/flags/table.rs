@@ -243,7 +243,7 @@ pub const FLAGS: &[Flag] = &[
     works(Member, "initial-election-tick-advance", Bool, "true", "Whether to fast-forward initial election ticks on boot for faster election."),
     works(Member, "listen-peer-urls", Urls, "http://localhost:2380", "List of URLs to listen on for peer traffic."),
     works(Member, "listen-client-urls", Urls, "http://localhost:2379", "List of URLs to listen on for client grpc traffic and http as long as --listen-client-http-urls is not specified."),
-    works(Member, "listen-client-http-urls", Urls, "", "List of additional URLs to listen on for http client traffic. Both kinds of listeners answer HTTP and gRPC."),
+    works(Member, "listen-client-http-urls", Urls, "", "List of additional URLs to listen on for http client traffic. They also answer gRPC, unless --enable-grpc-gateway is false."),
     ignored(NO_FILES, Member, "max-snapshots", Uint, "5", "Maximum number of snapshot files to retain (0 is unlimited). Deprecated.")
         .deprecated("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
     ignored(NO_FILES, Member, "max-wals", Uint, "5", "Maximum number of wal files to retain (0 is unlimited)."),

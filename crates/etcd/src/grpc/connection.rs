@@ -68,8 +68,8 @@ pub async fn serve_connection<I, S>(
         calls: FuturesUnordered::new(),
         unsent: UnsentBytes::default(),
         unsent_bytes_max: limits.unsent_bytes_max,
-        begin: |unsent, request, respond| {
-            exchange(service.clone(), &limits, (unsent, partial.clone()), request, respond)
+        begin: |calls, unsent, request, respond| {
+            exchange(service.clone(), &limits, (calls, unsent, partial.clone()), request, respond)
         },
     };
     let mut keepalive = pin!(keepalive(pings, limits.keepalive_interval, limits.keepalive_timeout));
@@ -140,7 +140,7 @@ struct Connection<I, B, F> {
 impl<I, B, F> Connection<I, B, F>
 where
     I: AsyncRead + AsyncWrite + Unpin,
-    B: FnMut(UnsentBytes, Request<RecvStream>, server::SendResponse<Framed>) -> F,
+    B: FnMut(usize, UnsentBytes, Request<RecvStream>, server::SendResponse<Framed>) -> F,
     F: Future<Output = ()>,
 {
     /// Accepts requests and polls the calls until neither makes progress, then flushes all output at once. Returns
@@ -196,7 +196,7 @@ where
             }
             match self.h2.poll_accept(context) {
                 Poll::Ready(Some(Ok((request, respond)))) => {
-                    self.calls.push((self.begin)(self.unsent.clone(), request, respond));
+                    self.calls.push((self.begin)(self.calls.len(), self.unsent.clone(), request, respond));
                 }
                 Poll::Ready(Some(Err(_)) | None) => return Accepted::Ended,
                 Poll::Pending => return Accepted::All,

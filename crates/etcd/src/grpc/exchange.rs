@@ -9,7 +9,7 @@ use std::time::Duration;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream};
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Method as HttpMethod, Request, Response, StatusCode};
+use http::{HeaderName, HeaderValue, Method as HttpMethod, Request, Response, StatusCode};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::{Answer, LongMessage};
@@ -19,9 +19,14 @@ use super::metadata::{self, Metadata};
 use super::status::{Code, Status};
 use super::stream::{Inbound, MESSAGE_SENT_BYTES_MAX, Outbound, Responder, too_large, unless_reset};
 use super::{Limits, Method, Service, plain};
+use crate::request_memory::{self, EXEMPT_BYTES, EXEMPT_CALLS, EXHAUSTED, Share};
 
 /// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
+/// The approximate memory of an open call without its headers, and of a request that is not gRPC. The latter has its own
+/// connection from the gateway to the services.
+const CALL_BYTES: usize = 2 * 1024;
+const PLAIN_BYTES: usize = 64 * 1024;
 
 /// A call in progress. It resolves when the response is queued or the call is cancelled.
 ///
@@ -29,11 +34,46 @@ const LINGER_BYTES_MAX: usize = 64 * 1024;
 /// glibc's allocator is much slower for blocks above 1 KiB.
 type Exchange = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Starts to serve one request.
+/// Starts to serve one request on a connection that has `calls` others, unless too much memory is in use.
 pub(super) fn exchange<S: Service>(
     service: Arc<S>,
     limits: &Limits,
+    (calls, unsent, partial): (usize, UnsentBytes, PartialBytes),
+    request: Request<RecvStream>,
+    respond: SendResponse<Framed>,
+) -> impl Future<Output = ()> + use<S> {
+    let headers = request.headers();
+    let fields =
+        headers.iter().map(|(name, value)| name.as_str().len() + value.len() + size_of::<(HeaderName, HeaderValue)>());
+    let head_bytes = fields.sum::<usize>() + request.uri().path_and_query().map_or(0, |path| path.as_str().len());
+    let is_plain = limits.serves_http && !metadata::mentions_grpc(headers);
+    let mut share = Share::default();
+    share.set(head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES });
+    let is_exempt = calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS;
+    let call = if is_exempt || request_memory::total_bytes() <= limits.request_memory_bytes_max {
+        Some(begin(service, limits, (unsent, partial), is_plain, request, respond))
+    } else {
+        // The stream is dropped without waiting for the end of the request, which would hold memory too.
+        let mut responder = Responder::new(respond, unsent);
+        match is_plain {
+            true => responder.reset(Reason::REFUSED_STREAM),
+            false => responder.finish(Err(Status::new(Code::ResourceExhausted, EXHAUSTED))),
+        }
+        None
+    };
+    async move {
+        if let Some(call) = call {
+            call.await;
+        }
+        drop(share);
+    }
+}
+
+fn begin<S: Service>(
+    service: Arc<S>,
+    limits: &Limits,
     (unsent, partial): (UnsentBytes, PartialBytes),
+    is_plain: bool,
     request: Request<RecvStream>,
     respond: SendResponse<Framed>,
 ) -> Exchange {
@@ -44,7 +84,7 @@ pub(super) fn exchange<S: Service>(
         responder.reset(Reason::PROTOCOL_ERROR);
         return Box::pin(async {});
     }
-    if limits.serves_http && !metadata::mentions_grpc(&head.headers) {
+    if is_plain {
         return Box::pin(async move {
             if let Some(body) = plain::exchange(&*service, head, body, responder).await {
                 linger(body, linger_timeout).await;
@@ -62,7 +102,7 @@ pub(super) fn exchange<S: Service>(
             return Box::pin(linger(body, linger_timeout));
         }
     };
-    let mut inbound = Inbound::new(body, decoder, partial, limits.partial_bytes_max);
+    let mut inbound = Inbound::new(body, decoder, partial, limits.partial_bytes_max, limits.request_memory_bytes_max);
     if method.streaming {
         return Box::pin(async move {
             stream(&*service, method, metadata, &mut inbound, responder).await;
@@ -110,6 +150,9 @@ async fn unary<S: Service>(
 ) -> Option<Result<Answer, Status>> {
     let answer = pin!(async {
         let message = inbound.next().await?.ok_or_else(|| Status::new(Code::Unknown, "EOF"))?;
+        // The call may hold its request while it waits. A short one is covered by the share of the call.
+        let mut share = Share::default();
+        share.set(message.len().saturating_sub(CALL_BYTES));
         service.unary(method, metadata, message).await
     });
     let answer = pin!(with_deadline(metadata.deadline, answer));

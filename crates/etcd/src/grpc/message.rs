@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::status::{Code, Status};
+use crate::request_memory::Share;
 
 /// The length of the prefix of every message.
 pub const PREFIX_BYTES: usize = 5;
@@ -180,44 +181,29 @@ impl PartialBytes {
     }
 }
 
-/// The limit on [`TOTAL_PARTIAL_BYTES`].
-const TOTAL_PARTIAL_BYTES_MAX: usize = 512 << 20;
-/// An incomplete message up to this size is accepted regardless of that limit.
-const PARTIAL_BYTES_MIN: usize = 64 << 10;
-
-/// The sum of [`PartialBytes`] over all connections of this process.
-static TOTAL_PARTIAL_BYTES: AtomicUsize = AtomicUsize::new(0);
-
 /// One stream's share of [`PartialBytes`]. It is subtracted on drop.
 #[derive(Debug)]
 pub struct PartialShare {
     total: PartialBytes,
-    bytes: usize,
+    share: Share,
 }
 
 impl PartialShare {
     /// A share of zero bytes.
     pub fn new(total: PartialBytes) -> PartialShare {
-        PartialShare { total, bytes: 0 }
+        PartialShare { total, share: Share::default() }
     }
 
     /// Sets the stream's share and returns the connection's total.
     pub fn set(&mut self, bytes: usize) -> usize {
-        if bytes == self.bytes {
+        if bytes == self.share.bytes() {
             // This is the common case, and needs no atomic write.
             return self.total.bytes();
         }
-        for total in [&*self.total.0, &TOTAL_PARTIAL_BYTES] {
-            total.fetch_add(bytes, Ordering::Relaxed);
-            total.fetch_sub(self.bytes, Ordering::Relaxed);
-        }
-        self.bytes = bytes;
+        self.total.0.fetch_add(bytes, Ordering::Relaxed);
+        self.total.0.fetch_sub(self.share.bytes(), Ordering::Relaxed);
+        self.share.set(bytes);
         self.total.bytes()
-    }
-
-    /// Whether this share is large, and all connections together exceed their limit.
-    pub fn exceeds_total(&self) -> bool {
-        self.bytes > PARTIAL_BYTES_MIN && TOTAL_PARTIAL_BYTES.load(Ordering::Relaxed) > TOTAL_PARTIAL_BYTES_MAX
     }
 }
 

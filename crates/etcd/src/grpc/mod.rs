@@ -102,6 +102,8 @@ pub struct Limits {
     pub unsent_bytes_max: usize,
     /// The limit on bytes of incomplete request messages per connection. The message that exceeds it is refused.
     pub partial_bytes_max: usize,
+    /// The limit on the memory of open calls and incomplete messages, over all connections of the process.
+    pub request_memory_bytes_max: usize,
     /// A long response is cancelled, and its resources are freed, if the client reads nothing for this long.
     pub stall_timeout: Duration,
     /// How long to wait for the end of a request after its response is sent.
@@ -120,6 +122,7 @@ impl Default for Limits {
             stop_timeout: Duration::from_secs(2),
             unsent_bytes_max: 64 * 1024 * 1024,
             partial_bytes_max: 256 * 1024 * 1024,
+            request_memory_bytes_max: crate::request_memory::BYTES_MAX,
             stall_timeout: Duration::from_secs(60),
             linger_timeout: Duration::from_secs(2),
         }

@@ -15,6 +15,7 @@ use http::{HeaderValue, Response};
 
 use super::message::{Decoder, Framed, PartialBytes, PartialShare, UnsentBytes};
 use super::status::{Code, Status, ok_trailers};
+use crate::request_memory::{self, EXEMPT_BYTES, EXHAUSTED};
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 /// The size limit of an outgoing message (etcd's value).
@@ -26,12 +27,19 @@ pub struct Inbound {
     decoder: Decoder,
     partial: PartialShare,
     partial_bytes_max: usize,
+    request_memory_bytes_max: usize,
 }
 
 impl Inbound {
     /// `partial` counts the bytes of incomplete messages on the whole connection, which `partial_bytes_max` limits.
-    pub(super) fn new(body: RecvStream, decoder: Decoder, partial: PartialBytes, partial_bytes_max: usize) -> Inbound {
-        Inbound { body, decoder, partial: PartialShare::new(partial), partial_bytes_max }
+    pub(super) fn new(
+        body: RecvStream,
+        decoder: Decoder,
+        partial: PartialBytes,
+        partial_bytes_max: usize,
+        request_memory_bytes_max: usize,
+    ) -> Inbound {
+        Inbound { body, decoder, partial: PartialShare::new(partial), partial_bytes_max, request_memory_bytes_max }
     }
 
     /// The unread request body.
@@ -49,19 +57,22 @@ impl Inbound {
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         loop {
             let message = self.decoder.take()?;
-            if self.partial.set(self.decoder.partial_bytes()) > self.partial_bytes_max {
+            let partial_bytes = self.partial.set(self.decoder.partial_bytes());
+            if partial_bytes > self.partial_bytes_max {
                 let text = format!(
                     "grpc: more than {} bytes of unfinished messages on one connection",
                     self.partial_bytes_max
                 );
                 return Poll::Ready(Err(Status::new(Code::ResourceExhausted, text)));
             }
-            if self.partial.exceeds_total() {
-                let text = "grpc: too many bytes of unfinished messages on all connections; try again later";
-                return Poll::Ready(Err(Status::new(Code::ResourceExhausted, text)));
-            }
             if message.is_some() {
                 return Poll::Ready(Ok(message));
+            }
+            if partial_bytes > EXEMPT_BYTES
+                && !self.decoder.is_between_messages()
+                && request_memory::total_bytes() > self.request_memory_bytes_max
+            {
+                return Poll::Ready(Err(Status::new(Code::ResourceExhausted, EXHAUSTED)));
             }
             match ready!(self.body.poll_data(context)) {
                 Some(Ok(piece)) => {

@@ -3,17 +3,17 @@
 use super::protocol::{Accepted, TlsMode, detect};
 use super::rejected::Rejections;
 use super::shutdown::shutdown_signal;
+use crate::connections::{Pool, Slot};
 use crate::edge::Edge;
 use crate::logging::throttle::Throttle;
 use crate::metrics;
-use crate::pending_connections::PendingConnections;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// The maximum number of connections per listener whose protocol is still unknown. One more evicts the oldest. With
-/// TLS, each can buffer 64 KiB of an incomplete message.
+/// The maximum number of connections whose protocol is still unknown. One more evicts the oldest. With TLS, each
+/// can buffer 64 KiB of an incomplete message.
 const UNDECIDED_MAX: usize = 4096;
 const UNDECIDED_TLS_MAX: usize = 1024;
 /// The minimum interval between identical warnings.
@@ -31,12 +31,14 @@ pub struct Endpoint {
 }
 
 /// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
+/// `serve` must keep the slot as long as the socket.
 pub(super) async fn accept<F, S>(
     endpoint: Endpoint,
+    pool: &'static Pool,
     edge: &Edge,
     handshake_timeout: Duration,
     stopped: watch::Receiver<bool>,
-    serve: impl Fn(Accepted, watch::Receiver<bool>) -> F + Clone + Send + 'static,
+    serve: impl Fn(Accepted, Slot, watch::Receiver<bool>) -> F + Clone + Send + 'static,
 ) where
     F: Future<Output = S> + Send,
     S: Send,
@@ -44,9 +46,6 @@ pub(super) async fn accept<F, S>(
     metrics::register_all();
     let (listener, tls_mode) = (endpoint.listener, endpoint.tls_mode);
     let limit = if matches!(tls_mode, TlsMode::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
-    // Half of the file descriptors are reserved for established connections and for the member itself.
-    let limit = limit.min(crate::limits::open_files() / 2);
-    let undecided = PendingConnections::new(limit);
     let shared = Arc::new((tls_mode, Rejections::for_clients()));
     let mut throttle = Throttle::new(WARNING_INTERVAL);
     let mut end = pin!(shutdown_signal(stopped.clone()));
@@ -69,26 +68,23 @@ pub(super) async fn accept<F, S>(
                 continue;
             }
         };
-        let (mut slot, is_full) = undecided.enter();
-        if is_full && let Some(suppressed) = throttle.due("undecided", Instant::now()) {
-            tracing::warn!(
-                "most" = limit,
-                "suppressed-lines" = suppressed,
-                "too many client connections have not completed their handshake; closing the oldest"
-            );
-        }
+        // While this connection waits, further ones stay in the accept queue.
+        let mut slot = tokio::select! {
+            slot = pool.admit(limit) => slot,
+            () = &mut end => return,
+        };
         let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
         let dispatched = edge.serve(socket, move |socket| async move {
             let (tls_mode, rejections): &(TlsMode, Rejections) = &shared;
-            let detected = slot
-                .unless_evicted(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections)))
-                .await;
-            drop(slot);
+            let detected = {
+                let detecting = pin!(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections)));
+                slot.unless_evicted(detecting).await
+            };
             match detected {
                 Some(Ok(Ok(accepted))) => {
                     // Shutdown waits until this receiver is dropped, and thus for the connection's last response.
                     let _open = stopped.clone();
-                    serve(accepted, stopped).await;
+                    serve(accepted, slot, stopped).await;
                 }
                 Some(Ok(Err(rejected))) => rejections.log(&rejected),
                 // The connection timed out or was evicted.

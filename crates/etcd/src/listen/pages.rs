@@ -1,7 +1,9 @@
 //! Serves an HTTP connection that is not gRPC.
 
+use super::protocol::Accepted;
 use super::shutdown::shutdown_signal;
 use crate::access::Client;
+use crate::connections::Slot;
 use crate::grpc::Limits;
 use crate::handle::Handle;
 use crate::http::{Listener, Site};
@@ -29,14 +31,17 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 /// Serves requests until the client disconnects or the member stops.
 pub(super) async fn serve(
-    stream: Prefixed,
-    is_http2: bool,
+    accepted: Accepted,
+    slot: Slot,
     listener: Listener,
     handle: Handle,
     stopped: watch::Receiver<bool>,
 ) {
-    let client = Client::of(&stream.stream, &handle);
-    let site = Arc::new(Site::new(listener, handle, &client, stream.stream.is_tls()));
+    let Accepted { stream, first, is_http2 } = accepted;
+    // As with Go's server, HTTP/2 needs TLS.
+    let is_http2 = is_http2 && stream.is_tls();
+    let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), stream.is_tls()));
+    let stream = Prefixed { first, stream, slot };
     let answer = service_fn(move |request: Request<Incoming>| {
         let site = site.clone();
         async move {
@@ -80,10 +85,21 @@ async fn until_stopped<C: Future<Output = hyper::Result<()>>>(
     }
 }
 
-/// A stream with a prefix that was already read from it.
-pub(super) struct Prefixed {
-    pub first: Bytes,
-    pub stream: Stream,
+/// A stream with a prefix that was already read from it. It owns the slot, because a WebSocket outlives [`serve`].
+struct Prefixed {
+    first: Bytes,
+    stream: Stream,
+    slot: Slot,
+}
+
+impl Prefixed {
+    /// The stream, or an error once the connection is evicted.
+    fn stream(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut Stream>> {
+        match self.slot.poll_evicted(context) {
+            Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),
+            Poll::Pending => Ok(Pin::new(&mut self.stream)),
+        }
+    }
 }
 
 impl AsyncRead for Prefixed {
@@ -97,21 +113,21 @@ impl AsyncRead for Prefixed {
             buffer.put_slice(&self.first.split_to(count));
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        self.stream(context)?.poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for Prefixed {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+        self.stream(context)?.poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        self.stream(context)?.poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        self.stream(context)?.poll_shutdown(context)
     }
 
     fn poll_write_vectored(
@@ -119,7 +135,7 @@ impl AsyncWrite for Prefixed {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+        self.stream(context)?.poll_write_vectored(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -232,7 +232,7 @@ impl Peers {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let stream = WriteTimeout::over(stream, self.transport.timeouts.write);
-        server::serve_connection(self.transport.clone(), stream, Some(address)).await;
+        server::serve_connection(self.transport.clone(), stream, Some(address), None).await;
     }
 
     /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.

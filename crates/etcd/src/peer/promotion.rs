@@ -2,6 +2,8 @@
 //!
 //! As in etcd, the client's token travels in `Authorization`, and the leader checks it.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -9,8 +11,10 @@ use proto::etcdserverpb::Member;
 
 use super::headers::hex;
 use super::local::PromoteError;
+use super::remote::lock;
 use super::reply::{self, Reply, text};
 use super::transport::Transport;
+use crate::descriptors::FORWARDS;
 use crate::grpc::metadata;
 use crate::http_client::{self, Connection};
 
@@ -28,7 +32,9 @@ pub(super) async fn handle(transport: &Transport, path: &str, headers: &HeaderMa
         Ok(members) => return reply::members(members),
         Err(error) => error,
     };
-    tracing::warn!("member-id" = %hex(id), error = %error, "failed to promote a member");
+    if let Some(suppressed) = lock(&transport.refusals).due(PREFIX, Instant::now()) {
+        tracing::warn!("member-id" = %hex(id), error = %error, "suppressed-lines" = suppressed, "failed to promote a member");
+    }
     let status = match error {
         PromoteError::NotFound => StatusCode::NOT_FOUND,
         PromoteError::NotLearner | PromoteError::NotReady => StatusCode::PRECONDITION_FAILED,
@@ -48,6 +54,7 @@ pub(super) async fn forward(
     let url =
         transport.member(leader).and_then(|remote| remote.url()).ok_or_else(|| other(&"the leader is not known"))?;
     let exchange = async {
+        let _permit = FORWARDS.acquire().await;
         let mut connection =
             Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?;
         let mut request = http_client::request(Method::POST, &url, &format!("{PREFIX}{id}"), http_client::no_body());

@@ -4,8 +4,9 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
@@ -28,21 +29,21 @@ use super::chain;
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
 use super::headers::{header, hex, set};
 use super::local::LeaseError;
+use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
 use super::{admission, pipeline, promotion, refusals, wire};
+use crate::connections::{PEERS, PEERS_MAX, SlotId};
 use crate::inline_poll::InlineConnection;
 use crate::listen::TlsMode;
 use crate::listen::protocol::open;
 use crate::listen::rejected::Rejections;
-use crate::pending_connections::PendingConnections;
+use crate::logging::throttle::Throttle;
 use crate::secure::TlsAcceptor;
 use crate::version;
 use crate::write_timeout::WriteTimeout;
 
-/// The limit on open connections. Further connections wait to be accepted.
-const CONNECTIONS_MAX: usize = 1024;
 /// The size limit of the body of a lease or hash request.
 const LEASE_BYTES_MAX: usize = 64 * 1024;
 /// The timeout for a request's headers, which also limits the idle time between requests.
@@ -50,61 +51,69 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// Permits to compute a hash. Each reads the whole store on a thread, and anyone at the peer port can request one.
+static HASHES: Semaphore = Semaphore::const_new(2);
+
 /// Accepts connections until the future is dropped, which closes all of them.
 ///
-/// A TLS connection counts towards the limit only after its handshake, so stalled handshakes cannot lock members out.
+/// Newer connections can replace one that has not sent the cluster id, so strangers cannot lock members out.
 pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Option<TlsAcceptor>) {
     let mut connections = JoinSet::new();
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let undecided = PendingConnections::new(CONNECTIONS_MAX);
+    let mut warnings = Throttle::new(REFUSAL_LOG_INTERVAL);
     let shared = Arc::new((tls.map_or(TlsMode::Plain, TlsMode::Tls), Rejections::for_peers()));
     loop {
         while connections.try_join_next().is_some() {}
-        if matches!(shared.0, TlsMode::Plain) && permits.acquire().await.is_err() {
-            return;
-        }
-        match listener.accept().await {
-            Ok(socket) => {
-                let (transport, shared, permits) = (transport.clone(), shared.clone(), permits.clone());
-                let (mut slot, _) = undecided.enter();
-                connections.spawn(async move {
-                    let (security, rejections): &(TlsMode, Rejections) = &shared;
-                    let address = socket.peer();
-                    // Messages are small and latency matters. The socket still works if the option cannot be set.
-                    let _slower = socket.set_nodelay();
-                    // Until it has a permit, this connection can be evicted by newer ones.
-                    let admitting = async {
-                        let stream = open(security, socket, rejections).await?;
-                        Ok((stream, permits.acquire_owned().await))
-                    };
-                    let (stream, _permit) = match slot.unless_evicted(timeout(HEAD_TIMEOUT, admitting)).await {
-                        Some(Ok(Ok((stream, Ok(permit))))) => (stream, permit),
-                        Some(Ok(Err(rejected))) => return rejections.log(&rejected),
-                        Some(Ok(Ok((_, Err(_)))) | Err(_)) | None => return,
-                    };
-                    drop(slot);
-                    let stream = WriteTimeout::over(stream, transport.timeouts.write);
-                    serve_connection(transport, stream, address).await;
-                });
-            }
+        let socket = match listener.accept().await {
+            Ok(socket) => socket,
             // The member is shutting down.
             Err(error) if is_rt_shutdown_err(&error) => return,
             Err(error) => {
-                tracing::warn!(error = %error, "failed to accept a connection of a peer");
+                if let Some(suppressed) = warnings.due("", Instant::now()) {
+                    tracing::warn!(%error, "suppressed-lines" = suppressed, "failed to accept a connection of a peer");
+                }
                 tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
             }
-        }
+        };
+        let mut slot = PEERS.admit(PEERS_MAX).await;
+        let (transport, shared, id) = (transport.clone(), shared.clone(), slot.id());
+        connections.spawn(async move {
+            let serving = pin!(async {
+                let (security, rejections): &(TlsMode, Rejections) = &shared;
+                let address = socket.peer();
+                // Messages are small and latency matters. The socket still works if the option cannot be set.
+                let _slower = socket.set_nodelay();
+                match timeout(HEAD_TIMEOUT, open(security, socket, rejections)).await {
+                    Ok(Ok(stream)) => {
+                        let stream = WriteTimeout::over(stream, transport.timeouts.write);
+                        serve_connection(transport, stream, address, Some(id)).await;
+                    }
+                    Ok(Err(rejected)) => rejections.log(&rejected),
+                    Err(_) => {}
+                }
+            });
+            slot.unless_evicted(serving).await;
+        });
     }
 }
 
 /// Serves one connection until it closes. `address` is used in log lines, and is `None` for a unix socket.
-pub(super) async fn serve_connection<S>(transport: Arc<Transport>, stream: WriteTimeout<S>, address: Option<SocketAddr>)
-where
+pub(super) async fn serve_connection<S>(
+    transport: Arc<Transport>,
+    stream: WriteTimeout<S>,
+    address: Option<SocketAddr>,
+    slot: Option<SlotId>,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let inline_connection = InlineConnection::new(transport.runtimes.links.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
         let transport = transport.clone();
+        if let Some(slot) = slot
+            && transport.is_same_cluster(request.headers()) == Some(true)
+        {
+            slot.confirm();
+        }
         request.extensions_mut().insert(admission::RemoteAddr(address));
         async move { Ok::<_, Infallible>(handle(&transport, request).await) }
     });
@@ -326,8 +335,13 @@ async fn hash_kv(transport: &Transport, request: Request<Incoming>) -> Reply {
         return text(StatusCode::BAD_REQUEST, "error unmarshalling request");
     };
     let local = transport.local.clone();
-    let hashed = tokio::task::spawn_blocking(move || local.hash_kv(query.revision)).await;
-    match hashed.unwrap_or_else(|error| Err(error.to_string())) {
+    // The thread holds the permit, because it outlives a cancelled request.
+    let permit = HASHES.acquire().await;
+    let hashed = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        local.hash_kv(query.revision)
+    });
+    match hashed.await.unwrap_or_else(|error| Err(error.to_string())) {
         Err(reason) => text(StatusCode::BAD_REQUEST, &reason),
         Ok(hash) => {
             let mut body = serde_json::json!({ "header": { "revision": hash.revision } });

@@ -10,6 +10,8 @@ use std::future::Future;
 use store::auth::Caller;
 use store::{Fault, Header, ReadError, Refusal, Reply, nested};
 
+pub(super) use crate::edge::blocking;
+
 /// Decodes a request.
 pub(super) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
     M::decode(message).map_err(decode_error)
@@ -131,16 +133,4 @@ pub(super) fn exit_on_fault(fault: &Fault) -> ! {
 /// Runs `work` through [`blocking`] if `is_long`, and inline otherwise.
 pub(super) async fn blocking_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
     if is_long { blocking(work).await } else { work() }
-}
-
-/// Runs slow work on the blocking thread pool.
-pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(outcome) => outcome,
-        Err(error) => match error.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is shutting down, and will drop the caller.
-            Err(_) => std::future::pending().await,
-        },
-    }
 }

@@ -4,6 +4,7 @@ use super::bind::Bound;
 use crate::config::security::Side;
 use crate::config::{Config, Url, url};
 use crate::handle::{Handle, Settings};
+use crate::listen::Protocols;
 use crate::{logging, version};
 use std::path::PathBuf;
 
@@ -121,9 +122,9 @@ fn tls_info(side: &Side) -> String {
 }
 
 /// Logs that a listener is serving clients.
-pub(super) fn serving_clients(bound: &Bound) {
+pub(super) fn serving_clients(bound: &Bound, protocols: Protocols) {
     tracing::info!("ready to serve client requests");
-    let (traffic, address) = ("grpc+http", &bound.address);
+    let (traffic, address) = (if protocols == Protocols::All { "grpc+http" } else { "http" }, &bound.address);
     if bound.is_plain {
         tracing::info!(traffic, address, "serving client traffic insecurely; this is strongly discouraged!");
     }

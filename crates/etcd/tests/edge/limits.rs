@@ -227,6 +227,20 @@ async fn a_long_response_whose_deadline_passes_is_reset() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn without_request_memory_only_small_requests_on_quiet_connections_are_served() {
+    let server = Server::new(Limits { request_memory_bytes_max: 0, ..Limits::default() });
+    let exhausted = |(code, message): (String, String)| code == "8" && message.contains("too much memory");
+    let mut busy = Client::new(server.connect()).await;
+    let _open: Vec<_> = (0..16).map(|_| busy.begin("/test.Echo/Unary", &[])).collect();
+    assert!(exhausted(busy.begin("/test.Echo/Unary", &[]).answer().await.grpc()));
+
+    let mut quiet = Client::new(server.connect()).await;
+    assert!(exhausted(quiet.begin("/test.Echo/Unary", &[("token", &"t".repeat(10_000))]).answer().await.grpc()));
+    assert!(exhausted(quiet.call("/test.Echo/Unary", &[], frame(&[1; 200_000])).await.grpc()));
+    assert_eq!(quiet.call("/test.Echo/Unary", &[], frame(&[1; 30_000])).await.body, frame(&[1; 30_000]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn unfinished_messages_share_a_size_limit() {
     let limits = Limits { partial_bytes_max: 50_000, ..Limits::default() };
     let server = Server::new(limits);

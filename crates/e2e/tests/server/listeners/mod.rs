@@ -2,7 +2,9 @@
 //!
 //! The expected behaviour was observed with etcd 3.7.4.
 
+mod exposure;
 mod members;
+mod open_files;
 mod privileged;
 mod refused;
 mod rejected;

@@ -1,10 +1,10 @@
 //! `/debug/vars`: the variables that etcd publishes through Go's `expvar`, where this process has an equivalent.
 
 use crate::handle::Handle;
-use crate::http::page::{error, json};
+use crate::http::page::json;
 use bytes::Bytes;
+use http::Response;
 use http::header::{CONTENT_TYPE, HeaderValue};
-use http::{Response, StatusCode};
 use raft::{Role, Stream};
 use rustix::process::{Resource, getrlimit};
 use serde_json::{Map, Value, json};
@@ -15,10 +15,7 @@ const PAUSES: usize = 256;
 pub(super) async fn answer(handle: &Handle) -> Response<Bytes> {
     let handle = handle.clone();
     // This may block while Core waits for the disk.
-    let status = tokio::task::spawn_blocking(move || handle.raft_status()).await;
-    let Ok(status) = status else {
-        return error(StatusCode::INTERNAL_SERVER_ERROR, "the member is shutting down");
-    };
+    let status = crate::edge::blocking(move || handle.raft_status()).await;
     let memory = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let vars = [

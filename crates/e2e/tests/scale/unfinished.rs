@@ -1,0 +1,73 @@
+//! Requests that clients begin and never finish, on many connections.
+
+use proto::etcdserverpb::{PutRequest, PutResponse};
+use proto::methods::path;
+use testkit::http2::{Call, Client, frame};
+use testkit::{Cluster, http1, in_time};
+use tokio::io::AsyncWriteExt;
+
+/// The member's limit of 512 MiB, with an allowance for the allocator. Without the limit, each test exceeds this.
+const PEAK_BYTES_MAX: u64 = 900 << 20;
+
+/// The member serves a small request, and has stayed within its memory.
+async fn check(cluster: &Cluster) {
+    let member = &cluster.members[0];
+    let put = PutRequest { key: "a".into(), ..PutRequest::default() };
+    Client::connect(member.client_port).await.unary::<PutResponse>(path::PUT, put).await;
+    let peak = member.memory_bytes("VmHWM");
+    println!("peak: {} MiB", peak >> 20);
+    assert!(peak < PEAK_BYTES_MAX, "{} MiB", peak >> 20);
+}
+
+/// Waits until the data of a call is sent, or the call is refused.
+async fn sent(call: &mut Call) {
+    call.send.reserve_capacity(1);
+    let _capacity =
+        in_time("the data to be sent", std::future::poll_fn(|context| call.send.poll_capacity(context))).await;
+    call.send.reserve_capacity(0);
+}
+
+/// Opens `calls` calls on each connection, and sends `bytes` of a longer message on each.
+async fn with_calls(title: &str, connections: usize, calls: usize, bytes: usize) {
+    let cluster = Cluster::start(title, 1, &[]).await;
+    let begun = bytes::Bytes::from(frame(&vec![0; bytes])).slice(..bytes);
+    let mut open = Vec::new();
+    for _ in 0..connections {
+        let mut client = Client::connect(cluster.members[0].client_port).await;
+        for _ in 0..calls {
+            let mut call = client.begin(path::PUT, &[]);
+            call.send.send_data(begun.clone(), false).expect("the call is open");
+            if bytes > 100 {
+                sent(&mut call).await;
+            }
+            open.push(call);
+        }
+        // The response follows the calls before it.
+        client.call("/unknown/Method", &[], Vec::new()).await;
+    }
+    check(&cluster).await;
+}
+
+#[tokio::test]
+async fn unfinished_messages_share_a_limit() {
+    with_calls("unfinished-messages", 8, 100, 1_500_000).await;
+}
+
+#[tokio::test]
+async fn idle_calls_share_a_limit() {
+    with_calls("idle-calls", 600, 1_000, 5).await;
+}
+
+#[tokio::test]
+async fn unfinished_bodies_at_the_gateway_share_a_limit() {
+    let cluster = Cluster::start("unfinished-bodies", 1, &[]).await;
+    let head = "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 8000000\r\n\r\n{\"key\":\"";
+    let request = head.to_owned() + &"A".repeat(7_000_000);
+    let mut open = Vec::new();
+    for _ in 0..200 {
+        let mut stream = http1::connect(cluster.members[0].client_port).await.expect("the member is listening");
+        let _sent_or_refused = in_time("a request to be sent", stream.write_all(request.as_bytes())).await;
+        open.push(stream);
+    }
+    check(&cluster).await;
+}
