@@ -143,7 +143,10 @@ impl Raft {
             true => self.tail.batch(peer.next, bytes_max),
             false => Vec::new(),
         };
-        if entries.is_empty() && !even_if_empty {
+        // A probe waits for its entries. If an empty one were acknowledged first, the next append would overlap them, and
+        // the peer would ignore it.
+        let awaits_fetch = peer.stream == Stream::Probe && peer.is_fetching;
+        if entries.is_empty() && (!even_if_empty || awaits_fetch) {
             return false;
         }
         let bytes = entries.iter().map(|entry| entry.data.len()).sum();

@@ -128,3 +128,17 @@ fn entries_that_the_log_has_dropped_cause_a_snapshot() {
     cluster.on(1, |raft| raft.report_snapshot(3, true));
     expect_caught_up(&mut cluster, 2);
 }
+
+#[test]
+fn no_empty_probe_precedes_one_with_retained_entries() {
+    let mut cluster = led_by_one();
+    cluster.isolate(3);
+    write_and_compact(&mut cluster, 20);
+    cluster.on(1, |raft| raft.report_unreachable(3));
+    cluster.heal();
+    let response = message(MessageKind::HeartbeatResp, 3, 1, cluster.status(1).term);
+    cluster.on(1, |raft| raft.step(response)).unwrap();
+    let probes = cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == 3);
+    assert_eq!(probes.map(|probe| probe.entries.is_empty()).collect::<Vec<_>>(), [false]);
+    expect_caught_up(&mut cluster, 0);
+}
