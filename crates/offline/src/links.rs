@@ -124,12 +124,13 @@ pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), String>
 pub fn check_link(data: &Path, part: &str) -> Result<(), String> {
     let target = resolved(&data.join(part));
     check_owner(data, part, &target)?;
-    // A restore and earlier builds record no owner.
-    if recorded(&target).is_some() || !is_unused_copy(data, part) {
+    // A restore and earlier builds record no owner. File times then reveal a copy of the log's link. They say nothing
+    // about other links: an operator or a container's entry point may create those at any time.
+    if part != dirs::LOG || recorded(&target).is_some() || !is_unused_copy(data, part) {
         return Ok(());
     }
     let claim = match target.parent() {
-        Some(dir) if part == dirs::LOG && target.ends_with("log") => format!("give --wal-dir {}", dir.display()),
+        Some(dir) if target.ends_with("log") => format!("give --wal-dir {}", dir.display()),
         _ => format!("write the line {} to the file {}", resolved(data).display(), target.join(OWNER).display()),
     };
     Err(format!(

@@ -309,3 +309,12 @@ async fn a_copy_does_not_write_through_other_links() {
         offline::defrag(&cluster.directory.join("data"), Some(TIMEOUT)).expect("the original owns it");
     }
 }
+
+/// A container's entry point may link a new data directory to a volume that an earlier build has written.
+#[tokio::test]
+async fn a_new_link_to_data_without_an_owner() {
+    let cluster = &mut Cluster::plan("new-link", 1, &[]);
+    serves(cluster, "volume", None, &[], "a").await;
+    run_in(cluster, "mkdir data; ln -s \"$PWD/volume/member\" data/member");
+    serves(cluster, "data", None, &["a"], "b").await;
+}
