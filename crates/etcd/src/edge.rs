@@ -114,7 +114,8 @@ async fn run_until_stopped(mut stopped: oneshot::Receiver<()>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeSet, HashSet};
+    use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
 
@@ -144,16 +145,27 @@ mod tests {
     #[tokio::test]
     async fn slow_work_uses_a_bounded_number_of_threads() {
         let edge = Thread::start().unwrap();
-        let work = || {
-            std::thread::sleep(Duration::from_millis(10));
-            format!("{:?}", std::thread::current().id())
-        };
-        let calls: Vec<_> = (0..100).map(|_| edge.runtime.spawn(blocking(work))).collect();
-        let mut threads = BTreeSet::new();
-        for call in calls {
-            threads.insert(call.await.unwrap());
+        let gate = Arc::new(tokio::sync::RwLock::new(()));
+        let closed = gate.write().await;
+        let (report, mut started) = tokio::sync::mpsc::unbounded_channel();
+        for _ in 0..2 * BLOCKING_THREADS_MAX {
+            let (gate, report) = (gate.clone(), report.clone());
+            edge.runtime.spawn(blocking(move || {
+                report.send(std::thread::current().id()).unwrap();
+                drop(gate.blocking_read());
+            }));
         }
-        assert!(threads.len() <= BLOCKING_THREADS_MAX, "{threads:?}");
+        // Tasks start in order, so all work has been submitted when this one has run.
+        edge.runtime.spawn(async {}).await.unwrap();
+        let mut threads = HashSet::new();
+        for _ in 0..BLOCKING_THREADS_MAX {
+            threads.insert(started.recv().await.unwrap());
+        }
+        drop(closed);
+        for _ in 0..BLOCKING_THREADS_MAX {
+            threads.insert(started.recv().await.unwrap());
+        }
+        assert_eq!(threads.len(), BLOCKING_THREADS_MAX);
     }
 
     #[tokio::test]

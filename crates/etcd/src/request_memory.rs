@@ -4,9 +4,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The limit on the total.
+/// The limit on the total. Unread responses count too when a call begins.
 pub const BYTES_MAX: usize = 512 << 20;
-/// The unfinished bytes and the number of calls that a connection may have even above the limit.
+/// The unfinished bytes, the unread bytes and the number of calls that a connection may have even above the limit.
 pub const EXEMPT_BYTES: usize = 64 << 10;
 pub const EXEMPT_CALLS: usize = 16;
 /// The error text of a refusal.

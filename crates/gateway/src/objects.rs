@@ -6,10 +6,10 @@ use crate::allowance::{Allowance, Share};
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
 
-/// The memory for incomplete objects, beyond [`INCOMPLETE_BYTES_MIN`] of each.
-static INCOMPLETE: Allowance = Allowance::new(256 << 20);
+/// The memory for incomplete objects and WebSocket messages, beyond [`INCOMPLETE_BYTES_MIN`] of each.
+pub(crate) static INCOMPLETE: Allowance = Allowance::new(256 << 20);
 /// An incomplete object up to this size is always accepted.
-const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
+pub(crate) const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
 
 pub(crate) struct Objects {
     received: BytesMut,

@@ -1,11 +1,12 @@
 //! WebSocket transport. Each client message is a chunk of the request body, and each response line is one message.
 
 use crate::failure::{Failure, INVALID_ARGUMENT};
+use crate::objects::{INCOMPLETE, INCOMPLETE_BYTES_MIN};
 use crate::response::{Body, error_response, full};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use futures_util::{SinkExt, StreamExt, stream};
+use futures_util::{SinkExt, Stream, StreamExt, stream};
 use http::header::{
     AUTHORIZATION, CONNECTION, HeaderMap, HeaderName, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
     SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, UPGRADE,
@@ -16,17 +17,23 @@ use hyper::body::Frame;
 use hyper::upgrade::{self, OnUpgrade};
 use hyper_util::rt::TokioIo;
 use sha1::{Digest, Sha1};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame as SocketFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
+use tokio_util::io::InspectReader;
 
 /// RFC 6455, section 1.3.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const BUFFER_BYTES: usize = 8 * 1024;
 /// A longer message is sent in several frames, because the library copies each frame into a buffer that never shrinks.
 const FRAME_BYTES_MAX: usize = 128 * 1024;
+/// The longest header of a frame.
+const FRAME_HEADER_BYTES: usize = 14;
 
 /// Whether the headers ask for a WebSocket.
 pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
@@ -90,11 +97,16 @@ async fn serve<F: Future<Output = Response<Body>>>(
         .write_buffer_size(0)
         .max_message_size(message_bytes_max)
         .max_frame_size(message_bytes_max);
-    let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
-    let (mut outgoing, mut incoming) = socket.split();
+    let buffered = AtomicUsize::new(0);
+    let connection = InspectReader::new(TokioIo::new(upgraded), |bytes: &[u8]| {
+        buffered.fetch_add(bytes.len(), Ordering::Relaxed);
+    });
+    let (mut outgoing, incoming) =
+        WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await.split();
+    let mut incoming = within_allowance(incoming, &buffered);
     let (chunks, received) = mpsc::channel(1);
     let reading = async {
-        while let Some(Ok(message)) = incoming.next().await {
+        while let Some(message) = incoming.next().await {
             if message.is_text() || message.is_binary() {
                 let _not_needed = chunks.send(message.into_data()).await;
             }
@@ -140,6 +152,29 @@ async fn serve<F: Future<Output = Response<Body>>>(
         () = reading => {}
         _closed = answering => {}
     }
+}
+
+/// The client's messages. They end at an error, or when the library's buffer grows while [`INCOMPLETE`] is used up. That
+/// buffer never shrinks, so its peak counts. The connection adds the bytes that it reads to `buffered`.
+fn within_allowance(
+    mut incoming: impl Stream<Item = Result<Message, Error>> + Unpin,
+    buffered: &AtomicUsize,
+) -> impl Stream<Item = Message> {
+    let (mut share, mut peak) = (INCOMPLETE.share(), INCOMPLETE_BYTES_MIN);
+    stream::poll_fn(move |context| {
+        let next = incoming.poll_next_unpin(context).map(|next| next?.ok());
+        let bytes = buffered.load(Ordering::Relaxed);
+        if bytes > peak {
+            peak = bytes;
+            if !share.set(peak - INCOMPLETE_BYTES_MIN) {
+                return Poll::Ready(None);
+            }
+        }
+        if let Poll::Ready(Some(message)) = &next {
+            buffered.store(bytes.saturating_sub(FRAME_HEADER_BYTES + message.len()), Ordering::Relaxed);
+        }
+        next
+    })
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use member::boot::dirs;
 
 /// The name of the file with the path of the data directory. `owner.new` is its temporary name.
 const OWNER: &str = "owner";
-/// The number of directories next to a missing owner that are searched for it.
+/// The number of directories that are searched for an owner whose place is unknown.
 const NEIGHBOURS_MAX: usize = 1000;
 
 /// The directories that a member writes to, each after its parent.
@@ -61,16 +61,19 @@ fn recorded(target: &Path) -> Option<PathBuf> {
 
 /// The data directory other than `data` that uses `target` as its `part`.
 fn other_owner(data: &Path, part: &str, target: &Path) -> Option<PathBuf> {
-    let owner = recorded(target).filter(|owner| !is_same_directory(owner, data))?;
     let uses = |dir: &Path| is_same_directory(&dir.join(part), target);
-    if uses(&owner) {
-        return Some(owner);
-    }
+    let near = match recorded(target) {
+        Some(owner) if is_same_directory(&owner, data) => return None,
+        Some(owner) if uses(&owner) => return Some(owner),
+        // The original may have been renamed since it was copied.
+        Some(owner) => owner,
+        // A restore and earlier builds record no owner.
+        None => resolved(data),
+    };
     if !is_unused_copy(data, part) {
         return None;
     }
-    // The original may have been renamed since it was copied.
-    let neighbours = fs::read_dir(owner.parent()?).ok()?.take(NEIGHBOURS_MAX).flatten();
+    let neighbours = fs::read_dir(near.parent()?).ok()?.take(NEIGHBOURS_MAX).flatten();
     neighbours.map(|entry| entry.path()).find(|dir| uses(dir) && !is_unused_copy(dir, part))
 }
 
@@ -124,8 +127,8 @@ pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), String>
 pub fn check_link(data: &Path, part: &str) -> Result<(), String> {
     let target = resolved(&data.join(part));
     check_owner(data, part, &target)?;
-    // A restore and earlier builds record no owner. File times then reveal a copy of the log's link. They say nothing
-    // about other links: an operator or a container's entry point may create those at any time.
+    // Without a record and an original nearby, file times reveal a copy of the log's link. They say nothing about other
+    // links: an operator or a container's entry point may create those at any time.
     if part != dirs::LOG || recorded(&target).is_some() || !is_unused_copy(data, part) {
         return Ok(());
     }

@@ -112,10 +112,7 @@ impl Cluster {
             }
             member.kill();
             let missed = if is_long { self.plan.snapshot_count() * 5 / 4 } else { self.plan.rate.into() };
-            let back_at = self.progress.total("txns") + missed;
-            while self.progress.total("txns") < back_at && !self.plan.is_over() {
-                sleep(PAUSE).await;
-            }
+            self.plan.until_over(self.progress.wait_for("txns", missed)).await;
             let installs = |member: &Member| member.output().matches("applying snapshot").count();
             let before = installs(&member);
             member.try_start()?;

@@ -61,8 +61,13 @@ impl Plan {
 
     /// Waits for the next tick. Returns false once the run is over.
     pub async fn tick(&self, ticks: &mut Interval) -> bool {
-        let _ = tokio::time::timeout_at((self.start + self.duration).into(), ticks.tick()).await;
+        self.until_over(ticks.tick()).await;
         !self.is_over()
+    }
+
+    /// Waits for an event, but not beyond the end of the run.
+    pub async fn until_over(&self, event: impl Future) {
+        let _ = tokio::time::timeout_at((self.start + self.duration).into(), event).await;
     }
 }
 

@@ -5,11 +5,13 @@ use anyhow::{Result, ensure};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
+use tokio::sync::Notify;
 
 /// The successes of each kind in each quarter of the run.
 pub struct Progress {
     plan: Plan,
     counts: RefCell<BTreeMap<&'static str, [u64; 4]>>,
+    changed: Notify,
 }
 
 const KINDS: [&str; 12] = [
@@ -30,12 +32,21 @@ const KINDS: [&str; 12] = [
 impl Progress {
     /// All counts are zero.
     pub fn new(plan: Plan) -> Progress {
-        Progress { plan, counts: RefCell::new(KINDS.map(|kind| (kind, [0; 4])).into()) }
+        Progress { plan, counts: RefCell::new(KINDS.map(|kind| (kind, [0; 4])).into()), changed: Notify::new() }
     }
 
     /// Counts one success.
     pub fn count(&self, kind: &str) {
         self.counts.borrow_mut().get_mut(kind).expect("the kind is listed")[self.plan.quarter().min(3)] += 1;
+        self.changed.notify_waiters();
+    }
+
+    /// Waits for this many further successes.
+    pub async fn wait_for(&self, kind: &str, more: u64) {
+        let total = self.total(kind) + more;
+        while self.total(kind) < total {
+            self.changed.notified().await;
+        }
     }
 
     /// The successes so far.

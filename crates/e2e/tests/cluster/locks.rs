@@ -1,6 +1,7 @@
 //! Locks and elections have one holder at a time, in arrival order. A cancelled waiter leaves nothing behind.
 
 use client::Client;
+use prost::Message;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
 use proto::methods::path;
@@ -10,7 +11,7 @@ use proto::v3electionpb::{
 };
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use std::time::Duration;
-use testkit::{Cluster, ELECTIONS, Member, grpc};
+use testkit::{Cluster, ELECTIONS, Member, grpc, http2};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
 
@@ -284,6 +285,31 @@ async fn many_waiters_for_one_lock() {
     drop(channel);
     wait_for_leases(&cluster, 1).await;
     testkit::keys_below(&client, "many/", 1).await;
+}
+
+/// An event above 4 MiB is read from history in pieces.
+#[tokio::test]
+async fn an_observer_sees_very_long_values() {
+    let cluster = Cluster::start("locks-observe-long", 1, &["--max-request-bytes", "6000000"]).await;
+    let member = &cluster.members[0];
+    let proclaim = async |value: Vec<u8>| {
+        let put = PutRequest { key: "e/1".into(), value: value.into(), ..PutRequest::default() };
+        member.client().put(put).await.expect("a put");
+    };
+    let values = [vec![1], vec![2; 5_000_000], vec![3; 5_000_000], vec![4]];
+    proclaim(values[0].clone()).await;
+    let mut connection = http2::Client::connect(member.client_port).await;
+    let mut call = connection.begin(path::ELECTION_OBSERVE, &[]);
+    let request = http2::frame(&LeaderRequest { name: "e".into() }.encode_to_vec());
+    call.send.send_data(request.into(), true).expect("the call is open");
+    let mut seen = http2::Reader::new(call.body().await);
+    for value in &values[1..] {
+        proclaim(value.clone()).await;
+    }
+    for value in values {
+        let response: LeaderResponse = seen.next().await.expect("the stream is open");
+        assert!(response.kv.expect("a leader").value == value, "the value of {}", value[0]);
+    }
 }
 
 /// Election leaders change rapidly, and the cluster's leader is killed meanwhile. On every member, an observer sees

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use testkit::{Cluster, Member, TIMEOUT, command};
 
+/// A script that waits until the clock of the file system has advanced.
+const CLOCK_ADVANCES: &str = "touch then; for _ in $(seq 10000); do touch now; [ now -nt then ] && break; done";
+
 pub async fn put(client: &Client, key: &str) {
     let put = PutRequest { key: key.to_owned().into(), ..PutRequest::default() };
     client.put(put).await.expect("a put");
@@ -274,12 +277,12 @@ async fn a_data_directory_can_be_moved_or_put_back_from_a_copy() {
 async fn a_log_without_an_owner() {
     let cluster = &mut Cluster::plan("wal-dir-released", 1, &[]);
     serves(cluster, "data", Some("wal"), &[], "a").await;
-    // The clock of the file system must advance before the copies are made.
-    run_in(cluster, "rm wal/log/owner; cp -a wal drill-wal; touch then");
-    run_in(cluster, "for _ in $(seq 10000); do touch now; [ now -nt then ] && break; done");
-    run_in(cluster, "cp -a data drill; cp -r data plain");
-    is_refused(cluster, "drill", None, "is a copy").await;
-    is_refused(cluster, "plain", None, "is a copy").await;
+    run_in(cluster, &format!("rm wal/log/owner; cp -a wal drill-wal; {CLOCK_ADVANCES}"));
+    run_in(cluster, "cp -a data drill; cp -r data plain; mkdir far; cp -a data far/drill");
+    is_refused(cluster, "drill", None, "belongs to the data directory").await;
+    is_refused(cluster, "drill", Some("wal"), "belongs to the data directory").await;
+    is_refused(cluster, "plain", None, "belongs to the data directory").await;
+    is_refused(cluster, "far/drill", None, "is a copy").await;
     serves(cluster, "drill", Some("drill-wal"), &["a"], "drill").await;
     serves(cluster, "data", None, &["a"], "b").await;
 }
@@ -302,11 +305,16 @@ async fn a_copy_does_not_write_through_other_links() {
         let cluster = &mut Cluster::plan("linked-part", 1, &[]);
         run_in(cluster, &format!("mkdir -p disk $(dirname data/{part}); ln -s \"$PWD/disk\" data/{part}"));
         serves(cluster, "data", None, &[], "a").await;
-        run_in(cluster, "cp -a data drill");
+        run_in(cluster, &format!("{CLOCK_ADVANCES}; cp -a data drill"));
         is_refused(cluster, "drill", None, "cp -aL").await;
         let refused = offline::defrag(&cluster.directory.join("drill"), Some(TIMEOUT)).expect_err("it is shared");
         assert!(refused.to_string().contains("belongs to the data directory"), "{refused}");
         offline::defrag(&cluster.directory.join("data"), Some(TIMEOUT)).expect("the original owns it");
+
+        // Earlier builds record no owner.
+        run_in(cluster, &format!("rm disk/owner; {CLOCK_ADVANCES}; cp -a data later"));
+        is_refused(cluster, "later", None, "cp -aL").await;
+        serves(cluster, "data", None, &["a"], "b").await;
     }
 }
 

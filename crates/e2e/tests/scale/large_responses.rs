@@ -128,17 +128,9 @@ async fn http_watch(member: &Member, start_revision: i64, fragment: bool) -> Inc
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 async fn socket_watch(member: &Member) -> Socket {
-    let headers = [
-        ("connection", "Upgrade"),
-        ("upgrade", "websocket"),
-        ("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ=="),
-        ("sec-websocket-version", "13"),
-    ];
-    let stream = http1::connect(member.client_port).await.expect("the member listens");
-    let response = http1::begin(stream, http1::request("GET", "/v3/watch", &headers, "").map(Full::new)).await;
-    let upgraded = hyper::upgrade::on(response.expect("a response")).await.expect("a WebSocket");
+    let upgraded = slow::upgrade(member, "/v3/watch").await;
     let config = WebSocketConfig::default().max_message_size(None).max_frame_size(None);
-    let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Client, Some(config)).await;
+    let mut socket = WebSocketStream::from_raw_socket(upgraded, Role::Client, Some(config)).await;
     socket.send(Message::text(create(0, false).to_string())).await.expect("the message is sent");
     assert_eq!(message(&mut socket).await["result"]["created"], true);
     socket

@@ -1,6 +1,7 @@
-//! Requests that clients begin and never finish, on many connections.
+//! Requests that clients begin and never finish, and responses that they never read, on many connections.
 
-use proto::etcdserverpb::{PutRequest, PutResponse};
+use crate::slow;
+use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
 use proto::methods::path;
 use testkit::http2::{Call, Client, frame};
 use testkit::{Cluster, http1, in_time};
@@ -68,6 +69,38 @@ async fn unfinished_bodies_at_the_gateway_share_a_limit() {
         let mut stream = http1::connect(cluster.members[0].client_port).await.expect("the member is listening");
         let _sent_or_refused = in_time("a request to be sent", stream.write_all(request.as_bytes())).await;
         open.push(stream);
+    }
+    check(&cluster).await;
+}
+
+#[tokio::test]
+async fn unfinished_websocket_messages_share_a_limit() {
+    let cluster = Cluster::start("unfinished-websockets", 1, &[]).await;
+    // A binary frame of 8,000,000 bytes with a mask of zeros.
+    let begun = [&[0x82, 0xff][..], &8_000_000u64.to_be_bytes(), &[0; 4], &vec![b' '; 7_000_000]].concat();
+    let mut open = Vec::new();
+    for _ in 0..200 {
+        let mut stream = slow::upgrade(&cluster.members[0], "/v3/watch").await;
+        let _sent_or_refused = in_time("a message to be sent", stream.write_all(&begun)).await;
+        open.push(stream);
+    }
+    check(&cluster).await;
+}
+
+#[tokio::test]
+async fn short_unread_responses_share_a_limit() {
+    let cluster = Cluster::start("unread-responses", 1, &[]).await;
+    let member = &cluster.members[0];
+    let put = PutRequest { key: "long".into(), value: vec![0; 3_900].into(), ..PutRequest::default() };
+    member.client().put(put).await.expect("a put");
+    let range = RangeRequest { key: "long".into(), serializable: true, ..RangeRequest::default() };
+    let mut open = Vec::new();
+    for _ in 0..20 {
+        let mut client = slow::connect(member, 0).await;
+        let mut calls: Vec<Call> = (0..12_000).map(|_| slow::ask(&mut client, path::RANGE, &range)).collect();
+        for call in &mut calls {
+            open.push(call.body().await);
+        }
     }
     check(&cluster).await;
 }

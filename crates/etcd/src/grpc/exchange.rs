@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::{Answer, LongMessage};
 use super::fields::is_refused;
-use super::message::{Compression, Decoder, Framed, PartialBytes, UnsentBytes};
+use super::message::{Compression, Decoder, Framed, PartialBytes, UnsentBytes, total_unsent_bytes};
 use super::metadata::{self, Metadata};
 use super::status::{Code, Status};
 use super::stream::{Inbound, MESSAGE_SENT_BYTES_MAX, Outbound, Responder, too_large, unless_reset};
@@ -49,8 +49,8 @@ pub(super) fn exchange<S: Service>(
     let is_plain = limits.serves_http && !metadata::mentions_grpc(headers);
     let mut share = Share::default();
     share.set(head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES });
-    let is_exempt = calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS;
-    let call = if is_exempt || request_memory::total_bytes() <= limits.request_memory_bytes_max {
+    let is_exempt = calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && unsent.bytes() <= EXEMPT_BYTES;
+    let call = if is_exempt || request_memory::total_bytes() + total_unsent_bytes() <= limits.request_memory_bytes_max {
         Some(begin(service, limits, (unsent, partial), is_plain, request, respond))
     } else {
         // The stream is dropped without waiting for the end of the request, which would hold memory too.

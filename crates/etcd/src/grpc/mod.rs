@@ -102,7 +102,7 @@ pub struct Limits {
     pub unsent_bytes_max: usize,
     /// The limit on bytes of incomplete request messages per connection. The message that exceeds it is refused.
     pub partial_bytes_max: usize,
-    /// The limit on the memory of open calls and incomplete messages, over all connections of the process.
+    /// The limit on the memory of open calls, incomplete messages and unsent responses, over all connections.
     pub request_memory_bytes_max: usize,
     /// A long response is cancelled, and its resources are freed, if the client reads nothing for this long.
     pub stall_timeout: Duration,
