@@ -375,6 +375,7 @@ impl Core {
         defer_commits(&mut self.deferred, appends, &mut outputs.appends);
         if std::mem::take(&mut self.ticked) {
             outputs.appends.extend(self.deferred.take());
+            self.compaction.tick();
         }
         for ready in reads.drain(..) {
             self.reads.confirmed(&ready.context, ready.index);

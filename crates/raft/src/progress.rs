@@ -19,8 +19,8 @@ use std::collections::VecDeque;
 use crate::{Entry, Index};
 
 /// The limit on the entries in a probe. A probe is repeated after each heartbeat until it is answered. On a slow link,
-/// the copies of a large one would delay all further entries. A single entry may exceed this.
-const PROBE_BYTES_MAX: usize = 4 << 10;
+/// the copies of a large one would delay all further entries. A probe for a longer entry is empty.
+pub(crate) const PROBE_BYTES_MAX: usize = 4 << 10;
 
 /// How entries are sent to a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -95,7 +95,7 @@ pub(crate) struct Progress {
     pub(crate) is_fetching: bool,
     /// It was sent a snapshot, and has not reached the entries in memory since.
     pub(crate) is_recovering: bool,
-    /// Ticks since its last response. The maximum if there was none, or if it has been unreachable since.
+    /// Ticks since its last response. The maximum if there was none.
     silent_ticks: u32,
     /// Ticks for which it has lacked entries and acknowledged none.
     stalled_ticks: u32,
@@ -135,7 +135,6 @@ impl Progress {
 
     /// Messages in flight are probably lost.
     pub(crate) fn unreachable(&mut self) {
-        self.silent_ticks = u32::MAX;
         if self.stream == Stream::Replicate {
             self.become_probe();
         }
@@ -203,6 +202,11 @@ impl Progress {
             Stream::Probe | Stream::Replicate => self.paused,
             Stream::Snapshot { .. } => true,
         }
+    }
+
+    /// Waits for the response to a probe.
+    pub(crate) fn pause(&mut self) {
+        self.paused = true;
     }
 
     /// Resumes sending without an acknowledgement, because the member has answered a heartbeat.

@@ -3,7 +3,7 @@
 //! Sending is deferred until [`Raft::take`], so that many proposals and acknowledgements result in one message per
 //! peer. Rejected probes and heartbeat responses of lagging peers are handled at once, as in etcd.
 
-use crate::progress::Stream;
+use crate::progress::{PROBE_BYTES_MAX, Stream};
 use crate::read::ReadRequest;
 use crate::role::{Leader, State};
 use crate::step::context_entry;
@@ -138,7 +138,7 @@ impl Raft {
             return false;
         };
         let bytes_max = peer.message_bytes(self.config.message_bytes_max);
-        let entries = match peer.takes_entries() {
+        let mut entries = match peer.takes_entries() {
             true if before < compacted => leader.retained.batch((to, peer), compacted, bytes_max, &mut self.fetches),
             true => self.tail.batch(peer.next, bytes_max),
             false => Vec::new(),
@@ -148,6 +148,10 @@ impl Raft {
         let awaits_fetch = peer.stream == Stream::Probe && peer.is_fetching;
         if entries.is_empty() && (!even_if_empty || awaits_fetch) {
             return false;
+        }
+        if peer.stream == Stream::Probe && entries.first().is_some_and(|entry| entry.data.len() > PROBE_BYTES_MAX) {
+            entries.clear();
+            peer.pause();
         }
         let bytes = entries.iter().map(|entry| entry.data.len()).sum();
         let has_entries = !entries.is_empty();

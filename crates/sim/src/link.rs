@@ -13,7 +13,7 @@ use std::rc::Rc;
 pub const MESSAGE_BYTES: u64 = 64;
 /// The most bytes that a connection sends in one turn.
 const PACKET_BYTES: u64 = 1_460;
-/// The messages that wait for one connection, as in production. Further ones are dropped.
+/// The messages that wait for one connection, as in production. Further ones are dropped, and raft is told.
 const QUEUE_MAX: usize = 4_096;
 const CONNECTIONS: usize = 3;
 
@@ -78,12 +78,14 @@ pub struct Link {
 }
 
 impl Link {
-    /// Queues a transfer, unless its queue is full.
-    pub fn push(&mut self, transfer: Transfer) {
+    /// Queues a transfer. Returns false if its queue is full.
+    pub fn push(&mut self, transfer: Transfer) -> bool {
         let (queue, bytes) = (&mut self.queues[transfer.connection()], transfer.bytes());
-        if queue.len() < QUEUE_MAX {
+        let has_space = queue.len() < QUEUE_MAX;
+        if has_space {
             queue.push_back((transfer, bytes));
         }
+        has_space
     }
 
     /// Sends one packet at `rate` bytes per second. Returns the transfers that it completes.

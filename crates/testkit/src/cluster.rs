@@ -146,6 +146,15 @@ impl Cluster {
         .await;
     }
 
+    /// Kills a follower of three members, and makes the other follower the leader. A new leader retains no entries for
+    /// a member that is down, so it will send a snapshot. Returns the new leader.
+    pub async fn kill_for_snapshot(&mut self, number: usize) -> usize {
+        self.members[number].kill();
+        let successor = 3 - number - self.leader().await;
+        self.make_leader(successor).await;
+        successor
+    }
+
     /// The id of a running member.
     pub async fn id(&self, number: usize) -> u64 {
         let member = &self.members[number];

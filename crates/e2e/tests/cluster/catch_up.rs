@@ -20,7 +20,7 @@ async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
     let present = cluster.others(away);
     let load = Load::start(&cluster, "load", 8, &present);
     load.wait_for_writes(50).await;
-    cluster.members[away].kill();
+    cluster.kill_for_snapshot(away).await;
     let output_before = cluster.members[away].output().len();
     load.wait_for_writes(missed).await;
     let revision = cluster.members[present[0]]
@@ -116,10 +116,7 @@ async fn killed_while_catching_up() {
     let away = cluster.others(cluster.leader().await)[0];
     let load = Load::start(&cluster, "load", 8, &cluster.others(away));
     for _ in 0..4 {
-        cluster.members[away].kill();
-        // A new leader has retained nothing for this member, so it must send a snapshot.
-        let leader = cluster.leader().await;
-        cluster.make_leader(3 - away - leader).await;
+        cluster.kill_for_snapshot(away).await;
         load.wait_for_writes(150).await;
         let offset = cluster.members[away].output().len();
         cluster.members[away].start();

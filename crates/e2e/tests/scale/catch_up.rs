@@ -48,7 +48,8 @@ fn retained_bytes(member: &Member) -> u64 {
 }
 
 /// Starts the member, and waits until it is at most a second's worth of writes behind, after a single snapshot.
-async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
+/// Returns the most bytes that the leader has retained on disk.
+async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) -> u64 {
     let pairs: Vec<String> = peers.iter().chain([&number]).map(|&peer| cluster.members[peer].pair()).collect();
     cluster.members[number].flags(&["--initial-cluster", &pairs.join(",")]);
     cluster.members[number].start();
@@ -64,6 +65,7 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
     let (rate, retained) = (per_second * VALUE_BYTES as f64 / MIB as f64, retained_most / MIB);
     println!("caught up in {:.0?} at {rate:.0} MiB/s of writes; {retained} MiB were retained", started.elapsed());
     assert_eq!(member.output().matches("applied snapshot").count(), 1);
+    retained_most
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -78,7 +80,7 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
 
     let add = async || client.member_add_as_learner(vec![cluster.members[3].peer_url()]).await.ok();
     let added = testkit::until("a learner is added", add).await;
-    join(&mut cluster, 3, &[0, 1, 2]).await;
+    let mut retained = join(&mut cluster, 3, &[0, 1, 2]).await;
     client.member_remove(added.member.expect("the learner").id).await.expect("a removal");
     cluster.members[3].kill();
 
@@ -89,7 +91,8 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
     let replace = Process::spawn_logged(&mut replace, &log).expect("etcdctl starts");
     testkit::until("the replacement is added", async || testkit::log::read(&log).contains("ETCD_NAME").then_some(()))
         .await;
-    join(&mut cluster, 4, &[0, 1, 2]).await;
+    retained += join(&mut cluster, 4, &[0, 1, 2]).await;
+    assert!(retained > 0, "the load was too light to fill a segment during a catch-up");
     let ended = tokio::task::spawn_blocking(|| replace.wait_for(PATIENCE)).await.expect("waiting does not panic");
     assert!(ended.is_some_and(|status| status.success()), "{}", testkit::log::read(&log));
     cluster.members[2].kill();

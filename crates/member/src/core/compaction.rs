@@ -16,6 +16,8 @@ pub(super) struct Compaction {
     compacted: Index,
     /// The last value of [`Release::retained_after`].
     retained_after: Index,
+    /// Whether the next [`Release`] is due even if no position has changed.
+    is_due: bool,
 }
 
 impl Compaction {
@@ -28,6 +30,11 @@ impl Compaction {
     pub fn push(&mut self, bytes: u64) {
         self.sizes.push_back(bytes);
         self.bytes += bytes;
+    }
+
+    /// While entries are retained, the log checks its free space at each tick. A full disk stops all other progress.
+    pub fn tick(&mut self) {
+        self.is_due = self.retained_after < self.compacted;
     }
 
     /// Compacts the entries that are `durable` in Store and exceed `catch_up_entries` or the byte limit. `data_bytes` is
@@ -58,7 +65,7 @@ impl Compaction {
         }
         // Raft is ahead between accepting a snapshot and passing it to Store.
         self.retained_after = raft.retained_after().min(self.compacted);
-        ((self.compacted, self.retained_after) != before).then(|| Release {
+        (std::mem::take(&mut self.is_due) || (self.compacted, self.retained_after) != before).then(|| Release {
             index: self.compacted,
             retained_after: self.retained_after,
             retained_bytes_max: limits::retained_bytes(data_bytes).min(config.bounds.retained_bytes),

@@ -559,6 +559,21 @@ fn the_log_releases_only_entries_that_are_durable_in_the_store() {
     assert!(node.releases.windows(2).all(|pair| pair[0] < pair[1]), "{:?}", node.releases);
 }
 
+/// The log checks its free space at each release. A full disk stops everything else that causes one.
+#[test]
+fn retained_entries_cause_a_release_at_each_tick() {
+    let mut cluster = Cluster::with_leader(3);
+    cluster.isolate(3);
+    (0..100).for_each(|id| cluster.at(1).propose(id));
+    cluster.deliver();
+    let leader = cluster.at(1);
+    leader.step(Input::Synced(100));
+    leader.settle();
+    let before = leader.releases.len();
+    leader.ticks(2);
+    assert_eq!(leader.releases.len(), before + 2);
+}
+
 #[test]
 fn large_entries_are_released_by_the_byte_limit() {
     let mut node = single_leader();

@@ -35,7 +35,7 @@ fn snapshots(cluster: &Cluster) -> usize {
 fn sending_snapshot() -> (Cluster, Message) {
     let mut cluster = led_by_one();
     cluster.isolate(3);
-    cluster.on(1, |raft| raft.report_unreachable(3));
+    cluster.run(config(1).election_ticks);
     write_and_compact(&mut cluster, 5);
     assert_eq!(retained(&cluster), 0, "a member that is down holds nothing");
     cluster.heal();
@@ -141,4 +141,39 @@ fn no_empty_probe_precedes_one_with_retained_entries() {
     let probes = cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == 3);
     assert_eq!(probes.map(|probe| probe.entries.is_empty()).collect::<Vec<_>>(), [false]);
     expect_caught_up(&mut cluster, 0);
+}
+
+#[test]
+fn a_broken_connection_releases_nothing() {
+    let mut cluster = led_by_one();
+    cluster.isolate(3);
+    write_and_compact(&mut cluster, 20);
+    cluster.on(1, |raft| raft.report_unreachable(3));
+    cluster.run(1);
+    assert_eq!(retained(&cluster), 20);
+    cluster.heal();
+    expect_caught_up(&mut cluster, 0);
+}
+
+/// Each round of linearizable reads causes a heartbeat, and each response to that a probe.
+#[test]
+fn a_long_entry_is_not_repeated_in_probes() {
+    for is_compacted in [false, true] {
+        let mut cluster = led_by_one();
+        cluster.isolate(3);
+        cluster.propose(1, &"long".repeat(10_000)).unwrap();
+        cluster.settle();
+        if is_compacted {
+            write_and_compact(&mut cluster, 1);
+        }
+        cluster.on(1, |raft| raft.report_unreachable(3));
+        cluster.heal();
+        for _ in 0..5 {
+            let response = message(MessageKind::HeartbeatResp, 3, 1, cluster.status(1).term);
+            cluster.on(1, |raft| raft.step(response)).unwrap();
+        }
+        let probes = cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == 3);
+        assert_eq!(probes.map(|probe| probe.entries.len()).collect::<Vec<_>>(), [0; 5]);
+        expect_caught_up(&mut cluster, 0);
+    }
 }

@@ -3,6 +3,7 @@
 use super::{Event, World};
 use crate::link::{Speed, Transfer};
 use crate::time::Micros;
+use member::core::Input;
 use raft::MessageKind;
 
 impl World {
@@ -36,7 +37,12 @@ impl World {
             return; // There is no connection.
         }
         let link = self.links.entry((from, to)).or_default();
-        link.push(transfer);
+        let receiver = transfer.message.to;
+        if !link.push(transfer)
+            && let Some(sender) = &mut self.slots[from].alive
+        {
+            sender.core.step(Input::Unreachable(receiver));
+        }
         if !std::mem::replace(&mut link.is_scheduled, true) {
             let at = link.free_at.max(self.now);
             self.at(at, Event::Packet(from, to));

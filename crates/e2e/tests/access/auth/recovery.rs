@@ -41,10 +41,12 @@ async fn catch_up(title: &str, sender: PathBuf, receiver: PathBuf) {
     for round in 1.. {
         assert!(round <= 8, "the member received no snapshot");
         let (added, revoked) = (format!("added{round}"), format!("revoked{round}"));
-        fixture.elect(0).await;
+        fixture.elect(1).await;
         fixture.log_in(0, "root").await.add_account(&revoked).await;
         fixture.expect_account(2, &revoked).await;
         fixture.kill(2).await;
+        // A new leader retains no entries for a member that is down.
+        fixture.elect(0).await;
         let offset = fixture.cluster.members[2].output().len();
         let root = fixture.log_in(0, "root").await;
         root.add_account(&added).await;

@@ -47,9 +47,8 @@ fn shown(bounds: &[f64]) -> String {
 async fn busy() -> Cluster {
     let flags = ["--metrics", "extensive", "--snapshot-count", "100", "--snapshot-catchup-entries", "10"];
     let mut cluster = Cluster::start("metrics-families", 3, &flags).await;
-    let leader = cluster.leader().await;
-    let away = cluster.others(leader)[0];
-    cluster.members[away].kill();
+    let away = cluster.others(cluster.leader().await)[0];
+    let leader = cluster.kill_for_snapshot(away).await;
     let client = cluster.members[leader].client();
     for number in 0..400 {
         let put = PutRequest { key: format!("k{number}").into(), value: "v".into(), ..PutRequest::default() };

@@ -12,7 +12,7 @@ pub const BACKLOG_BYTES: u64 = 1 << 20;
 
 pub fn config(id: u64) -> Config {
     Config {
-        raft: raft::Config::new(id, id * 7_919),
+        raft: raft::Config { retain_ticks: 100, ..raft::Config::new(id, id * 7_919) },
         catch_up_entries: CATCH_UP,
         read_retry_ticks: RETRY_TICKS,
         hold_ticks: HOLD_TICKS,
