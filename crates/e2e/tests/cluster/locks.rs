@@ -294,7 +294,7 @@ async fn an_observer_sees_very_long_values() {
     let member = &cluster.members[0];
     let proclaim = async |value: Vec<u8>| {
         let put = PutRequest { key: "e/1".into(), value: value.into(), ..PutRequest::default() };
-        member.client().put(put).await.expect("a put");
+        http2::Client::connect(member.client_port).await.unary::<()>(path::PUT, put).await;
     };
     let values = [vec![1], vec![2; 5_000_000], vec![3; 5_000_000], vec![4]];
     proclaim(values[0].clone()).await;

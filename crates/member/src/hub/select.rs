@@ -1,7 +1,7 @@
 //! Selects the events of one revision for each of its watchers.
 //!
-//! A revision can change every key. Neither the time nor the memory used here grows with the number of events times the
-//! number of watchers: a watcher with many events gets only a [`Span`].
+//! A revision can change every key. The memory used here does not grow with the number of events times the number of
+//! watchers: a watcher with many events gets only a [`Span`].
 
 use super::event::{Delivered, previous_of};
 use super::long::Span;
@@ -72,7 +72,13 @@ impl<'a> Selector<'a> {
         });
         let count = found[0].len() + found[1].len();
         if count > self.events_max {
-            return Ok(self.span(0, events.len() - 1, count));
+            // The bounds are worth a pass over the positions only if they can save much reading.
+            let positions = found.iter().copied().flatten();
+            let (first, last) = match 2 * count > events.len() {
+                true => (0, events.len() - 1),
+                false => positions.fold((usize::MAX, 0), |(first, last), &at| (first.min(at), last.max(at))),
+            };
+            return Ok(self.span(first, last, count));
         }
         let mut positions = found.concat();
         positions.sort_unstable();

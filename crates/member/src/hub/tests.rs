@@ -30,6 +30,8 @@ struct Fixture {
     reads: bool,
     /// The number of long responses so far. They are read at once, and appear in `responses` as the client sees them.
     long: usize,
+    /// The number of reads of long responses that returned no event.
+    empty_reads: usize,
 }
 
 impl Fixture {
@@ -40,7 +42,7 @@ impl Fixture {
         let hub_settings = Settings::new(INTERVAL_MS, FRAGMENT_BYTES);
         let mut hub = Hub::new(hub_settings, store.view());
         hub.open(STREAM);
-        Fixture { disk, store, hub, responses: Vec::new(), reads: true, long: 0 }
+        Fixture { disk, store, hub, responses: Vec::new(), reads: true, long: 0, empty_reads: 0 }
     }
 
     /// A store in which `keys` have been put, one revision each from 2 on.
@@ -123,8 +125,9 @@ impl Fixture {
                 let source = sources.next().expect("each long response has a source");
                 assert_eq!(source.stream, stream);
                 loop {
+                    let before = response.events.len();
                     match long.read(&source.view, 100, |event| response.events.push(event)).expect("it is readable") {
-                        Stop::Piece => {}
+                        Stop::Piece => self.empty_reads += usize::from(response.events.len() == before),
                         Stop::Fragment => {
                             let events = std::mem::take(&mut response.events);
                             self.responses.push((stream, Response { events, fragment: true, ..response.clone() }));

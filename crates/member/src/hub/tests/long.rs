@@ -74,6 +74,18 @@ fn a_large_revision_takes_no_memory_for_its_watchers() {
 }
 
 #[test]
+fn a_watcher_reads_only_its_part_of_a_large_revision() {
+    let mut fixture = Fixture::new();
+    fixture.hub.settings.inline_events = 3;
+    let mut keys = keys(40);
+    keys.sort();
+    fixture.publish(vec![put_all(&keys, &"x".repeat(100_000))]);
+    fixture.watch(watch("key/0018", "key/0022", 2));
+    fixture.catch_up();
+    assert_eq!((fixture.long, fixture.events()[&0].len(), fixture.empty_reads), (1, 4, 0));
+}
+
+#[test]
 fn unread_streams_share_a_limit_and_lose_nothing() {
     let mut fixture = Fixture::new();
     fixture.hub.settings.total_bytes = 1 << 20;
