@@ -1,6 +1,7 @@
 //! Lease requests. Only the leader knows the deadlines, so followers forward these requests to it.
 
 use super::{Error, Handle, Unavailable};
+use crate::descriptors::FORWARDS;
 use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
 use member::keeper::{NotLeading, Remaining};
@@ -31,7 +32,7 @@ impl Handle {
     pub async fn keep_alive(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
-            let (started, leader) = (Instant::now(), self.status().leader);
+            let leader = self.status().leader;
             if leader == self.0.settings.member_id {
                 match self.keep_alive_as_leader(id).await {
                     Ok(ttl) => return Ok(ttl),
@@ -39,9 +40,9 @@ impl Handle {
                     Err(error) => return Err(error),
                 }
             } else if leader != 0 {
-                let reply = self.unless_leader_changes(leader, self.0.peers.lease_keep_alive(leader, id)).await;
-                if let Some(Ok(ttl)) = reply
-                    && self.is_fresh(started)
+                let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
+                if let Some((sent, Ok(ttl))) = self.forward(leader, deadline, renewal).await
+                    && self.is_fresh(sent)
                 {
                     return Ok(ttl);
                 }
@@ -93,7 +94,7 @@ impl Handle {
                 }
             } else if leader != 0
                 && let Some(Ok(left)) =
-                    self.unless_leader_changes(leader, self.0.peers.lease_time_to_live(leader, id, keys)).await
+                    self.forward(leader, deadline, self.0.peers.lease_time_to_live(leader, id, keys)).await
             {
                 return Ok(TimeToLive { ttl: left.ttl, granted_ttl: left.granted_ttl, keys: left.keys });
             }
@@ -143,6 +144,16 @@ impl Handle {
             Ok(applied) => applied,
             Err(_) => Err(Unavailable::TimeoutWaitApplied.into()),
         }
+    }
+
+    /// Begins a request to `leader` when a connection is available. Returns `None` if there is none before the deadline,
+    /// or if the leader changes.
+    async fn forward<T>(&self, leader: u64, deadline: Instant, request: impl Future<Output = T>) -> Option<T> {
+        let reply = async {
+            let _permit = tokio::time::timeout_at(deadline.into(), FORWARDS.acquire()).await.ok()?;
+            Some(request.await)
+        };
+        self.unless_leader_changes(leader, reply).await?
     }
 
     /// Waits for a response from `leader`. Returns `None` if the leader changes first, because a paused process may not

@@ -10,7 +10,6 @@ use super::headers::{hex, set};
 use super::local::RemainingLease;
 use super::remote::Remote;
 use super::transport::Transport;
-use crate::descriptors::FORWARDS;
 use crate::http_client::{self, Connection, RequestError};
 
 /// Why a forwarded lease request failed.
@@ -92,7 +91,6 @@ async fn attempt(
     path: &str,
     body: Bytes,
 ) -> Result<(StatusCode, Bytes), ForwardError> {
-    let _permit = FORWARDS.acquire().await;
     let url = remote.url().ok_or(ForwardError::NotPrimary)?;
     let build = || {
         let mut request = http_client::request(Method::POST, &url, path, http_client::full_body(body.clone()));

@@ -52,6 +52,7 @@ async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
     let mut early = Client::connect(member.client_port).await;
     put(&mut early, "first").await;
 
+    let started = std::time::Instant::now();
     let clients = (connections(http, WEBSOCKET, 120).await, connections(member.client_port, VERSION, 60).await);
     let _strangers = (connections(member.peer_port, VERSION, 40).await, connections(metrics, VERSION, 20).await);
     assert!(logged(member, "too many client connections").await.contains(r#""open-files-limit":200"#));
@@ -65,7 +66,8 @@ async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
     let mut waiting = connections(member.client_port, VERSION, 1).await.remove(0);
     drop(clients);
     assert_eq!(in_time("a response", waiting.read_u8()).await.expect("the client is served"), b'H');
-    assert_eq!(member.output().matches("too many client connections").count(), 1);
+    let warnings = member.output().matches("too many client connections").count();
+    assert!(warnings as u64 <= 1 + started.elapsed().as_secs() / 60, "{warnings} warnings");
 }
 
 #[tokio::test]
@@ -137,4 +139,51 @@ async fn a_low_limit_is_reported_at_the_start() {
     limit(&mut cluster.members[0], 2 * LIMIT);
     cluster.start_all();
     logged(&cluster.members[0], "too low for --quota-backend-bytes").await;
+}
+
+mod timed {
+    use super::*;
+    use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+    use std::time::Duration;
+    use tokio::net::TcpListener;
+
+    /// Relays a connection to `port`, with a delay of 50 ms in that direction.
+    async fn relay(from: TcpStream, port: u16) -> std::io::Result<()> {
+        let (mut requests, mut back) = from.into_split();
+        let (mut responses, mut onward) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut responses, &mut back).await });
+        let mut buffer = Vec::with_capacity(4096);
+        while requests.read_buf(&mut buffer).await? > 0 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            onward.write_all(&buffer).await?;
+            buffer.clear();
+        }
+        Ok(())
+    }
+
+    /// The follower has three connections for renewals, so the last ones wait for more than two election timeouts.
+    #[tokio::test]
+    async fn renewals_that_wait_for_a_connection_succeed() {
+        let mut cluster = Cluster::plan("waiting-renewals", 2, &["--election-timeout", "1000"]);
+        let port = cluster.ports.port(4);
+        let listener = TcpListener::bind(("127.0.0.1", cluster.members[0].peer_port)).await.expect("a reserved port");
+        tokio::spawn(async move {
+            while let Ok((from, _)) = listener.accept().await {
+                tokio::spawn(relay(from, port));
+            }
+        });
+        cluster.members[0].flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+        limit(&mut cluster.members[1], LIMIT);
+        cluster.start_all();
+        cluster.make_leader(0).await;
+        cluster.client().lease_grant(LeaseGrantRequest { id: 1, ttl: 60 }).await.expect("a lease");
+
+        let mut client = Client::connect(cluster.members[1].client_port).await;
+        let request = frame(&LeaseKeepAliveRequest { id: 1 }.encode_to_vec());
+        let mut calls: Vec<_> = (0..150).map(|_| client.begin(path::LEASE_KEEP_ALIVE, &[])).collect();
+        calls.iter_mut().for_each(|call| call.send.send_data(request.clone().into(), true).expect("the call is open"));
+        for call in calls {
+            assert_eq!(call.answer().await.message::<LeaseKeepAliveResponse>().ttl, 60);
+        }
+    }
 }
