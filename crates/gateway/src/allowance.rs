@@ -3,14 +3,21 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A number of bytes that all calls share.
-pub(crate) struct Allowance {
+#[derive(Debug)]
+pub struct Allowance {
     used: AtomicUsize,
     bytes_max: usize,
 }
 
 impl Allowance {
+    /// An allowance of which nothing is used.
     pub const fn new(bytes_max: usize) -> Allowance {
         Allowance { used: AtomicUsize::new(0), bytes_max }
+    }
+
+    /// The sum of all shares.
+    pub fn used_bytes(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
     }
 
     /// A share of zero bytes.
@@ -20,19 +27,26 @@ impl Allowance {
 }
 
 /// The bytes that one call holds. They are released on drop.
-pub(crate) struct Share {
+#[derive(Debug)]
+pub struct Share {
     of: &'static Allowance,
     bytes: usize,
 }
 
 impl Share {
+    /// The bytes that the call holds.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Records that the call holds `bytes`. Returns false if it holds any and the allowance is exceeded.
     pub fn set(&mut self, bytes: usize) -> bool {
         if bytes != self.bytes {
-            self.of.used.fetch_add(bytes, Ordering::Relaxed);
-            self.of.used.fetch_sub(std::mem::replace(&mut self.bytes, bytes), Ordering::Relaxed);
+            // The addition wraps around if the share shrinks.
+            self.of.used.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+            self.bytes = bytes;
         }
-        bytes == 0 || self.of.used.load(Ordering::Relaxed) <= self.of.bytes_max
+        bytes == 0 || self.of.used_bytes() <= self.of.bytes_max
     }
 }
 

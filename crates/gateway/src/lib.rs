@@ -46,6 +46,7 @@ use std::sync::Arc;
 use tokio::io::DuplexStream;
 use tokio::sync::Mutex;
 
+pub use allowance::{Allowance, Share};
 pub use openapi::document as openapi;
 pub use response::Body;
 

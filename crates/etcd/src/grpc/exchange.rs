@@ -19,7 +19,7 @@ use super::metadata::{self, Metadata};
 use super::status::{Code, Status};
 use super::stream::{Inbound, MESSAGE_SENT_BYTES_MAX, Outbound, Responder, too_large, unless_reset};
 use super::{Limits, Method, Service, plain};
-use crate::request_memory::{self, EXEMPT_BYTES, EXEMPT_CALLS, EXHAUSTED, Share};
+use crate::request_memory::{CALLS, EXEMPT_BYTES, EXEMPT_CALLS, EXHAUSTED, PLAIN_REQUESTS};
 
 /// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
@@ -47,10 +47,11 @@ pub(super) fn exchange<S: Service>(
         headers.iter().map(|(name, value)| name.as_str().len() + value.len() + size_of::<(HeaderName, HeaderValue)>());
     let head_bytes = fields.sum::<usize>() + request.uri().path_and_query().map_or(0, |path| path.as_str().len());
     let is_plain = limits.serves_http && !metadata::mentions_grpc(headers);
-    let mut share = Share::default();
-    share.set(head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES });
+    let mut share = if is_plain { PLAIN_REQUESTS.share() } else { CALLS.share() };
+    let fits = share.set(head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES })
+        && (if is_plain { 0 } else { CALLS.used_bytes() }) + total_unsent_bytes() <= limits.request_memory_bytes_max;
     let is_exempt = calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && unsent.bytes() <= EXEMPT_BYTES;
-    let call = if is_exempt || request_memory::total_bytes() + total_unsent_bytes() <= limits.request_memory_bytes_max {
+    let call = if is_exempt || fits {
         Some(begin(service, limits, (unsent, partial), is_plain, request, respond))
     } else {
         // The stream is dropped without waiting for the end of the request, which would hold memory too.
@@ -151,7 +152,7 @@ async fn unary<S: Service>(
     let answer = pin!(async {
         let message = inbound.next().await?.ok_or_else(|| Status::new(Code::Unknown, "EOF"))?;
         // The call may hold its request while it waits. A short one is covered by the share of the call.
-        let mut share = Share::default();
+        let mut share = CALLS.share();
         share.set(message.len().saturating_sub(CALL_BYTES));
         service.unary(method, metadata, message).await
     });

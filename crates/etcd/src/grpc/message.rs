@@ -15,9 +15,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{Buf, Bytes, BytesMut};
+use gateway::Share;
 
 use super::status::{Code, Status};
-use crate::request_memory::Share;
+use crate::request_memory::CALLS;
 
 /// The length of the prefix of every message.
 pub const PREFIX_BYTES: usize = 5;
@@ -191,7 +192,7 @@ pub struct PartialShare {
 impl PartialShare {
     /// A share of zero bytes.
     pub fn new(total: PartialBytes) -> PartialShare {
-        PartialShare { total, share: Share::default() }
+        PartialShare { total, share: CALLS.share() }
     }
 
     /// Sets the stream's share and returns the connection's total.

@@ -15,7 +15,7 @@ use http::{HeaderValue, Response};
 
 use super::message::{Decoder, Framed, PartialBytes, PartialShare, UnsentBytes};
 use super::status::{Code, Status, ok_trailers};
-use crate::request_memory::{self, EXEMPT_BYTES, EXHAUSTED};
+use crate::request_memory::{CALLS, EXEMPT_BYTES, EXHAUSTED};
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 /// The size limit of an outgoing message (etcd's value).
@@ -70,7 +70,7 @@ impl Inbound {
             }
             if partial_bytes > EXEMPT_BYTES
                 && !self.decoder.is_between_messages()
-                && request_memory::total_bytes() > self.request_memory_bytes_max
+                && CALLS.used_bytes() > self.request_memory_bytes_max
             {
                 return Poll::Ready(Err(Status::new(Code::ResourceExhausted, EXHAUSTED)));
             }
