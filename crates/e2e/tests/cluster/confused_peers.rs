@@ -39,6 +39,47 @@ async fn members_restart_while_a_peer_runs_as_another_cluster() {
     }
 }
 
+/// kubeadm grows a cluster from one member. With its unchanged flags, that member derives its old ids again.
+#[tokio::test]
+async fn members_restart_while_the_wiped_first_member_runs_alone() {
+    let mut cluster = Cluster::plan("confused-first", 3, &ELECTIONS);
+    cluster.start_first(1).await;
+    let client = cluster.members[0].client();
+    for number in [1, 2] {
+        let url = cluster.members[number].peer_url();
+        let add = async || client.member_add_as_learner(vec![url.clone()]).await.ok()?.member;
+        let id = testkit::until("a learner is added", add).await.id;
+        let pairs: Vec<String> = cluster.members[..=number].iter().map(Member::pair).collect();
+        cluster.members[number].flags(&["--initial-cluster", &pairs.join(",")]);
+        cluster.members[number].start();
+        testkit::until("it is promoted", async || client.member_promote(id).await.ok()).await;
+    }
+    put(&cluster, &[1]).await;
+    cluster.wait_until_consistent().await;
+    cluster.kill_all();
+    std::fs::remove_dir_all(&cluster.members[0].data).unwrap();
+    cluster.members[0].start();
+    put(&cluster, &[0]).await;
+    let alone = cluster.members[0].status().await.expect("it is running");
+
+    [1, 2].into_iter().for_each(|number| cluster.members[number].start());
+    logged(&cluster.members[0], "they serve separate data").await;
+    for number in [1, 2] {
+        put(&cluster, &[number]).await;
+    }
+    let (from, cluster_id) = (cluster.id(1).await, alone.header.expect("a header").cluster_id);
+    assert_eq!(chain_status(&cluster.members[0], from, cluster_id).await, 404);
+    let after = cluster.members[0].status().await.expect("it is running");
+    assert_eq!((after.leader, after.raft_term), (alone.leader, alone.raft_term));
+}
+
+/// Asks for the hash chain of a member. One that differs would raise an alarm that stops all writes.
+async fn chain_status(member: &Member, from: u64, cluster_id: u64) -> u16 {
+    let (from, cluster_id) = (format!("{from:x}"), format!("{cluster_id:x}"));
+    let headers = [("x-server-from", &*from), ("x-etcd-cluster-id", &cluster_id), ("x-server-version", "3.7.0")];
+    http1::ask(member.peer_port, http1::request("GET", "/quorate/chain", &headers, "")).await.status.into()
+}
+
 /// The peer has the same cluster id, and reports the others as removed.
 #[tokio::test]
 async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
@@ -53,11 +94,7 @@ async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
         logged(&cluster.members[number], "but a quorum confirms that it was not").await;
         put(&cluster, &[number]).await;
     }
-    // Its hash chain differs, and would raise an alarm that stops all writes.
-    let (from, cluster_id) = (format!("{:x}", header.member_id), format!("{:x}", header.cluster_id));
-    let headers = [("x-server-from", &*from), ("x-etcd-cluster-id", &cluster_id), ("x-server-version", "3.7.0")];
-    let chain = http1::ask(cluster.members[2].peer_port, http1::request("GET", "/quorate/chain", &headers, "")).await;
-    assert_eq!(chain.status, 410);
+    assert_eq!(chain_status(&cluster.members[2], header.member_id, header.cluster_id).await, 410);
 
     // Members that return after the cluster was continued without them do not form a second one.
     cluster.members[0].kill();

@@ -50,7 +50,7 @@ fn snapshots(member: &Member) -> usize {
 /// Snapshots that are never installed cannot fill the disk.
 #[tokio::test]
 async fn snapshots_from_non_members_leave_no_files() {
-    let cluster = Cluster::start("strange-snapshots", 1, &["--raft-read-timeout=10m"]).await;
+    let cluster = Cluster::start("strange-snapshots", 2, &["--raft-read-timeout=10m"]).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let first = begin_snapshot(member, &header, 0x57a2, 1 << 30).await;

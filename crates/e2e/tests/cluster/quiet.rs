@@ -97,7 +97,7 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
 
 #[tokio::test]
 async fn messages_for_another_member_are_logged_once_with_the_reason() {
-    let cluster = Cluster::start("quiet-messages", 1, &NOT_SLOW).await;
+    let cluster = Cluster::start("quiet-messages", 2, &NOT_SLOW).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let to = header.member_id ^ 1;
@@ -105,9 +105,9 @@ async fn messages_for_another_member_are_logged_once_with_the_reason() {
     for _ in 0..20 {
         assert_eq!(post(member, header.cluster_id, &message).await, 403);
     }
-    let output = warnings(member);
+    let mut output = warnings(member);
+    output.retain(|warning| warning["remote-peer-id"] == "57a2");
     assert_eq!(output.len(), 1, "{output:#?}");
-    assert_eq!(output[0]["remote-peer-id"], "57a2");
     let reason = output[0]["reason"].as_str().expect("a reason");
     assert!(reason.contains(&format!("peer expects member {to:x}, this is {:x}", header.member_id)), "{reason}");
 }

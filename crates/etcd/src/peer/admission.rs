@@ -31,6 +31,7 @@ enum Refusal {
     Sender,
     Removed,
     Unknown,
+    Diverged,
     Receiver,
 }
 
@@ -43,7 +44,7 @@ impl Refusal {
             Refusal::Path => (StatusCode::NOT_FOUND, "invalid path"),
             Refusal::Sender => (StatusCode::NOT_FOUND, "invalid from"),
             Refusal::Removed => (StatusCode::GONE, "removed member"),
-            Refusal::Unknown => (StatusCode::NOT_FOUND, "error sender not found"),
+            Refusal::Unknown | Refusal::Diverged => (StatusCode::NOT_FOUND, "error sender not found"),
             Refusal::Receiver => (StatusCode::PRECONDITION_FAILED, "to field mismatch"),
         }
     }
@@ -69,6 +70,10 @@ impl Refusal {
             Refusal::Removed => "the peer has been removed from the cluster".to_owned(),
             Refusal::Unknown => "the peer is unknown: this member has not applied its addition yet, or it is not a \
                                  member (etcdctl member list)"
+                .to_owned(),
+            Refusal::Diverged => "this member is the only voter of its cluster, but an unknown peer has the same cluster id: \
+                                  they serve separate data. If this member was wiped by mistake, stop it and replace it \
+                                  (docs/operating.md, \"A member has lost its data\"). If it was restored, stop the peer"
                 .to_owned(),
             Refusal::Receiver => wrong_member(peer_header("x-raft-to"), &me),
         }
@@ -109,6 +114,17 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     Ok(StreamBody::new(kind, inbox, transport.shared.clone(), transport.timeouts.heartbeat(), sent_bytes, on_end))
 }
 
+/// Whether `from` is unknown to a member that is the only voter. That member has committed every addition, so the peer
+/// belongs to another history with the same ids. A first member gets its old ids again if it is wiped or restored.
+fn has_diverged(transport: &Transport, from: u64) -> bool {
+    if transport.member(from).is_some() || transport.local.is_removed(from) {
+        return false;
+    }
+    let members = transport.local.members();
+    let voters = members.iter().filter(|member| !member.is_learner).map(|member| member.id);
+    voters.eq([transport.identity.member_id]) && members.iter().all(|member| member.id != from)
+}
+
 /// Like [`check_cluster`], and also records the URLs of an unknown sender so that messages can be sent to it.
 pub(super) fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> Option<Reply> {
     let refusal = check_cluster(transport, request);
@@ -131,9 +147,11 @@ fn sender(headers: &HeaderMap) -> Option<u64> {
     u64::from_str_radix(header(headers, "x-server-from")?, 16).ok()
 }
 
-/// Returns a refusal if the sender is in another cluster or has an incompatible version.
+/// Returns a refusal if the sender is in another cluster or history, or has an incompatible version.
 fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
-    compatible(transport, request.headers()).err().map(|refusal| refused(transport, request, refusal))
+    let diverged =
+        || sender(request.headers()).filter(|from| has_diverged(transport, *from)).map(|_| Refusal::Diverged);
+    compatible(transport, request.headers()).err().or_else(diverged).map(|refusal| refused(transport, request, refusal))
 }
 
 fn compatible(transport: &Transport, headers: &HeaderMap) -> Result<(), Refusal> {
@@ -153,7 +171,7 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
     let headers = request.headers();
     let (status, message) = refusal.status_and_text();
     let from = header(headers, "x-server-from").unwrap_or("unknown");
-    let kind = format!("{from} {message}");
+    let kind = format!("{from} {refusal:?}");
     if let Some(suppressed) = remote::lock(&transport.refusals).due(&kind, Instant::now()) {
         let address = request
             .extensions()
