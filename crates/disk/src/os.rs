@@ -177,23 +177,40 @@ fn open_file(at: &At, mode: OpenMode) -> io::Result<File> {
         return Err(io::ErrorKind::IsADirectory.into());
     }
     let is_shared = mode == OpenMode::ReadWrite && found.is_file() && (found.nlink() > 1 || at.link().is_some());
-    if is_shared { unshare(at, file) } else { Ok(file) }
+    if is_shared { unshare(at, &file) } else { Ok(file) }
 }
 
 /// Replaces a link to a file, as `cp -al` and `cp -as` create, with a durable copy of the file.
-fn unshare(at: &At, mut shared: File) -> io::Result<File> {
+fn unshare(at: &At, shared: &File) -> io::Result<File> {
     let new = at.with(at.below.with_added_extension("tmp"));
     new.remove_if_exists()?;
-    let mut copy = new.open(OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
-    if let Err(error) = io::copy(&mut shared, &mut copy) {
+    let copy = new.open(OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
+    if let Err(error) = copy_sparse(shared, &copy) {
         // The next attempt removes the file otherwise.
         let _ = new.remove();
-        return Err(error);
+        return Err(io::Error::new(
+            error.kind(),
+            format!("it is linked to another file, and cannot be copied: {error}"),
+        ));
     }
     copy.sync_all().map_err(not_synced)?;
     new.rename(at)?;
     at.parent().sync_directory()?;
     Ok(copy)
+}
+
+/// Leaves holes for zeros, so the preallocated part of a segment takes no space.
+fn copy_sparse(from: &File, to: &File) -> io::Result<()> {
+    let (len, zeros) = (from.metadata()?.len(), vec![0; 256 << 10]);
+    let mut buffer = zeros.clone();
+    for offset in (0..len).step_by(zeros.len()) {
+        let piece = &mut buffer[..(len - offset).min(zeros.len() as u64) as usize];
+        from.read_exact_at(piece, offset)?;
+        if *piece != zeros[..piece.len()] {
+            to.write_all_at(piece, offset)?;
+        }
+    }
+    to.set_len(len)
 }
 
 impl Disk for OsDisk {

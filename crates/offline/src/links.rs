@@ -36,12 +36,12 @@ pub fn is_record(path: &Path) -> bool {
     path.file_stem() == Some(OsStr::new(OWNER))
 }
 
-/// Durably records that the data directory of `disk` uses `part`.
+/// Durably records that the data directory `data` uses the `part` of `disk`.
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn record_owner(disk: &OsDisk, part: &str) -> io::Result<()> {
-    let data = disk.root().canonicalize()?;
+pub fn record_owner(disk: &OsDisk, part: &str, data: &Path) -> io::Result<()> {
+    let data = data.canonicalize()?;
     if recorded(&data.join(part)).as_ref() == Some(&data) {
         return Ok(());
     }
@@ -67,14 +67,16 @@ fn other_owner(data: &Path, part: &str, target: &Path) -> Option<PathBuf> {
         Some(owner) if uses(&owner) => return Some(owner),
         // The original may have been renamed since it was copied.
         Some(owner) => owner,
-        // A restore and earlier builds record no owner.
+        // Earlier builds record no owner.
         None => resolved(data),
     };
     if !is_unused_copy(data, part) {
         return None;
     }
     let neighbours = fs::read_dir(near.parent()?).ok()?.take(NEIGHBOURS_MAX).flatten();
-    neighbours.map(|entry| entry.path()).find(|dir| uses(dir) && !is_unused_copy(dir, part))
+    neighbours
+        .map(|entry| entry.path())
+        .find(|dir| dir.join(part).is_symlink() && uses(dir) && !is_unused_copy(dir, part))
 }
 
 /// When the directory that contains the link `part` was created. The last change of the link stands in if the file
@@ -99,9 +101,11 @@ fn is_unused_copy(data: &Path, part: &str) -> bool {
     written.zip(created(data, part)).is_some_and(|(written, created)| written < created)
 }
 
-/// Whether the link `part` of `data` was copied from another data directory, or leads to the files of another one.
-pub fn is_copied(data: &Path, part: &str) -> bool {
-    other_owner(data, part, &data.join(part)).is_some() || is_unused_copy(data, part)
+/// Whether the link `part` of `data` leads to files that another data directory uses, or has written to since `data` was
+/// copied.
+pub fn is_foreign(data: &Path, part: &str) -> bool {
+    other_owner(data, part, &data.join(part)).is_some()
+        || (is_unused_copy(data, part) && last_write(&data.join(part)) > created(data, part))
 }
 
 /// Refuses `target` as the `part` of `data` if another data directory uses it.

@@ -102,6 +102,9 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
         member::Fault::Store(fault) => fault.into(),
         other => Error::Member(other),
     })?;
+    if let Some(dir) = &partial.wal_dir {
+        crate::links::record_owner(&disk, dirs::LOG, data_dir).map_err(Error::file("write", &dir.log()))?;
+    }
     let view = store.view();
     partial.finish(&disk)?;
     Ok(Restored { cluster, revision: view.revision(), compacted: view.compacted() })

@@ -1,6 +1,7 @@
 //! Other programs move, replace, delete and copy the files of an `OsDisk`.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -140,4 +141,14 @@ fn a_copy_made_of_links_does_not_write_to_the_original() {
         assert_eq!(copy.list("log").unwrap(), ["0", "1"]);
         assert_eq!(fixture.change(), None);
     }
+}
+
+#[test]
+fn the_copy_of_a_linked_file_needs_no_space_for_its_zeros() {
+    let fixture = Fixture::new();
+    fixture.run("head -c 8000000 /dev/zero >> data/log/1; cp -al data copy");
+    OsDisk::new(fixture.path("copy")).unwrap().open("log/1", OpenMode::ReadWrite).unwrap();
+    assert!(fs::read(fixture.path("copy/log/1")).unwrap() == fs::read(fixture.path("data/log/1")).unwrap());
+    let copy = fs::metadata(fixture.path("copy/log/1")).unwrap();
+    assert!(copy.nlink() == 1 && copy.blocks() * 512 < 1_000_000, "{copy:?}");
 }

@@ -29,7 +29,7 @@ async fn logs(cluster: &Cluster, text: &str) {
 #[tokio::test]
 async fn a_directory_that_is_restored_under_a_running_member_starts() {
     let mut cluster = running(false).await;
-    run_in(&cluster, "cp -a m1 backup; mv m1 old");
+    run_in(&cluster, "cp -a m1 backup; mv m1 old; mkdir m1");
     logs(&cluster, "m1 was moved to").await;
     put(&cluster.client(), "second").await;
     let member = &cluster.members[0];

@@ -270,6 +270,25 @@ async fn a_data_directory_can_be_moved_or_put_back_from_a_copy() {
     // The log has all writes that the older copy lacks.
     run_in(cluster, "rm -r moved; mv older moved");
     serves(cluster, "moved", Some("wal"), &["a", "b"], "c").await;
+
+    // An outdated log does not replace the current one.
+    run_in(cluster, "cp -a wal new-wal");
+    serves(cluster, "moved", Some("new-wal"), &["a", "b", "c"], "d").await;
+    serves(cluster, "moved", None, &["a", "b", "c", "d"], "e").await;
+    run_in(cluster, &format!("{CLOCK_ADVANCES}; cp -a moved again; rm -r moved"));
+    is_refused(cluster, "again", Some("wal"), "They differ").await;
+    serves(cluster, "again", None, &["a", "b", "c", "d", "e"], "f").await;
+}
+
+#[tokio::test]
+async fn a_restored_directory_owns_its_log() {
+    let cluster = &mut Cluster::plan("wal-dir-restored", 1, &[]);
+    serves(cluster, "backup", None, &[], "a").await;
+    let [backup, data, wal] = ["backup", "data", "wal"].map(|name| cluster.directory.join(name));
+    restore(&backup, &cluster.members[0], &data, Some(&wal)).expect("the backup is valid");
+    run_in(cluster, "mkdir far; cp -a data far/drill");
+    is_refused(cluster, "far/drill", Some("wal"), "belongs to the data directory").await;
+    serves(cluster, "data", Some("wal"), &["a"], "b").await;
 }
 
 /// Earlier builds record no owner.

@@ -28,18 +28,27 @@ pub fn lock_all(config: &Config, disk: &OsDisk) -> Result<Vec<DirectoryLock>, St
             _ => unusable(config, &error),
         })?);
     }
-    if config.wal_dir.is_some() {
-        disk.link_directory(dirs::LOG).map_err(|error| unusable(config, &error))?;
+    // An existing link is replaced only when the log in `--wal-dir` has been found to match the data.
+    if !config.data_dir.join(dirs::LOG).is_symlink() {
+        link_log(config, disk)?;
     }
     Ok(locks)
 }
 
+fn link_log(config: &Config, disk: &OsDisk) -> Result<(), String> {
+    match config.wal_dir {
+        Some(_) => disk.link_directory(dirs::LOG).map_err(|error| unusable(config, &error)),
+        None => Ok(()),
+    }
+}
+
 /// Holds the parts of an opened data directory, and records it as the owner of those that are elsewhere.
 pub fn claim(config: &Config, disk: &OsDisk) -> Result<(), String> {
+    link_log(config, disk)?;
     links::PARTS.iter().try_for_each(|part| disk.hold(part)).map_err(|error| unusable(config, &error))?;
     for part in outside(config) {
         // A member must be able to start on a full disk.
-        if let Err(error) = links::record_owner(disk, part) {
+        if let Err(error) = links::record_owner(disk, part, &config.data_dir) {
             tracing::warn!(%error, "cannot record the owner of {part}; a copy of the data directory may not be refused");
         }
     }

@@ -11,13 +11,10 @@ use super::first_start;
 use crate::config::Config;
 use disk::OsDisk;
 use member::boot::{dirs, import};
+use member::fault::LOSS_ADVICE;
 use member::log::{Identity, Log};
 use offline::links;
 use std::path::{Path, PathBuf};
-
-/// Advice for a member that has lost one of its two directories.
-const IF_LOST: &str = "If the other members have a majority, replace this member (docs/operating.md, \"A member has lost its \
-                       data\"). Otherwise, as for a single member, restore a backup";
 
 /// The absolute path of `--wal-dir`.
 fn dir(config: &Config) -> Option<PathBuf> {
@@ -52,7 +49,7 @@ pub fn check(config: &Config) -> Result<(), String> {
         true if !config.data_dir.join(dirs::STORE).is_dir() => Err(format!(
             "--wal-dir {dir} has the write-ahead log of a member whose data is not in --data-dir {data}: put the data back, or \
              give its directory. If the log belongs to another member, give this one a --wal-dir of its own. If the data is \
-             lost, move {} aside. {IF_LOST}",
+             lost, move {} aside. {LOSS_ADVICE}",
             wanted.display()
         )),
         true => {
@@ -80,8 +77,8 @@ pub fn check(config: &Config) -> Result<(), String> {
 fn check_two_logs(config: &Config, wanted: &Path, other: &Path) -> Result<(), String> {
     let inside = config.data_dir.join(dirs::LOG);
     let (is_link, is_complete) = (inside.is_symlink(), contains_all(wanted, other));
-    let is_foreign = identity(wanted).zip(identity(other)).is_some_and(|(wanted, other)| wanted != other);
-    if is_link && (is_complete || (!is_foreign && links::is_copied(&config.data_dir, dirs::LOG))) {
+    let is_of_other_member = identity(wanted).zip(identity(other)).is_some_and(|(wanted, other)| wanted != other);
+    if is_link && (is_complete || (!is_of_other_member && links::is_foreign(&config.data_dir, dirs::LOG))) {
         return Ok(());
     }
     let both = format!(
@@ -96,7 +93,7 @@ fn check_two_logs(config: &Config, wanted: &Path, other: &Path) -> Result<(), St
     Err(format!(
         "{both}. {}. To use the second, omit --wal-dir or give an empty directory. Only if you know that the first is the \
          latest log of this data directory, move {}{} aside",
-        if is_foreign { "They belong to different members or clusters" } else { "They differ" },
+        if is_of_other_member { "They belong to different members or clusters" } else { "They differ" },
         if is_link { "the link " } else { "" },
         inside.display()
     ))
@@ -127,7 +124,7 @@ fn check_log_exists(config: &Config, log: &str) -> Result<(), String> {
     }
     Err(format!(
         "--data-dir {} has the data of a member, but there is no write-ahead log in {log}: put it back. If the log is in \
-         DIR/log, give --wal-dir DIR. If it is lost, move the data directory aside. {IF_LOST}",
+         DIR/log, give --wal-dir DIR. If it is lost, move the data directory aside. {LOSS_ADVICE}",
         data.display()
     ))
 }

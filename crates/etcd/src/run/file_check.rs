@@ -1,10 +1,11 @@
-//! Ends a member whose files another program has replaced or deleted, because a restart would not find its writes.
+//! Makes a member exit if another program has replaced or deleted its files, because a restart would not find its writes.
 //!
-//! A directory that was only moved does not end the member. All its data is intact, and the move can be undone. After
-//! an exit, a service manager would start an empty member in its place at once.
+//! The member continues if a directory was only moved, or if no other data is in its place. All its data is intact, and
+//! the move can be undone. After an exit, a service manager would start an empty member at once.
 
 use disk::{Change, OsDisk};
 use member::boot::dirs;
+use member::fault::LOSS_ADVICE;
 use offline::links;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,7 +51,12 @@ fn find(disk: &OsDisk) -> Option<Change> {
         dirs::STORE => !links::is_record(Path::new(path)),
         _ => false,
     };
-    disk.find_change(&["", member, store, log], is_data)
+    Some(match disk.find_change(&["", member, store, log], is_data)? {
+        Change::DirectoryReplaced { path, now } if !disk.root().join(store).exists() => {
+            Change::DirectoryMoved { path, now }
+        }
+        change => change,
+    })
 }
 
 fn describe(change: &Change) -> String {
@@ -58,23 +64,21 @@ fn describe(change: &Change) -> String {
     let lost = |file: &Path, what: &str| {
         format!(
             "{} was {what} while this member was running, so its files may lack acknowledged writes. Do not start it on what \
-             is left of them or on an older copy: move them aside. If the other members have a majority, replace this member \
-             (docs/operating.md, \"A member has lost its data\"). Otherwise, as for a single member, restore a backup. A \
-             directory that `etcdutl snapshot restore` has created meanwhile is intact",
+             is left of them or on an older copy: move them aside. {LOSS_ADVICE}. A directory that `etcdutl snapshot restore` has created meanwhile is intact",
             file.display()
         )
     };
     match change {
         Change::DirectoryMoved { path, now } => format!(
-            "{} was moved to {} while this member is running. The member continues there. Move the directory back, or give \
+            "{} was moved to {} while this member is running. The member continues there. Move the directory back with `mv -T`, or give \
              the new path before the next start",
             path.display(),
             place(now)
         ),
         Change::DirectoryReplaced { path, now } => format!(
             "{} was replaced by another directory while this member was running. Nothing was written to the new one. The old \
-             one is now in {}, with all acknowledged writes. If `etcdutl snapshot restore` created the new one, start the \
-             member again. Otherwise move it aside and put the old one back first",
+             one is now in {}, with all acknowledged writes. Start the member on the new one only if all members of the cluster \
+             are being restored from one backup. Otherwise move it aside and put the old one back first",
             path.display(),
             place(now)
         ),

@@ -264,7 +264,7 @@ fn the_log_can_be_outside_the_data_directory() {
 
     restore(&with_wal(&backup)).unwrap();
     assert_eq!(fs::read_link(data.join("member/log")).unwrap(), wal.join("log"));
-    assert_eq!(fs::read_dir(wal.join("log")).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(wal.join("log")).unwrap().count(), 2, "a segment, and the record of its owner");
     let found = freshest(std::slice::from_ref(&data), Some(std::time::Duration::ZERO)).unwrap();
     assert_eq!(found[0].last_index, 2, "the log is found there");
 

@@ -304,7 +304,8 @@ impl Replacement {
         let name = plan::name(members, new.id, preferred);
         let joining = JoinSettings::new(new.id, &name, &self.typed, members);
         let other = if self.name.is_empty() { " Any other name that is free will do, too." } else { "" };
-        out::line(&format!("\n{joining}\nStart the new member with these settings and an empty data directory.{other}"))
+        let start = "Start the new member with these settings and an empty data directory. Move any old data aside.";
+        out::line(&format!("\n{joining}\n{start}{other}"))
     }
 
     async fn promote(&mut self, new: &Member) -> std::result::Result<(), StepError> {
