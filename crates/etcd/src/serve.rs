@@ -40,6 +40,9 @@ pub fn main(config: &Config) -> i32 {
     {
         return fail(&reason);
     }
+    if let Err(error) = heap::trim_periodically() {
+        return fail(&format!("cannot start a thread: {error}"));
+    }
     // The main thread accepts connections, publishes the member and waits for signals. Connections and components run
     // on other threads.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

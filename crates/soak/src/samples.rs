@@ -19,8 +19,7 @@ const MIB: u64 = 1 << 20;
 struct Resource(&'static str, u64, [u64; 3]);
 
 const RESOURCES: [Resource; 4] = [
-    // A member reads its whole write-ahead log at the start, and the allocator keeps that memory.
-    Resource("memory (MiB)", MIB, [8 * MIB, 32 * MIB, 2 * SEGMENT_BYTES]),
+    Resource("memory (MiB)", MIB, [8 * MIB, 32 * MIB, 0]),
     Resource("descriptors", 1, [8, 16, 0]),
     Resource("threads", 1, [2, 2, 0]),
     // A snapshot resets the saw-tooth, so its period varies.

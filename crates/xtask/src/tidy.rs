@@ -10,18 +10,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on.
-const LAYERS: [(&str, &[&str]); 21] = [
+const LAYERS: [(&str, &[&str]); 22] = [
     ("raft", &[]),
     ("disk", &[]),
     ("proto", &[]),
     ("bolt", &[]),
     ("tls", &[]),
+    ("heap", &[]),
     ("gateway", &["proto"]),
     ("store", &["disk", "proto", "bolt"]),
     ("member", &["raft", "store", "disk", "proto", "bolt"]),
     ("offline", &["member", "store", "raft", "disk", "proto", "bolt"]),
     ("sim", &["member", "store", "raft", "disk", "proto"]),
-    ("etcd", &["member", "store", "raft", "disk", "proto", "tls", "gateway", "etcdctl", "offline"]),
+    ("etcd", &["member", "store", "raft", "disk", "proto", "tls", "gateway", "heap", "etcdctl", "offline"]),
     ("client", &["proto", "tls"]),
     ("etcdctl", &["client", "proto", "tls", "offline"]),
     ("testkit", &["client", "proto", "tls"]),
