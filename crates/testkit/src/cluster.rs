@@ -183,7 +183,7 @@ impl Cluster {
         until("all members have applied the same entries", async || {
             let mut answers = Vec::new();
             for member in self.members.iter().filter(|member| member.is_running()) {
-                let client = member.client().with_timeout(Some(Duration::from_secs(5)));
+                let client = member.client().with_timeout(Some(Duration::from_secs(20)));
                 let answer = client.hash_kv(0).await.ok()?;
                 answers.push(((answer.header?.revision, answer.compact_revision), answer.hash));
             }

@@ -2,6 +2,7 @@
 
 use crate::memory::{self, MIB};
 use proto::etcdserverpb::{CompactionRequest, PutRequest};
+use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, Member, Process, command};
 use tokio::task::JoinSet;
@@ -48,13 +49,18 @@ fn retained_bytes(member: &Member) -> u64 {
 }
 
 /// Starts the member, and waits until it is at most a second's worth of writes behind, after a single snapshot.
-/// Returns the most bytes that the leader has retained on disk.
-async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) -> u64 {
+async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
     let pairs: Vec<String> = peers.iter().chain([&number]).map(|&peer| cluster.members[peer].pair()).collect();
     cluster.members[number].flags(&["--initial-cluster", &pairs.join(",")]);
     cluster.members[number].start();
     let (leader, member) = (&cluster.members[0], &cluster.members[number]);
     let (started, first, mut retained_most) = (Instant::now(), revision(leader).await.expect("a status"), 0);
+    // The installation lasts at least until the leader retains a segment, however fast the machine is.
+    let is_installing = async || member.output().contains("applying snapshot").then_some(());
+    testkit::within("the snapshot has arrived", PATIENCE, &mut { is_installing }).await;
+    member.pause();
+    testkit::within("a segment is retained", PATIENCE, &mut async || (retained_bytes(leader) > 0).then_some(())).await;
+    member.signal(Signal::CONT);
     let mut has_caught_up = async || {
         retained_most = retained_most.max(retained_bytes(leader));
         let (own, leaders) = (revision(member).await?, revision(leader).await?);
@@ -65,7 +71,6 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) -> u64 {
     let (rate, retained) = (per_second * VALUE_BYTES as f64 / MIB as f64, retained_most / MIB);
     println!("caught up in {:.0?} at {rate:.0} MiB/s of writes; {retained} MiB were retained", started.elapsed());
     assert_eq!(member.output().matches("applied snapshot").count(), 1);
-    retained_most
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -80,7 +85,7 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
 
     let add = async || client.member_add_as_learner(vec![cluster.members[3].peer_url()]).await.ok();
     let added = testkit::until("a learner is added", add).await;
-    let mut retained = join(&mut cluster, 3, &[0, 1, 2]).await;
+    join(&mut cluster, 3, &[0, 1, 2]).await;
     client.member_remove(added.member.expect("the learner").id).await.expect("a removal");
     cluster.members[3].kill();
 
@@ -91,8 +96,7 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
     let replace = Process::spawn_logged(&mut replace, &log).expect("etcdctl starts");
     testkit::until("the replacement is added", async || testkit::log::read(&log).contains("ETCD_NAME").then_some(()))
         .await;
-    retained += join(&mut cluster, 4, &[0, 1, 2]).await;
-    assert!(retained > 0, "the load was too light to fill a segment during a catch-up");
+    join(&mut cluster, 4, &[0, 1, 2]).await;
     let ended = tokio::task::spawn_blocking(|| replace.wait_for(PATIENCE)).await.expect("waiting does not panic");
     assert!(ended.is_some_and(|status| status.success()), "{}", testkit::log::read(&log));
     cluster.members[2].kill();
