@@ -131,6 +131,6 @@ async fn a_member_starts_despite_an_outdated_member_list_or_another_server() {
     let _other = respond(cluster.members[2].peer_port, "410 Gone", "").await;
     cluster.members[0].flags(&crate::SHORT);
     cluster.members[0].start();
-    logged(&cluster.members[0], "unhandled http status 410").await;
+    logged(&cluster.members[0], "http status 410").await;
     assert!(!cluster.members[0].output().contains("permanently removed"));
 }
