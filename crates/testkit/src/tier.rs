@@ -1,6 +1,6 @@
 //! Keeps tests with further prerequisites out of `cargo x check`.
 //!
-//! `cargo x check` selects tests by the names of their modules; docs/testing.md lists them.
+//! `cargo x check` selects tests by the names of their modules; docs/internals/testing.md lists them.
 
 /// `cargo x check` sets this variable for the tests that run without `--all`.
 const BASIC: &str = "QUORATE_BASIC_TIER";

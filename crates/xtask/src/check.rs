@@ -65,7 +65,7 @@ const BASIC: [Step; 8] = [
     ("e2e", e2e::basic),
 ];
 
-/// The steps that `--all` adds. docs/testing.md lists their prerequisites.
+/// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
 const FURTHER: [Step; 9] = [
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),

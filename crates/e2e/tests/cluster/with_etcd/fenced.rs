@@ -1,4 +1,5 @@
-//! Runs the example in `docs/locks.md` with etcd's own etcdctl. Each block of commands must print the block below it.
+//! Runs the example in `docs/guides/locks.md` with etcd's own etcdctl. Each block of commands must print the block
+//! below it.
 
 use testkit::{Cluster, command};
 
@@ -20,7 +21,7 @@ fn blocks(text: &str) -> Vec<(String, String)> {
 #[tokio::test]
 async fn the_example_of_the_docs_runs() {
     let cluster = Cluster::start("fenced", 3, &[]).await;
-    let docs = testkit::project_root().join("docs/locks.md");
+    let docs = testkit::project_root().join("docs/guides/locks.md");
     let blocks = blocks(&std::fs::read_to_string(docs).expect("the page"));
     assert_eq!(blocks.len(), 3);
     let tools = testkit::etcd_3_5("etcdctl");

@@ -450,7 +450,7 @@ fn a_wildcard_listener_advertises_the_default_address() {
 
 #[test]
 fn the_documented_example_is_valid() {
-    let manual = include_str!("../../../../../docs/configuration.md");
+    let manual = include_str!("../../../../../docs/reference/configuration.md");
     let text = manual.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     let (config, notes) = read(text).unwrap();
     assert_eq!((config.name.as_str(), config.keepalive.0), ("m1", Duration::from_secs(600)));
