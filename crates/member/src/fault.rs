@@ -5,10 +5,10 @@ use thiserror::Error;
 /// What to do with data that cannot be used. It may be the last copy.
 pub const REPAIR_ADVICE: &str = "do not delete this data. If a majority runs without this member, move the directory \
     aside; the member must be removed and added again. Otherwise continue with another member's data or a backup \
-    (docs/operating.md, \"A damaged log\")";
+    (docs/guides/repair.md, \"A damaged log\")";
 
 /// What to do when a part of a member's data is gone.
-pub const LOSS_ADVICE: &str = "If the other members have a majority, replace this member (docs/operating.md, \"A member has \
+pub const LOSS_ADVICE: &str = "If the other members have a majority, replace this member (docs/guides/repair.md, \"A member has \
     lost its data\"). Otherwise continue with another member's data (\"The majority is lost\"), or, as for a single \
     member, restore a backup";
 

@@ -1,4 +1,4 @@
-//! Extracts the commands from a page in docs/ and runs them against a cluster.
+//! Extracts the commands from a page in docs/guides and runs them against a cluster.
 
 use crate::cluster::Cluster;
 use crate::member::Member;
@@ -36,6 +36,10 @@ fn ports(member: &Member) -> [u16; 3] {
     [member.client_port, member.peer_port, metrics_port(member)]
 }
 
+fn guide(file: &str) -> String {
+    std::fs::read_to_string(project_root().join("docs/guides").join(file)).expect("the page")
+}
+
 /// A page whose addresses 10.0.0.N stand for the members of a cluster.
 pub struct Page {
     text: String,
@@ -46,12 +50,15 @@ pub struct Page {
 }
 
 impl Page {
-    /// Reads operating.md.
+    /// Reads the guides to repairs, members and backups as one page.
     pub fn read(cluster: &Cluster) -> Page {
-        Page::named("operating.md", cluster)
+        let mut page = Page::named("repair.md", cluster);
+        page.text.push_str(&guide("members.md"));
+        page.text.push_str(&guide("backup.md"));
+        page
     }
 
-    /// Reads this file in docs/.
+    /// Reads this file in docs/guides.
     pub fn named(file: &str, cluster: &Cluster) -> Page {
         let programs = cluster.directory.join("bin");
         std::fs::create_dir_all(&programs).expect("a directory for programs");
@@ -59,15 +66,16 @@ impl Page {
             std::os::unix::fs::symlink(ours(name), programs.join(name)).expect("a link");
         }
         Page {
-            text: std::fs::read_to_string(project_root().join("docs").join(file)).expect("the page"),
+            text: guide(file),
             ports: cluster.members.iter().map(ports).collect(),
             directory: cluster.directory.clone(),
         }
     }
 
+    /// The text between a heading of any level and the next heading.
     fn section(&self, title: &str) -> &str {
-        let (_, rest) = self.text.split_once(&format!("\n### {title}\n")).expect("the section is there");
-        rest.split("\n### ").next().and_then(|part| part.split("\n## ").next()).expect("it has a beginning")
+        let (_, rest) = self.text.split_once(&format!("# {title}\n")).expect("the section is there");
+        rest.split("\n#").next().expect("it has a beginning")
     }
 
     /// The blocks of shell commands in a section.

@@ -28,7 +28,7 @@ const BEGUN: usize = 240;
 const TXNS_BEGUN: usize = 6;
 /// The flow-control window of each stream.
 const WINDOW_BYTES: u32 = 65_535;
-/// The budget of all long responses (docs/operating.md), plus overhead for reading and the allocator.
+/// The budget of all long responses (docs/reference/limits.md), plus overhead for reading and the allocator.
 const ANSWERS_BYTES: u64 = 128 * MIB + 96 * MIB;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use testkit::in_time;
 
 const LEASES: usize = 100_000;
-/// The memory limit for all leases, with one key each (docs/operating.md).
+/// The memory limit for all leases, with one key each (docs/reference/limits.md).
 const LEASES_BYTES: u64 = 128 * MIB;
 /// Seconds from the first grant until all expire, if granting takes no longer than that.
 const EXPIRY_SECONDS: u64 = 30;

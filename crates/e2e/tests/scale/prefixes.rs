@@ -14,7 +14,7 @@ const KEYS: usize = 10_000;
 const WRITERS: usize = 64;
 const PUTS_PER_WRITER: usize = 400;
 const VALUE_BYTES: usize = 512;
-/// The memory limit for the writes: Hub's queue and Store's own data (docs/operating.md).
+/// The memory limit for the writes: Hub's queue and Store's own data (docs/reference/limits.md).
 const WRITING_BYTES: u64 = 64 * MIB;
 
 fn prefix(name: String) -> WatchCreateRequest {

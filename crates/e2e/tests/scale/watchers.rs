@@ -16,7 +16,7 @@ const STREAMS: usize = 99;
 pub const WATCHERS_PER_STREAM: usize = 100;
 const PUTS: i64 = 40;
 const VALUE_BYTES: usize = 256;
-/// The memory limits for ten thousand idle watchers, and for delivering events to them (docs/operating.md).
+/// The memory limits for ten thousand idle watchers, and for delivering events to them (docs/reference/limits.md).
 const WAITING_BYTES: u64 = 64 * MIB;
 const DELIVERY_BYTES: u64 = 64 * MIB;
 

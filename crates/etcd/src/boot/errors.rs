@@ -56,7 +56,7 @@ pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
          write-ahead log (member/log). If this is another member, correct its --name. If its data is elsewhere (a volume that is not \
          mounted?), give that directory. If its data is lost \
          it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
-         writes could be lost: replace it while a majority is left (docs/operating.md, \"A member has lost its data\"): \
+         writes could be lost: replace it while a majority is left (docs/guides/repair.md, \"A member has lost its data\"): \
          etcdctl member remove {:x}, then etcdctl member add {} --peer-urls={}, and start this member with \
          --initial-cluster-state existing, after moving aside whatever the directory contains",
         me.id,

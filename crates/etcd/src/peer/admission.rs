@@ -73,7 +73,7 @@ impl Refusal {
                 .to_owned(),
             Refusal::Diverged => "this member is the only voter of its cluster, but an unknown peer has the same cluster id: \
                                   they serve separate data. If this member was wiped by mistake, stop it and replace it \
-                                  (docs/operating.md, \"A member has lost its data\"). If it was restored, stop the peer"
+                                  (docs/guides/repair.md, \"A member has lost its data\"). If it was restored, stop the peer"
                 .to_owned(),
             Refusal::Receiver => wrong_member(peer_header("x-raft-to"), &me),
         }

@@ -1,4 +1,4 @@
-//! Runs the commands of "Users and roles" in docs/security.md, and compares their output with the page.
+//! Runs the commands of docs/guides/authentication.md, and compares their output with the page.
 //!
 //! Only addresses, timeouts and the directory `/etc/etcd` are changed.
 
@@ -19,7 +19,7 @@ impl Reader {
         let mut fixture = Fixture::plan(title, ours(1), &[]);
         SECRETS.iter().for_each(|secret| fixture.audit.add_secret(secret));
         fixture.start_all().await;
-        let page = Page::named("security.md", &fixture.cluster);
+        let page = Page::named("authentication.md", &fixture.cluster);
         Reader { fixture, page }
     }
 

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/operating.md verbatim and checks the documented results.
+//! Runs the commands of the operator's guides in docs/guides verbatim and checks the documented results.
 //!
 //! Only addresses and timeouts are changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
 //! and `/var/lib/etcd` its data directory.
