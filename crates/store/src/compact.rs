@@ -19,7 +19,7 @@ use disk::Disk;
 use crate::fault::Fault;
 use crate::revision::Revision;
 use crate::revlog::walk::Walk;
-use crate::revlog::{Sweep, SweepStart, Writer};
+use crate::revlog::{Sweep, SweepStart, Writer, seal_if_dirty};
 use crate::state::State;
 use crate::stats::Stats;
 
@@ -28,6 +28,13 @@ const READ_BYTES: usize = 128 << 10;
 
 /// The hashing budget of a step is the step's budget divided by this.
 const HASHED_SHARE: u64 = 2;
+
+/// A compaction whose records no longer count as in use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FinishedCompaction {
+    /// Its HashKV, unless that was not computed or is no longer cached.
+    pub hash: Option<u32>,
+}
 
 /// The progress of finding the records that compactions have dropped.
 pub(crate) struct Reclaimer<D: Disk> {
@@ -96,6 +103,8 @@ impl<D: Disk> Reclaimer<D> {
                 writer.background.backoff = None;
             } else if self.accounted < state.compacted {
                 left = left.saturating_sub(account(self, writer, state, stats, left)?);
+            } else if std::mem::take(&mut writer.background.may_seal) {
+                seal_if_dirty(writer, state)?;
             } else {
                 match Sweep::begin(writer, state)? {
                     SweepStart::Sweep(sweep) => writer.background.sweep = Some(sweep),
@@ -111,11 +120,19 @@ impl<D: Disk> Reclaimer<D> {
         Ok(freed_bytes)
     }
 
+    /// See [`Store::finished_compaction`](crate::Store::finished_compaction).
+    pub(crate) fn finished(&self, writer: &Writer<D>, revision: i64) -> Option<FinishedCompaction> {
+        let hashes = &writer.background.hashes;
+        let is_finished = revision <= self.accounted && !hashes.is_running(revision);
+        is_finished.then(|| FinishedCompaction { hash: hashes.at(revision).ok().flatten().map(|kv| kv.hash) })
+    }
+
     /// See [`Store::wants_sweep`](crate::Store::wants_sweep).
     pub(crate) fn wants_sweep(&self, writer: &Writer<D>, state: &State) -> bool {
         !writer.background.hashes.is_idle()
             || writer.background.sweep.is_some()
             || self.accounted < state.compacted
+            || writer.background.may_seal
             || Sweep::is_due(writer)
     }
 }

@@ -246,6 +246,11 @@ impl<D: Disk> Hashes<D> {
         cached.map_or(Ok(None), |cached| cached.hash())
     }
 
+    /// Whether the hash of the compaction to `revision` is scheduled and unfinished.
+    pub(crate) fn is_running(&self, revision: i64) -> bool {
+        self.0.iter().any(|cached| cached.revision == revision && cached.is_pinned())
+    }
+
     /// Whether every hash is finished or is being computed by another thread.
     pub(crate) fn is_idle(&self) -> bool {
         !self.0.iter().any(|cached| cached.is_pending())

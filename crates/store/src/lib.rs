@@ -63,6 +63,7 @@ mod write;
 pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
 pub use apply::check_decodable;
+pub use compact::FinishedCompaction;
 pub use entry::{Entry, EntryKind};
 pub use event::{Applied, AppliedEvents, ClusterChange, Event, EventKind, Events, LeaseChange, RosterChange};
 pub use fault::{Fault, WaitForSpace};

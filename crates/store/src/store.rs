@@ -11,7 +11,7 @@ use disk::segment::BODY_BYTES_MAX;
 use proto::raftpb::ConfState;
 
 use crate::chain::{self, Chain, Link};
-use crate::compact::Reclaimer;
+use crate::compact::{FinishedCompaction, Reclaimer};
 use crate::entry::Entry;
 use crate::fault::{Fault, WaitForSpace};
 use crate::ids::{Index, Term};
@@ -208,9 +208,22 @@ impl<D: Disk> Store<D> {
         self.reclaimer.wants_sweep(&self.writer, &self.state)
     }
 
-    /// Makes [`Store::sweep`] also rewrite mostly live segments, until [`Store::end_defragmentation`].
+    /// The compacted revision, or -1 if there is none.
+    pub fn compacted(&self) -> i64 {
+        self.state.compacted
+    }
+
+    /// The result of the compaction to `revision`, once [`Store::sweep`] has found all its records and computed its
+    /// hash. Their files are rewritten after that.
+    pub fn finished_compaction(&self, revision: i64) -> Option<FinishedCompaction> {
+        self.reclaimer.finished(&self.writer, revision)
+    }
+
+    /// Makes [`Store::sweep`] also rewrite the active segment and mostly live ones, until
+    /// [`Store::end_defragmentation`].
     pub fn begin_defragmentation(&mut self) {
         self.writer.background.is_defragmenting = true;
+        self.writer.background.may_seal = true;
     }
 
     /// Limits [`Store::sweep`] to mostly dead segments again.

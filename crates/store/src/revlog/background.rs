@@ -17,13 +17,22 @@ pub(crate) struct Background<D: Disk> {
     pub(crate) aborted_sweeps: u64,
     /// Whether an operator has requested defragmentation. Segments with few dead records are then rewritten too.
     pub(crate) is_defragmenting: bool,
+    /// Whether that defragmentation has yet to examine the active segment.
+    pub(crate) may_seal: bool,
     /// Unfinished hashes keep deleted files open, so their space is not freed.
     pub(crate) hashes: Hashes<D>,
 }
 
 impl<D: Disk> Default for Background<D> {
     fn default() -> Background<D> {
-        Background { sweep: None, backoff: None, aborted_sweeps: 0, is_defragmenting: false, hashes: Hashes::default() }
+        Background {
+            sweep: None,
+            backoff: None,
+            aborted_sweeps: 0,
+            is_defragmenting: false,
+            may_seal: false,
+            hashes: Hashes::default(),
+        }
     }
 }
 

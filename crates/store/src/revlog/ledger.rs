@@ -51,7 +51,7 @@ impl Ledger {
         self.dead.remove(&segment);
     }
 
-    /// The bytes of live records in a sealed segment.
+    /// The bytes of live records in a segment.
     pub(super) fn live_bytes<F>(&self, segment: &Segment<F>) -> u64 {
         segment.record_bytes.saturating_sub(self.dead.get(&segment.id).copied().unwrap_or(0))
     }

@@ -44,5 +44,5 @@ pub(crate) use replay::open;
 pub(crate) use rewrite::Sweep;
 pub(crate) use roster_item::put_roster;
 pub use sweep::BlockedSweep;
-pub(crate) use sweep::{SweepStart, blocked};
+pub(crate) use sweep::{SweepStart, blocked, seal_if_dirty};
 pub(crate) use writer::Writer;

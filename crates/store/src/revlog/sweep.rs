@@ -38,6 +38,9 @@ const DEAD_SHARE_DEFRAGMENTING: u64 = 8;
 /// The maximum size of a rewritten segment without records. Such a segment is not worth rewriting on its own.
 const SWEPT_BYTES_MIN: u64 = 256;
 
+/// A defragmentation does not seal a smaller segment. The checkpoint of its successor would cancel the gain.
+const SEALED_BYTES_MIN: u64 = 2 << 10;
+
 /// A segment below 1/N of the full size is merged into a neighbour that is rewritten.
 const SMALL_SHARE: u64 = 8;
 
@@ -212,14 +215,21 @@ fn needs_bytes(live: u64) -> u64 {
     live + live / FRAMES_SHARE + FRAMES_BYTES
 }
 
-/// Whether a segment is worth rewriting by itself.
+/// Whether a sealed segment is worth rewriting by itself.
 fn is_dirty<D: Disk>(writer: &Writer<D>, at: usize) -> bool {
-    let (live, len) = (live_bytes(writer, at), writer.log.sealed[at].len);
-    let should_rewrite = match writer.background.is_defragmenting {
-        true => needs_bytes(live) * DEAD_SHARE_DEFRAGMENTING < len * (DEAD_SHARE_DEFRAGMENTING - 1),
-        false => live * LIVE_SHARE < len,
-    };
-    should_rewrite && len > SWEPT_BYTES_MIN
+    is_worth_rewriting(writer, &writer.log.sealed[at])
+}
+
+fn is_worth_rewriting<D: Disk>(writer: &Writer<D>, segment: &Segment<D::File>) -> bool {
+    let (live, len) = (writer.ledger.live_bytes(segment), segment.len);
+    let is_fragmented = needs_bytes(live) * DEAD_SHARE_DEFRAGMENTING < len * (DEAD_SHARE_DEFRAGMENTING - 1);
+    len > SWEPT_BYTES_MIN && (live * LIVE_SHARE < len || (writer.background.is_defragmenting && is_fragmented))
+}
+
+/// Seals the active segment if it is worth rewriting. Only sealed segments are rewritten.
+pub(crate) fn seal_if_dirty<D: Disk>(writer: &mut Writer<D>, state: &State) -> Result<(), Fault> {
+    let active = &writer.log.active;
+    if active.len > SEALED_BYTES_MIN && is_worth_rewriting(writer, active) { writer.seal(state) } else { Ok(()) }
 }
 
 /// Whether a segment counts as dead: rewriting it frees much more space than it needs.

@@ -232,9 +232,11 @@ impl<D: Disk> Writer<D> {
 
     /// Seals the active segment if it is long enough.
     pub(crate) fn rotate(&mut self, state: &State) -> Result<(), Fault> {
-        if !self.wants_rotation(state) {
-            return Ok(());
-        }
+        if self.wants_rotation(state) { self.seal(state) } else { Ok(()) }
+    }
+
+    /// Seals the active segment, unless there is no space for its successor.
+    pub(super) fn seal(&mut self, state: &State) -> Result<(), Fault> {
         self.sync()?;
         let name = Name::of(self.active.last + 1);
         let chain = self.segment.chain();

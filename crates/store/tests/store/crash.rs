@@ -12,6 +12,7 @@ enum Step {
     Apply(Vec<Entry>),
     Sync,
     Sweep(u64),
+    Defragment,
     /// An image with its index and term.
     Install(Vec<u8>, u64, u64),
 }
@@ -39,6 +40,7 @@ fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
         let before = store.applied().0;
         let step = match rng.below(12) {
             0 | 1 => Step::Sync,
+            2 if rng.one_in(4) => Step::Defragment,
             2 | 3 => Step::Sweep(1 + rng.below(60_000)),
             4 if rng.one_in(3) => {
                 let view = store.view();
@@ -77,6 +79,14 @@ fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<u64>, Faul
         }
         Step::Sync => store.sync().map(Some),
         Step::Sweep(budget) => store.sweep(*budget).map(|_| None),
+        Step::Defragment => {
+            store.begin_defragmentation();
+            while store.wants_sweep() {
+                store.sweep(60_000)?;
+            }
+            store.end_defragmentation();
+            Ok(None)
+        }
         Step::Install(image, index, term) => {
             let conf_state = store.view().conf_state();
             store.install(&image[..], *index, *term, conf_state).map(|()| Some(*index))
