@@ -1,7 +1,8 @@
-//! Handshake errors. The messages name the cause and the side that must fix it.
+//! Handshake errors. The messages name the cause and the side that must fix it. They begin with the words of Go and etcd,
+//! because runbooks search for those.
 
 use crate::verify::Refusal;
-use rustls::AlertDescription;
+use rustls::{AlertDescription, PeerMisbehaved};
 use std::io;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The remote certificate was rejected.
-    #[error("{0}")]
+    #[error("{words}{0}", words = go_words(.0))]
     Refused(Refusal),
     /// The remote side does not use TLS, or rejected the handshake.
     #[error("{0}")]
@@ -39,11 +40,18 @@ impl From<HandshakeError> for Rejected {
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let message = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::AlertReceived(alert)) => match describe_alert(*alert) {
-            Some(message) => format!("the other side rejected the connection: {message}"),
-            None => format!("the other side rejected the connection with TLS alert {alert:?}"),
+            Some((words, message)) => {
+                format!("remote error: tls: {words}: the other side rejected the connection: {message}")
+            }
+            None => format!("remote error: tls: the other side rejected the connection with TLS alert {alert:?}"),
         },
         Some(rustls::Error::NoCertificatesPresented) => {
-            "the other side sent no certificate, which is required".to_owned()
+            "tls: client didn't provide a certificate: the other side sent no certificate, which is required".to_owned()
+        }
+        Some(rustls::Error::PeerMisbehaved(PeerMisbehaved::ServerNameMustContainOneHostName)) => {
+            "the client's server name (SNI) is not a valid host name, probably because it has a port; configure the \
+             client to send only a DNS name, or no name (lua-resty-etcd: sni, APISIX: etcd.tls.sni, nginx: proxy_ssl_name)"
+                .to_owned()
         }
         Some(rustls::Error::NoApplicationProtocol) => "no application protocol in common".to_owned(),
         Some(rustls::Error::InvalidMessage(_)) => "the other side does not speak TLS".to_owned(),
@@ -53,24 +61,55 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), message)
 }
 
-/// Describes an alert received from the remote side.
-fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
+/// What etcd logs for a refusal, with a separator.
+fn go_words(refusal: &Refusal) -> String {
+    let words = match refusal {
+        Refusal::CommonName { .. } | Refusal::Hostname { .. } => {
+            return "client certificate authentication failed: ".to_owned();
+        }
+        Refusal::Revoked { serial, .. } => return format!("transport: certificate serial {serial} revoked: "),
+        Refusal::Expired { .. } | Refusal::NotYetValid { .. } => "certificate has expired or is not yet valid",
+        Refusal::UnknownAuthority { .. } | Refusal::SelfSigned { .. } | Refusal::OtherKey { .. } => {
+            "certificate signed by unknown authority"
+        }
+        Refusal::Purpose { .. } => "certificate specifies an incompatible key usage",
+        Refusal::Host { .. } => "certificate is valid for other hosts",
+        _ => return "tls: failed to verify certificate: ".to_owned(),
+    };
+    format!("tls: failed to verify certificate: x509: {words}: ")
+}
+
+/// Go's name of an alert from the remote side, and its meaning.
+fn describe_alert(alert: AlertDescription) -> Option<(&'static str, &'static str)> {
+    const NO_CIPHER: &str = "no cipher suite or signature scheme in common";
     Some(match alert {
-        AlertDescription::CertificateRequired => "it requires a certificate, and none was sent",
-        AlertDescription::BadCertificate => {
-            "it does not accept the local certificate (no certificate, or one that it cannot use)"
+        AlertDescription::CertificateRequired => {
+            ("certificate required", "it requires a certificate, and none was sent")
         }
-        AlertDescription::UnsupportedCertificate => "the local certificate is not authorized for this key usage",
-        AlertDescription::CertificateRevoked => "the local certificate is revoked",
-        AlertDescription::CertificateExpired => "the local certificate has expired or is not valid yet",
-        AlertDescription::CertificateUnknown => "it does not accept the local certificate",
-        AlertDescription::UnknownCA => "it does not trust the authority that signed the local certificate",
-        AlertDescription::AccessDenied => "the local certificate is valid but not allowed here",
-        AlertDescription::ProtocolVersion => "it does not support any locally enabled TLS version",
-        AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity => {
-            "no cipher suite or signature scheme in common"
+        AlertDescription::BadCertificate => (
+            "bad certificate",
+            "it does not accept the local certificate (no certificate, one that it cannot use, or a name that it does \
+             not allow)",
+        ),
+        // For these two causes etcd sends the less specific alert.
+        AlertDescription::AccessDenied => ("bad certificate", "the local certificate is valid but not allowed here"),
+        AlertDescription::UnsupportedCertificate => {
+            ("bad certificate", "the local certificate is not authorized for this key usage")
         }
-        AlertDescription::NoApplicationProtocol => "no application protocol in common",
+        AlertDescription::CertificateRevoked => ("revoked certificate", "the local certificate is revoked"),
+        AlertDescription::CertificateExpired => {
+            ("expired certificate", "the local certificate has expired or is not valid yet")
+        }
+        AlertDescription::CertificateUnknown => ("unknown certificate", "it does not accept the local certificate"),
+        AlertDescription::UnknownCA => {
+            ("unknown certificate authority", "it does not trust the authority that signed the local certificate")
+        }
+        AlertDescription::ProtocolVersion => {
+            ("protocol version not supported", "it does not support any locally enabled TLS version")
+        }
+        AlertDescription::HandshakeFailure => ("handshake failure", NO_CIPHER),
+        AlertDescription::InsufficientSecurity => ("insufficient security level", NO_CIPHER),
+        AlertDescription::NoApplicationProtocol => ("no application protocol", "no application protocol in common"),
         _ => return None,
     })
 }

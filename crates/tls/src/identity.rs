@@ -18,7 +18,8 @@ pub struct Pair {
 }
 
 /// The PEM labels of private keys.
-const KEYS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
+const KEYS: [&str; 5] =
+    ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY", "ECDSA PRIVATE KEY", "ED25519 PRIVATE KEY"];
 
 pub(crate) type Identity = FromFiles<CertifiedKey>;
 
@@ -43,8 +44,8 @@ enum Fault {
 }
 
 fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
-    let chain: Result<Vec<_>, _> = pem::blocks(certificate, &["CERTIFICATE"]).into_iter().collect();
-    let chain: Vec<_> = chain.map_err(|error| Fault::Certificate(error.to_string()))?;
+    let chain =
+        pem::certificates(certificate, &["CERTIFICATE"]).map_err(|error| Fault::Certificate(error.to_string()))?;
     let chain: Vec<CertificateDer<'static>> = chain.into_iter().map(CertificateDer::from).collect();
     let Some(first) = chain.first() else {
         return Err(Fault::Certificate("it holds no certificate (no \"-----BEGIN CERTIFICATE-----\")".to_owned()));
@@ -61,6 +62,7 @@ fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
 
 /// The first private key of a PEM file.
 fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    let text = &pem::narrow(text)[..];
     let has = |marker: &str| text.windows(marker.len()).any(|part| part == marker.as_bytes());
     if has("BEGIN ENCRYPTED PRIVATE KEY") || has("Proc-Type: 4,ENCRYPTED") {
         return Err("the private key is encrypted; store it without a passphrase, as for etcd".to_owned());

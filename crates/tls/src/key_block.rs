@@ -17,6 +17,7 @@ impl KeyBlock {
     /// # Errors
     /// If there is no block, or it is malformed or encrypted.
     pub fn first(file: &[u8]) -> Result<KeyBlock, String> {
+        let file = &pem::narrow(file)[..];
         let text = String::from_utf8_lossy(file);
         let missing = "it holds no key in PEM format (no \"-----BEGIN\")";
         let mut blocks = text.split("-----BEGIN ").skip(1).filter_map(|block| block.split_once("-----"));

@@ -3,30 +3,65 @@
 use crate::verify::Unreadable;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use std::borrow::Cow;
+
+/// The file as ASCII, if it is PEM in UTF-16, as Windows PowerShell writes it. Other files are unchanged.
+pub(crate) fn narrow(bytes: &[u8]) -> Cow<'_, [u8]> {
+    const BEGIN: &[u8] = b"-\0B\0E\0G\0I\0N\0";
+    match bytes.windows(BEGIN.len()).any(|part| part == BEGIN) {
+        true => bytes.iter().copied().filter(|byte| matches!(byte, 1..0x80)).collect(),
+        false => bytes.into(),
+    }
+}
 
 /// The contents of all blocks with one of `labels`, such as `CERTIFICATE`, in file order.
 ///
 /// Other blocks and surrounding text are skipped. As in Go, blocks may have headers, and a block that is interrupted by
-/// the next BEGIN line is ignored. Unlike in Go, lines may be indented, and a byte order mark may come first.
+/// the next BEGIN line is ignored. Unlike in Go, lines may be indented, a byte order mark may come first, and the
+/// file may be in UTF-16.
 pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unreadable>> {
     let mut blocks = Vec::new();
     let mut open: Option<(&str, Vec<u8>)> = None;
-    for line in bytes.split(|byte| *byte == b'\n') {
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
-        if let Some(line) = line.strip_prefix(b"-----BEGIN ") {
-            let label = labels.iter().find(|label| line.strip_suffix(b"-----") == Some(label.as_bytes()));
-            open = label.map(|label| (*label, Vec::new()));
-        } else if let Some(line) = line.strip_prefix(b"-----END ") {
-            let closed = open.take_if(|(label, _)| line.strip_suffix(b"-----") == Some(label.as_bytes()));
-            blocks.extend(closed.map(|(_, text)| decode(&text)));
-        } else if let Some((_, text)) = &mut open
-            && !line.contains(&b':')
-        {
-            text.extend(line.iter().filter(|byte| !byte.is_ascii_whitespace()));
+    for line in narrow(bytes).split(|byte| *byte == b'\n') {
+        // Joining files without a final line break puts two markers on one line.
+        let (end, begin) = line.split_at(joint(line).unwrap_or(line.len()));
+        for line in [end, begin] {
+            let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
+            if let Some(line) = line.strip_prefix(b"-----BEGIN ") {
+                let label = labels.iter().find(|label| line.strip_suffix(b"-----") == Some(label.as_bytes()));
+                open = label.map(|label| (*label, Vec::new()));
+            } else if let Some(line) = line.strip_prefix(b"-----END ") {
+                let closed = open.take_if(|(label, _)| line.strip_suffix(b"-----") == Some(label.as_bytes()));
+                blocks.extend(closed.map(|(_, text)| decode(&text)));
+            } else if let Some((_, text)) = &mut open
+                && !line.contains(&b':')
+            {
+                text.extend(line.iter().filter(|byte| !byte.is_ascii_whitespace()));
+            }
         }
     }
     blocks.extend(open.map(|_| Err(Unreadable::new("its END line is missing"))));
     blocks
+}
+
+/// The offset of a BEGIN marker that follows an END marker.
+fn joint(line: &[u8]) -> Option<usize> {
+    const JOINT: &[u8] = b"----------BEGIN ";
+    line.windows(JOINT.len()).position(|part| part == JOINT).map(|at| at + "-----".len())
+}
+
+/// Like [`blocks`], for certificates. As in Go, malformed blocks are skipped, unless there is no other.
+pub(crate) fn certificates(bytes: &[u8], labels: &[&str]) -> Result<Vec<Vec<u8>>, Unreadable> {
+    let blocks = blocks(bytes, labels);
+    let has_valid = blocks.iter().any(Result::is_ok);
+    for (number, block) in (1..).zip(&blocks) {
+        match block.as_ref().map_err(|error| error.clone().within(&format!("certificate {number}"))) {
+            Err(error) if has_valid => tracing::warn!(%error, "skipped a malformed certificate in a PEM file"),
+            Err(error) => return Err(error),
+            Ok(_) => {}
+        }
+    }
+    Ok(blocks.into_iter().flatten().collect())
 }
 
 fn decode(text: &[u8]) -> Result<Vec<u8>, Unreadable> {
@@ -40,6 +75,15 @@ mod tests {
     /// The contents of each `CRL` block, or `None` for a malformed block.
     fn found(file: &str) -> Vec<Option<Vec<u8>>> {
         blocks(file.as_bytes(), &["CRL"]).into_iter().map(Result::ok).collect()
+    }
+
+    #[test]
+    fn utf_16_is_accepted() {
+        let text = "\u{feff}-----BEGIN CRL-----\r\nAQID\r\n-----END CRL-----\r\n".repeat(2);
+        for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+            let file: Vec<u8> = text.encode_utf16().flat_map(encode).collect();
+            assert_eq!(blocks(&file, &["CRL"]), [Ok(vec![1, 2, 3]), Ok(vec![1, 2, 3])]);
+        }
     }
 
     #[test]
@@ -62,6 +106,8 @@ mod tests {
         assert_eq!(found("-----BEGIN CRL-----\nAQID\n-----END KEY-----\n"), [None]);
         assert_eq!(found("-----BEGIN CRL-----\nAQID"), [None]);
         assert_eq!(found("-----END CRL-----\n-----BEGIN \n-----BEGIN KEY-----\nAQID\n"), []);
+        let joined = "-----BEGIN CRL-----\nAQID\n-----END CRL-----".repeat(2);
+        assert_eq!(found(&joined), [one.clone(), one]);
         assert_eq!(found(""), []);
     }
 }

@@ -10,7 +10,10 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+/// A server names its CAs only up to this size. Java refuses handshake messages above 32 KiB.
+const HINT_BYTES_MAX: usize = 30_000;
 
 /// Defines which certificates are accepted.
 #[derive(Clone, Debug)]
@@ -45,6 +48,7 @@ enum Authorities {
 /// A parsed CA file.
 struct CaFile {
     roots: Roots,
+    hints: Vec<DistinguishedName>,
     expiries: Vec<Expiry>,
 }
 
@@ -52,7 +56,11 @@ impl CaFile {
     fn read(path: &Path, text: &[u8]) -> Result<CaFile, String> {
         let roots = Roots::from_pem(text).map_err(|error| format!("{}: {error}", path.display()))?;
         let certificates = pem::blocks(text, &["CERTIFICATE"]).into_iter().flatten().map(CertificateDer::from);
-        Ok(CaFile { roots, expiries: certificates.filter_map(|one| Expiry::of(path, &one)).collect() })
+        let mut hints = roots.subjects();
+        if hints.iter().map(|name| name.as_ref().len() + 2).sum::<usize>() > HINT_BYTES_MAX {
+            hints.clear();
+        }
+        Ok(CaFile { roots, hints, expiries: certificates.filter_map(|one| Expiry::of(path, &one)).collect() })
     }
 }
 
@@ -81,9 +89,14 @@ impl Trusted {
 
     /// The expiry times of the CAs in the file. System roots are not reported.
     pub fn expiries(&self) -> Vec<Expiry> {
+        self.file().map_or_else(Vec::new, |file| file.expiries.clone())
+    }
+
+    /// The CA file as it is now. `None` for the system's roots.
+    fn file(&self) -> Option<Arc<CaFile>> {
         match &self.authorities {
-            Authorities::Files(files) => files.get().expiries.clone(),
-            Authorities::System(_) => Vec::new(),
+            Authorities::Files(files) => Some(files.get()),
+            Authorities::System(_) => None,
         }
     }
 
@@ -113,6 +126,8 @@ pub(crate) struct Verifier {
     trusted: Option<Arc<Trusted>>,
     /// The name that the server certificate must match, if not the dialled host.
     name: Option<String>,
+    /// The file whose CAs are named to the client. It is read on first use.
+    hinted: OnceLock<Option<Arc<CaFile>>>,
     /// The detailed reason for a rejection, which a rustls error cannot carry.
     refusal: Mutex<Option<Refusal>>,
 }
@@ -120,7 +135,7 @@ pub(crate) struct Verifier {
 impl Verifier {
     /// Without `trusted`, every certificate is accepted, and only possession of its key is verified.
     pub fn new(provider: Arc<CryptoProvider>, trusted: Option<Arc<Trusted>>, name: Option<String>) -> Arc<Verifier> {
-        Arc::new(Verifier { provider, trusted, name, refusal: Mutex::new(None) })
+        Arc::new(Verifier { provider, trusted, name, hinted: OnceLock::new(), refusal: Mutex::new(None) })
     }
 
     /// Why the other side was refused, if it was.
@@ -154,9 +169,9 @@ impl std::fmt::Debug for Verifier {
 }
 
 impl ClientCertVerifier for Verifier {
-    /// Sends no hints: the CAs may change at any time, and a client with a single certificate sends it anyway.
+    /// A client with several certificates selects one by these names.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
+        self.hinted.get_or_init(|| self.trusted.as_ref()?.file()).as_ref().map_or(&[], |file| &file.hints)
     }
 
     fn verify_client_cert(

@@ -26,7 +26,7 @@ pub(crate) enum Reason {
     /// The client disconnected before its protocol was known.
     #[error("{0}")]
     Disconnected(io::Error),
-    #[error("first record does not look like a TLS handshake: plain text at a port for TLS (https://)")]
+    #[error("tls: first record does not look like a TLS handshake: plain text at a port for TLS (https://)")]
     NoTls,
     #[error("TLS handshake at a port for plain text (http://)")]
     OnlyPlain,

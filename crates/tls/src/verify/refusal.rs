@@ -21,7 +21,7 @@ impl Unreadable {
     }
 
     /// Prefixes the error with the name of the malformed part.
-    pub(super) fn within(self, part: &str) -> Unreadable {
+    pub(crate) fn within(self, part: &str) -> Unreadable {
         Unreadable { cause: format!("{part}: {}", self.cause) }
     }
 }

@@ -22,17 +22,17 @@ impl fmt::Debug for Roots {
 }
 
 impl Roots {
-    /// All certificates of a PEM file. Other blocks are skipped.
+    /// All certificates of a PEM file. Other blocks, and those that are not valid PEM, are skipped.
     ///
     /// Fails if there is no certificate, or if one cannot be parsed. The error identifies it.
     pub fn from_pem(bytes: &[u8]) -> Result<Roots, Unreadable> {
-        let blocks = pem::blocks(bytes, &["CERTIFICATE", "X509 CERTIFICATE"]);
+        let blocks = pem::certificates(bytes, &["CERTIFICATE", "X509 CERTIFICATE"])?;
         if blocks.is_empty() {
             return Err(Unreadable::new("there is no certificate in it"));
         }
         let mut certificates = Vec::new();
         for (index, der) in blocks.into_iter().enumerate() {
-            let certificate = der.and_then(|der| Certificate::read(&der.into()));
+            let certificate = Certificate::read(&der.into());
             let number = index + 1;
             certificates.push(certificate.map_err(|error| error.within(&format!("certificate {number}")))?);
         }
@@ -45,10 +45,14 @@ impl Roots {
         Roots { certificates: found.iter().filter_map(|der| Certificate::read(der).ok()).collect() }
     }
 
-    /// The CA names that a server can send to help clients select a certificate. Go sends none if it uses the system's
-    /// roots.
+    /// The names that a server sends so that clients can select a certificate. Clients compare them with issuers, so a
+    /// trusted certificate that is not a CA adds its issuer.
     pub fn subjects(&self) -> Vec<DistinguishedName> {
-        self.certificates.iter().map(|certificate| certificate.subject.der.clone().into()).collect()
+        let names = self.certificates.iter().flat_map(|Certificate { subject, issuer, extensions, .. }| {
+            let is_ca = extensions.authority.as_ref().is_some_and(|authority| authority.is_ca);
+            [subject].into_iter().chain((!is_ca && issuer.der != subject.der).then_some(issuer))
+        });
+        names.map(|name| name.der.clone().into()).collect()
     }
 
     pub(super) fn contains(&self, certificate: &Certificate) -> bool {

@@ -50,3 +50,23 @@ async fn members_form_a_cluster_over_unix_sockets() {
         cluster.wait_until_consistent().await;
     }
 }
+
+#[tokio::test]
+async fn a_refused_peer_is_logged_in_etcds_words_on_both_sides() {
+    let mut cluster = Cluster::plan("refused-peer", 2, &["--peer-cert-allowed-cn=m1"]);
+    let authority = authority(&cluster.directory);
+    for member in &mut cluster.members {
+        member.arguments.extend(flags("peer-", &sign(&authority, &member.name, &["127.0.0.1"])));
+        member.flags(&[&format!("--peer-trusted-ca-file={}", authority.certificate().display())]);
+    }
+    set_peer_urls(&mut cluster, |member| format!("https://127.0.0.1:{}", member.peer_port));
+    cluster.start_all();
+    let words = ["client certificate authentication failed", "remote error: tls: bad certificate"];
+    for (member, words) in cluster.members.iter().zip(words) {
+        let has_words = |line: &str| {
+            let record = serde_json::from_str::<serde_json::Value>(line).unwrap_or_default();
+            record["error"].as_str().is_some_and(|error| error.contains(words))
+        };
+        testkit::until(words, async || member.output().lines().any(has_words).then_some(())).await;
+    }
+}

@@ -19,7 +19,7 @@ const CASES: [Case; 7] = [
         "server unknown",
         |_, client| client.servers = Some(tls::Trust::default()),
         "it does not trust the authority",
-        "unknown authority",
+        "x509: certificate signed by unknown authority",
     ),
     (
         "other name",
@@ -30,8 +30,8 @@ const CASES: [Case; 7] = [
     (
         "common name not allowed",
         |server, _| allow(server, Allowed::CommonNames(vec!["other".to_owned()])),
-        "node",
-        "valid but not allowed here",
+        "client certificate authentication failed: certificate of CN=node",
+        "remote error: tls: bad certificate: the other side rejected the connection: the local certificate is valid but not allowed here",
     ),
     (
         "host name not allowed",
@@ -100,4 +100,47 @@ async fn a_stalled_handshake_times_out() {
     let error = server.accept(near, Duration::from_millis(20)).await.unwrap_err();
     assert!(matches!(error.cause, HandshakeError::TimedOut(_)), "{error}");
     assert_eq!(far.read(&mut [0]).await.unwrap(), 0, "the connection is closed");
+}
+
+/// The first message of a client that asks for this server name. The library would refuse to send an invalid one.
+fn hello(server_name: &str) -> Vec<u8> {
+    let config = rustls::ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
+    let config = config.with_protocol_versions(&[&rustls::version::TLS12]).unwrap();
+    let config = config.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth();
+    let placeholder = "x".repeat(server_name.len());
+    let mut bytes = Vec::new();
+    let name = placeholder.clone().try_into().unwrap();
+    rustls::ClientConnection::new(Arc::new(config), name).unwrap().write_tls(&mut bytes).unwrap();
+    let at = bytes.windows(placeholder.len()).position(|part| part == placeholder.as_bytes()).unwrap();
+    bytes.splice(at..at + placeholder.len(), server_name.bytes());
+    bytes
+}
+
+/// Sends [`hello`] and closes the sending side. Returns the server's error and its bytes.
+async fn greet(server_name: &str) -> (String, Vec<u8>) {
+    let directory = tempfile::tempdir().unwrap();
+    let authority = tls::Authority::new(directory.path(), "trusted authority").unwrap();
+    let other = tempfile::tempdir().unwrap();
+    let (_, pair) = new_authority(other.path());
+    let server = Server::new(server(&authority.certificate(), &pair)).unwrap();
+    let (near, mut far) = sockets().await;
+    far.write_all(&hello(server_name)).await.unwrap();
+    far.shutdown().await.unwrap();
+    let error = server.accept(near, TIMEOUT).await.map(drop).unwrap_err().to_string();
+    let mut response = Vec::new();
+    far.read_to_end(&mut response).await.unwrap();
+    (error, response)
+}
+
+#[tokio::test]
+async fn a_server_name_with_a_port_is_named_as_the_cause() {
+    let (error, _) = greet("localhost:2379").await;
+    assert!(error.contains("(SNI) is not a valid host name, probably because it has a port"), "{error}");
+}
+
+/// A client with several certificates needs that. TLS 1.2 sends the names in plain text.
+#[tokio::test]
+async fn the_server_names_the_authorities_that_it_trusts() {
+    let (_, response) = greet("localhost").await;
+    assert!(String::from_utf8_lossy(&response).contains("trusted authority"));
 }
