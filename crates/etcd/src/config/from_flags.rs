@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::{
     ClusterState, Config, DEFAULT_NAME, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, Gates, LEASE_CHECKPOINT_INTERVAL,
-    QUOTA_BYTES_DEFAULT, Security, Url, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, gates, host, log, record,
-    unused, url,
+    QUOTA_BYTES_DEFAULT, Security, Url, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, gates, host, log, misread,
+    record, unused, url,
 };
 use crate::flags::{Read, Value, Values};
 use crate::logging::{Level, Note};
@@ -44,6 +44,11 @@ impl Config {
             listen_client_http_urls: values.urls("listen-client-http-urls"),
             listen_metrics_urls: values.urls("listen-metrics-urls"),
             metrics_extensive: values.text("metrics") == "extensive",
+            hash_check_log_interval: (feature_gates
+                .iter()
+                .any(|(name, _, is_on)| *name == "CompactHashCheck" && *is_on)
+                || values.boolean("experimental-compact-hash-check-enabled"))
+            .then(|| values.duration("compact-hash-check-time")),
             feature_gates,
             advertise_client_urls: host::advertised(values, "advertise-client-urls", "listen-client-urls", notes),
             initial_cluster: initial_cluster(values, &name, &initial_advertise_peer_urls),
@@ -152,8 +157,8 @@ impl Config {
                  {ELECTION_TIMEOUT_MS_MAX}ms"
             ));
         }
-        if self.max_txn_ops == 0 || self.max_request_bytes == 0 {
-            return Err("--max-txn-ops and --max-request-bytes must be >0".to_owned());
+        if self.max_request_bytes == 0 {
+            return Err("--max-request-bytes must be >0".to_owned());
         }
         Ok(())
     }
@@ -192,6 +197,7 @@ impl Config {
                 Note::new(Level::Info, "Skipping defragmentation").with("reason", "space is reclaimed automatically"),
             );
         }
+        notes.extend(misread::warnings(self, values));
         if self.unsafe_no_fsync {
             notes.push(Note::new(Level::Warn, "fsync is off: acknowledged writes are lost if the machine stops"));
         }

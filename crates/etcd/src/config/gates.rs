@@ -8,7 +8,7 @@ use crate::flags::parse_bool;
 const GATES: [Gate; 9] = [
     // No effect: there is no defragmentation.
     alpha("StopGRPCServiceOnDefrag"),
-    // No effect: the corruption check is always on.
+    // The corruption check is always on. The second gate only adds a log line.
     alpha("InitialCorruptCheck"),
     alpha("CompactHashCheck"),
     // No effect: reads never wait for writes.

@@ -11,6 +11,7 @@ mod from_flags;
 pub mod gates;
 pub(crate) mod host;
 mod log;
+mod misread;
 mod record;
 pub mod security;
 mod unused;
@@ -143,6 +144,8 @@ pub struct Config {
     pub watch_progress_notify_interval: Duration,
     /// Time between two checkpoints of a lease, if the gate `LeaseCheckpoint` is on.
     pub lease_checkpoint_interval: Option<Duration>,
+    /// The interval at which the leader logs its comparison of hashes, if the gate `CompactHashCheck` is on.
+    pub hash_check_log_interval: Option<Duration>,
     /// Start a one-member cluster from the data of a cluster that has lost its quorum.
     pub force_new_cluster: bool,
     /// Skip fsync. Loses data on power failure.

@@ -64,9 +64,9 @@ impl Security {
     /// Rejects the same settings as etcd, even if TLS is not used.
     pub(super) fn new(values: &Values) -> Result<Security, String> {
         let (min, max) = (values.text("tls-min-version"), values.text("tls-max-version"));
-        let version = |text: &str| if text == "TLS1.2" { Version::Tls12 } else { Version::Tls13 };
-        // An empty string selects the newest version.
-        let versions = (version(&min), version(&max));
+        // An empty string sets no bound.
+        let oldest = if min == "TLS1.3" { Version::Tls13 } else { Version::Tls12 };
+        let versions = (oldest, if max == "TLS1.2" { Version::Tls12 } else { Version::Tls13 });
         if versions.0 > versions.1 {
             return Err(format!(
                 "min version ({min}) is greater than max version ({max}) (--tls-min-version, --tls-max-version)"

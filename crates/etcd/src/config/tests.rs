@@ -230,3 +230,35 @@ fn a_data_directory_that_is_a_file_is_rejected() {
     config.data_dir = PathBuf::from("does/not/exist/yet");
     assert_eq!(config.check_data_dir(), Ok(()));
 }
+
+#[test]
+fn values_that_are_probably_misread_cause_a_warning() {
+    let flagged = |line: &str| -> Vec<serde_json::Value> {
+        let notes = run(line).unwrap().1.into_iter().filter(|note| note.message.contains("intended effect"));
+        notes.map(|note| note.fields[0].1.clone()).collect()
+    };
+    for line in [
+        "--auto-compaction-retention=1h --auto-compaction-mode=revision",
+        "--auto-compaction-retention=10000",
+        "--quota-backend-bytes=8",
+        "--max-txn-ops=0",
+        "--metrics=Extensive",
+        "--host-whitelist=localhost:2379",
+        "--data-dir=~/etcd",
+        "--name=$HOSTNAME",
+        "--name=--force-new-cluster",
+        "--log-outputs=journal",
+        "--peer-cert-allowed-cn=member",
+    ] {
+        assert_eq!(flagged(line), [line[2..].split('=').next().unwrap()], "{line}");
+    }
+    for line in [
+        "--auto-compaction-retention=10000 --auto-compaction-mode=revision --host-whitelist=::1,localhost",
+        "--auto-compaction-retention=8760h --log-outputs=stderr,journal.log --tls-min-version=",
+        "--peer-cert-allowed-cn=member --peer-trusted-ca-file=ca.pem",
+    ] {
+        assert_eq!(flagged(line), [""; 0], "{line}");
+    }
+    let retention = config("--auto-compaction-retention=1s --auto-compaction-mode=revision").retention;
+    assert_eq!(retention, Some(Retention::Revisions(1_000_000_000)), "as in etcd");
+}

@@ -7,6 +7,7 @@
 
 mod read;
 mod scalar;
+mod spacing;
 mod yaml;
 
 use super::table::{FLAGS, Flag, keys};
@@ -52,7 +53,8 @@ impl Settings {
         let mut settings = Settings { path: path.to_owned(), values, notes: Vec::new(), locations: BTreeMap::new() };
         let at = |(line, reason): (usize, String)| format!("{path}:{line}: {reason}");
         let text = read::decode(content).map_err(at)?;
-        let document = yaml::parse(&text).map_err(|error| match error {
+        let document = yaml::parse(&text).or_else(|error| yaml::parse(&spacing::add(&text).ok_or(error)?));
+        let document = document.map_err(|error| match error {
             yaml::Error::Syntax(line, reason) => at(explain(&text, line, &reason)),
             yaml::Error::Limit(line, reason) => at((line, reason)),
         })?;
@@ -63,6 +65,9 @@ impl Settings {
     fn fill(&mut self, document: &Document, text: &str) -> Result<(), yaml::Problem> {
         if let Some(line) = document.next {
             self.warn("only the part of the configuration file before the second --- is read", line, "---", "");
+        }
+        if let Some(line) = document.unread {
+            self.warn("the configuration file is not read from this line on; check its indentation", line, "", "");
         }
         match document.root.as_deref() {
             None => self.warn_empty(),

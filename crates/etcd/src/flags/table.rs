@@ -320,7 +320,7 @@ pub const FLAGS: &[Flag] = &[
         .alias(&["experimental-peer-skip-client-san-verification"]).key("peer-transport-security.skip-client-san-verification"),
     works(Security, "self-signed-cert-validity", Uint, "1", "The validity period (in years) of certificates generated for --auto-tls and --peer-auto-tls."),
     works(Security, "cipher-suites", List, "", "Comma-separated list of supported TLS cipher suites between client/server and peers."),
-    works(Security, "tls-min-version", OneOf(&["TLS1.2", "TLS1.3"]), "TLS1.2", "Minimum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3."),
+    works(Security, "tls-min-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "TLS1.2", "Minimum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3."),
     works(Security, "tls-max-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "", "Maximum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3 (empty: the newest)."),
     works(Security, "cors", Origins, "*", "Comma-separated whitelist of origins for CORS, or cross-origin resource sharing, (empty or * means allow all)."),
     works(Security, "host-whitelist", List, "*", "Acceptable hostnames from HTTP client requests, if server is not secure (empty or * means allow all)."),

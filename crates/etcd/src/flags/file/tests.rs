@@ -508,3 +508,24 @@ fn each_flag_means_the_same_on_the_command_line_in_the_environment_and_in_the_fi
     }
     assert!(count > 100, "{count} flags");
 }
+
+#[test]
+fn spaces_that_gos_parser_does_not_need_may_be_missing() {
+    let list = "log-outputs: [stderr, a.log]";
+    for (text, same) in [
+        ("log-outputs: [\nstderr,\n\"a.log\"\n]", list),
+        ("log-outputs: [\r\n\tstderr,# ]\r\n\t'a.log'\r\n]# x", list),
+        ("log-outputs: &outputs [\nstderr, a.log]", list),
+        ("name: it's [\nlog-outputs: [\nstderr, a.log]", "name: it's [\nlog-outputs: [stderr, a.log]"),
+        ("name: |-\n  [\n  a\nlog-outputs: [\nstderr, a.log]", "name: \"[\\na\"\nlog-outputs: [stderr, a.log]"),
+        ("peer-transport-security: {\nauto-tls: true\n}", "peer-transport-security: {auto-tls: true}"),
+        ("peer-transport-security:\n  allowed-cn: [\n  a,\nb#c]", "peer-transport-security:\n  allowed-cn: [a, b#c]"),
+        ("name: \"a\\\"\nb\\\nc\"# x", "name: a\" bc"),
+        ("name: 'a''\nb'", "name: a' b"),
+        ("{\"name\": \"m1\"}}", "name: m1"),
+    ] {
+        assert_eq!(config(text), config(same), "{text}");
+    }
+    let (_, notes) = read("  name: m1\nEOF\n").unwrap();
+    assert!(notes.iter().any(|note| note.message.contains("is not read from this line on")), "{notes:?}");
+}
