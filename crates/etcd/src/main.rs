@@ -10,6 +10,10 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     if etcdctl::is_called() {
+        if let Err(reason) = playground::add_endpoints() {
+            let _ = writeln!(std::io::stderr(), "Error: {reason}");
+            return ExitCode::FAILURE;
+        }
         return etcdctl::main();
     }
     if etcdctl::utl::is_called() {

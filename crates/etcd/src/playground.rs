@@ -17,16 +17,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::signal::unix::SignalKind;
-use workspace::{Layout, Workspace};
+use workspace::{Layout, PORT_STEP, Workspace};
 
 mod commands;
+mod defaults;
 mod greeting;
 mod keys;
 mod member;
 mod workspace;
 
-/// The offset between the ports of consecutive members.
-const PORT_STEP: u16 = 10;
+pub use defaults::add_endpoints;
+
 /// How long a cluster may take to elect its first leader.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which members are polled for the first leader. HTTP offers no notification.

@@ -142,14 +142,18 @@ async fn the_playground_runs_until_its_last_member_exits() {
     let (directory, ports) = (Scratch::new("playground-loss"), Ports::reserve());
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
-    kill(&directory, 2);
-    playground.wait_for("err", "member m2 exited with signal 9 (SIGKILL) (log: ").await;
+    kill(&directory, 1);
+    playground.wait_for("err", "member m1 exited with signal 9 (SIGKILL) (log: ").await;
     playground.wait_for("err", "2 of 3 members still up, 2 needed: the cluster is still available").await;
-    let first = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
-    testkit::until("a majority accepts writes", async || first.client().put(put()).await.ok()).await;
+    let etcdctl = |words: &[&str]| {
+        let mut command = testkit::command::new(directory.join("data/etcdctl"));
+        testkit::command::run(command.args(words).current_dir(&*directory), b"").status.success().then_some(())
+    };
+    testkit::until("its etcdctl finds the other members", async || etcdctl(&["put", "name", "joe"])).await;
+    etcdctl(&["snapshot", "save", "backup.db"]).expect("it chooses one member that is up");
     kill(&directory, 3);
     playground.wait_for("err", "1 of 3 members still up, 2 needed: quorum lost").await;
-    kill(&directory, 1);
+    kill(&directory, 2);
     let ended = playground.process.take().expect("it was started").wait().expect("the process exits");
     assert_eq!(ended.code(), Some(1));
     playground.wait_for("err", "all members have exited").await;

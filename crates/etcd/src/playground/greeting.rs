@@ -5,9 +5,6 @@ use super::commands::{Commands, quoted};
 use super::member::Member;
 use std::path::Path;
 
-/// The default client port of `etcdctl`.
-const DEFAULT_PORT: u16 = 2379;
-
 /// The whole greeting. `etcdctl` is the path of that program.
 pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdctl: &Path) -> String {
     let endpoint = |member: &Member| match commands.keys() {
@@ -21,11 +18,6 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
         spare => format!("It works while {quorum} members are up, so it survives the loss of {spare}."),
     };
     let etcdctl = quoted(&etcdctl.to_string_lossy());
-    let first = match members[0].client_port {
-        // Without TLS.
-        DEFAULT_PORT if commands.keys().is_none() => etcdctl.clone(),
-        _ => format!("{etcdctl} --endpoints {}", endpoints[0]),
-    };
     let variables = commands.keys().map_or_else(String::new, |keys| {
         let file = |path: &Path| quoted(&path.to_string_lossy());
         format!(
@@ -44,10 +36,10 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 commands    {}\n\n\
          Try, in another terminal:\n\n\
          {variables}\
-         \x20 {first} put name joe\n\
+         \x20 {etcdctl} put name joe\n\
          \x20 {last} get name\n\
-         \x20 {first} endpoint health --cluster\n\
-         \x20 {first} watch name\n\n\
+         \x20 {etcdctl} endpoint health --cluster\n\
+         \x20 {etcdctl} watch name\n\n\
          Kill a member with kill -9 and its pid: the others keep running. If it was the leader, requests to the others\n\
          wait about a second for a new leader. kill -USR1 {} restarts the killed member.\n\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",

@@ -5,6 +5,9 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+/// The offset between the ports of consecutive members.
+pub(super) const PORT_STEP: u16 = 10;
+
 /// The file that records the [`Layout`], as flags.
 const LAYOUT_FILE: &str = "made-with";
 
@@ -28,6 +31,16 @@ pub(super) struct Layout {
 }
 
 impl Layout {
+    /// The layout of the playground in this directory, if there is one.
+    pub fn read(directory: &Path) -> Option<Layout> {
+        Layout::parse(&std::fs::read_to_string(directory.join(LAYOUT_FILE)).ok()?)
+    }
+
+    /// The members' client ports.
+    pub fn client_ports(self) -> impl Iterator<Item = u16> {
+        (self.base_port..=u16::MAX).step_by(PORT_STEP.into()).take(self.members.into())
+    }
+
     fn parse(text: &str) -> Option<Layout> {
         let mut words: Vec<&str> = text.split_whitespace().collect();
         let tls = words.pop_if(|last| *last == "--tls").is_some();
