@@ -16,6 +16,8 @@ pub struct Client {
     pub address: Option<IpAddr>,
     /// The common name of the verified certificate. It is set only with `--client-cert-auth`.
     pub common_name: Option<String>,
+    /// Whether it may list the members without a user. Patroni does that through the gateway before it logs in.
+    pub may_list_members: bool,
 }
 
 impl Client {
@@ -24,6 +26,7 @@ impl Client {
         Client {
             address: stream.peer().map(|address| address.ip()),
             common_name: handle.settings().client_cert_auth.then(|| stream.common_name()).flatten(),
+            may_list_members: false,
         }
     }
 }
@@ -36,6 +39,8 @@ pub enum Credentials<'a> {
     Token(&'a Bytes),
     /// The common name of a verified certificate.
     CommonName(&'a str),
+    /// A verified certificate that names no user, in a request for the member list through the gateway.
+    MemberListCertificate,
 }
 
 /// How recent the users and roles must be that decide about a request.
@@ -103,7 +108,7 @@ impl Access<'_> {
     fn token(&self) -> Option<&str> {
         match self.credentials {
             Credentials::Token(token) => std::str::from_utf8(token).ok(),
-            Credentials::None | Credentials::CommonName(_) => None,
+            _ => None,
         }
     }
 
@@ -116,7 +121,10 @@ impl Access<'_> {
         }
         let revision = view.auth().revision();
         let caller = match self.credentials {
-            Credentials::None => Caller::default(),
+            Credentials::MemberListCertificate if matches!(operation, Operation::Authenticated) => {
+                return Ok((Caller::default(), view));
+            }
+            Credentials::None | Credentials::MemberListCertificate => Caller::default(),
             Credentials::CommonName(name) => Caller { user: name.to_owned(), revision },
             Credentials::Token(_) => {
                 let token = self.token().ok_or(Refusal::InvalidAuthToken)?;

@@ -11,16 +11,18 @@ use disk::OsDisk;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest};
 use std::collections::BTreeSet;
-use std::time::Duration;
-use store::roster::Member;
+use std::time::{Duration, Instant};
+use store::roster::{Member, Roster};
 use tokio::sync::watch;
 
 /// How often the leader checks whether the cluster version can be raised (etcd: 4 s).
 const VERSION_INTERVAL: Duration = Duration::from_secs(4);
 /// The same interval while the cluster has no version yet.
 const INITIAL_VERSION_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of checks for which the first leader waits for members that are still starting.
-const INITIAL_VERSION_CHECKS: u32 = 30;
+/// How long the first leader waits for members that are still starting, before it sets the minimum version.
+const INITIAL_VERSION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a member of a new cluster waits for the version before it serves clients.
+const READY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for fetching a member's version.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum time to wait for committed entries to be replayed before serving the peer port.
@@ -90,6 +92,13 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
     }
 }
 
+/// Waits briefly for the cluster version. No call needs it, but some clients cannot parse `not_decided` in `/version`.
+pub async fn await_version(handle: &Handle) {
+    let mut changes = handle.roster_changes();
+    let decided = changes.wait_for(|_| handle.view().roster().cluster_version().is_some());
+    let _ = tokio::time::timeout(READY_TIMEOUT, decided).await;
+}
+
 /// Creates the initial peer links. A joining member uses the member list that it has fetched.
 ///
 /// Other members first apply their committed entries, which include the initial members of a new cluster. A peer that
@@ -111,10 +120,15 @@ pub async fn create_initial_links(
     link(handle, handle.view().roster().members());
 }
 
-/// Keeps the peer links in sync with the roster. A joining member keeps its initial links while the roster is empty.
+/// Keeps the peer links in sync with the roster, and logs changes of the cluster version. A joining member keeps its
+/// initial links while the roster is empty.
 pub async fn follow_roster(handle: Handle, mut changes: watch::Receiver<u64>) {
+    let mut logged = None;
     loop {
         let view = handle.view();
+        if let Some(version) = view.roster().cluster_version().and_then(Version::parse) {
+            log_version(logged.replace(version), version, view.roster());
+        }
         if view.roster().members().next().is_some() {
             link(&handle, view.roster().members());
         }
@@ -122,6 +136,21 @@ pub async fn follow_roster(handle: Handle, mut changes: watch::Receiver<u64>) {
         if changes.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// etcd's lines about the cluster version. Its procedures for upgrades and downgrades wait for them.
+fn log_version(before: Option<Version>, after: Version, roster: &Roster) {
+    let short = |version: Version| format!("{}.{}", version.major, version.minor);
+    match before {
+        Some(before) if before == after => return,
+        Some(before) => tracing::info!(from = short(before), to = short(after), "updated cluster version"),
+        None => tracing::info!(cluster_version = short(after), "set initial cluster version"),
+    }
+    if let Some(downgrade) = roster.downgrade().filter(|downgrade| downgrade.enabled)
+        && Version::parse(&downgrade.target_version) == Some(after)
+    {
+        tracing::info!(target_version = %after, server_version = version::SERVER, "The server is ready to downgrade");
     }
 }
 
@@ -190,18 +219,18 @@ fn hex_list(ids: &BTreeSet<u64>) -> String {
 /// As the leader, maintains the cluster version, so that a feature is used only when every member supports it. During a
 /// downgrade the version is the target. The downgrade ends when all members run the target.
 pub async fn maintain_version(handle: Handle) {
-    let mut checks = 0;
+    let mut leads_since = None;
     let mut changes = handle.status_changes();
     loop {
         let status = handle.status();
         if status.leader != status.id {
-            checks = 0;
+            leads_since = None;
             if changes.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        checks += 1;
+        let leads_for = leads_since.get_or_insert_with(Instant::now).elapsed();
         let view = handle.view();
         let known = view.roster().cluster_version().and_then(Version::parse);
         let downgrade = view.roster().downgrade().filter(|downgrade| downgrade.enabled);
@@ -214,7 +243,9 @@ pub async fn maintain_version(handle: Handle) {
             (None, Some(version)) => Some(version),
             // A member has not started yet. Fall back to the minimum version as etcd does, but only after a grace
             // period.
-            (None, None) => (checks >= INITIAL_VERSION_CHECKS).then(|| Version::parse(version::MIN_CLUSTER)).flatten(),
+            (None, None) => {
+                (leads_for >= INITIAL_VERSION_TIMEOUT).then(|| Version::parse(version::MIN_CLUSTER)).flatten()
+            }
             (Some(known), Some(lowest)) => version::next_cluster(known, lowest, target).unwrap_or_else(|error| {
                 tracing::error!(error, "failed to monitor cluster version");
                 None

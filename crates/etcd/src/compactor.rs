@@ -38,16 +38,17 @@ pub async fn run(handle: Handle, retention: Retention) {
 /// Compacts to `revision`. Returns whether the history up to it is now compacted.
 async fn compact(handle: &Handle, revision: i64, retention: Retention) -> bool {
     let started = Instant::now();
-    tracing::info!(revision, ?retention, "starting auto compaction");
+    let mode = if matches!(retention, Retention::Period(_)) { "periodic" } else { "revision" };
+    tracing::info!(revision, ?retention, "starting auto {mode} compaction");
     let compaction = CompactionRequest { revision, physical: false };
     let request = InternalRaftRequest { compaction: Some(compaction), ..InternalRaftRequest::default() };
     match handle.propose(request).await {
         Ok(_) | Err(Error::Refused(Refusal::Compacted)) => {
-            tracing::info!(revision, ?retention, took = ?started.elapsed(), "completed auto compaction");
+            tracing::info!(revision, ?retention, took = ?started.elapsed(), "completed auto {mode} compaction");
             true
         }
         Err(error) => {
-            tracing::warn!(revision, ?retention, error = %error, "failed auto compaction");
+            tracing::warn!(revision, ?retention, error = %error, "failed auto {mode} compaction");
             false
         }
     }

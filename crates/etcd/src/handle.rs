@@ -74,8 +74,8 @@ pub struct Parts {
     pub leader_elected: Arc<Mutex<Option<Instant>>>,
     /// Held by the request that raises the NOSPACE alarm.
     pub raising_alarm: tokio::sync::Mutex<()>,
-    /// Whether the NOSPACE alarm was raised because of the quota, rather than by an operator.
-    pub over_quota: AtomicBool,
+    /// See [`Handle::disarm_threshold`]. Zero stands for `None`.
+    pub disarm_threshold: AtomicU64,
     /// The memory budget for large responses.
     pub budget: Budget,
     /// Accounts for the proposals that are retained for a retry.
@@ -236,7 +236,7 @@ impl Handle {
                 // Either an alarm is active, or the quota was reached after the check above.
                 let view = self.view();
                 if !view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + cost >= quota {
-                    Box::pin(self.raise_no_space(quota)).await?;
+                    Box::pin(self.raise_no_space(quota, cost)).await?;
                 }
             }
             outcome
@@ -423,17 +423,18 @@ impl Handle {
         // Raise the alarm again if it was disarmed while the quota is still exceeded.
         let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
         if !view.alarms().iter().any(|raised| raised == alarm) {
-            Box::pin(self.raise_no_space(quota)).await?;
+            Box::pin(self.raise_no_space(quota, cost)).await?;
         }
         Err(Refusal::NoSpace.into())
     }
 
     /// Raises this member's NOSPACE alarm, unless another request is already doing so.
-    async fn raise_no_space(&self, quota: u64) -> Result<(), Error> {
+    async fn raise_no_space(&self, quota: u64, cost: u64) -> Result<(), Error> {
         if let Ok(_raising) = self.0.raising_alarm.try_lock() {
             let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id, alarm: 1 };
             let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
-            self.0.over_quota.store(true, Ordering::Relaxed);
+            self.note_over_quota(cost);
+            tracing::warn!(quota_size_bytes = quota, "message exceeded backend quota; raising alarm");
             // The client is refused even if raising the alarm fails.
             match self.wait_for(self.prepare(raise)?).await {
                 Ok(_) => tracing::warn!(

@@ -22,6 +22,7 @@ pub mod flags;
 pub mod grpc;
 pub(crate) mod handle;
 pub mod http;
+mod http1;
 mod http_client;
 pub(crate) mod inline_poll;
 pub(crate) mod leaderless;

@@ -54,7 +54,6 @@ pub async fn serve(
     stopped: watch::Receiver<bool>,
 ) {
     let limits = client_limits(handle.settings());
-    until_ready(&handle, stopped.clone()).await;
     accept(endpoint, &CLIENTS, &edge, limits.handshake_timeout, stopped, move |accepted, mut slot, stopped| {
         let handle = handle.clone();
         async move {
@@ -88,16 +87,4 @@ pub async fn serve_http(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, sto
         pages::serve(accepted, slot, Listener::Metrics, handle.clone(), stopped)
     })
     .await;
-}
-
-/// Waits for the cluster version. A new cluster briefly has none and rejects calls, so clients wait in the accept queue
-/// instead. The wait is bounded, because an operator may need the port for diagnosis.
-async fn until_ready(handle: &Handle, stopped: watch::Receiver<bool>) {
-    let mut changes = handle.roster_changes();
-    let is_ready = |handle: &Handle| handle.view().roster().cluster_version().is_some();
-    let ready = async { while !is_ready(handle) && changes.changed().await.is_ok() {} };
-    tokio::select! {
-        _ = tokio::time::timeout(handle.settings().request_timeout, ready) => {}
-        () = shutdown_signal(stopped) => {}
-    }
 }

@@ -23,6 +23,7 @@ mod local;
 mod log_executor;
 mod log_reader;
 mod raft_log;
+mod reclaim;
 #[cfg(test)]
 pub(crate) mod scratch;
 pub mod store_executor;

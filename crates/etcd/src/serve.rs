@@ -226,6 +226,7 @@ async fn serve_clients(
         return reason;
     }
     cluster::publish(&handle, &config.name, &config.advertise_client_urls).await;
+    cluster::await_version(&handle).await;
     let mut serving = tokio::task::JoinSet::new();
     for (bound, protocols) in listeners {
         lifecycle_log::serving_clients(&bound, protocols);

@@ -1,15 +1,12 @@
 //! Automates maintenance that etcd leaves to operators: disarming alarms and promoting learners.
 
-use crate::handle::{Error, Handle, Unavailable, View};
+use crate::handle::{Error, Handle, Settings, Unavailable, View};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::time::Duration;
 use store::{AlarmKind, Refusal};
 
 /// The polling interval while an alarm is active or a learner exists.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// An alarm is disarmed when `1 / FREE_SHARE` of the quota is free. Without this margin, the alarm would flap in a
-/// cluster that stays near its quota.
-const FREE_SHARE: u64 = 20;
 
 /// Disarms this member's NOSPACE alarm when space is available again (`--auto-disarm-nospace`), unless an operator has
 /// raised it. `committed` is the commit index at startup; an earlier alarm is attributed to the quota. The leader also
@@ -21,25 +18,29 @@ pub async fn auto_disarm_nospace(handle: Handle, committed: u64) {
     }
     let me = handle.settings().member_id;
     let is_raised = |view: &View| nospace_members(view).any(|member| member == me);
-    handle.set_over_quota(handle.is_over_quota() || is_raised(&handle.view()));
+    if is_raised(&handle.view()) && handle.disarm_threshold().is_none() {
+        // The size of the refused write is not stored.
+        let Settings { max_request_bytes, quota_bytes, .. } = *handle.settings();
+        handle.note_over_quota((max_request_bytes as u64).min(quota_bytes.unwrap_or(0) / 2));
+    }
     loop {
         let view = handle.view();
-        let is_local_cause = is_raised(&view) && handle.is_over_quota();
+        let threshold = handle.disarm_threshold().filter(|_| is_raised(&view));
         let removed: Vec<u64> = nospace_members(&view).filter(|member| view.roster().is_removed(*member)).collect();
         let in_use_bytes = view.size_in_use_bytes();
         drop(view);
-        if !is_local_cause && removed.is_empty() {
+        if threshold.is_none() && removed.is_empty() {
             if changes.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        if is_local_cause && has_space(in_use_bytes, handle.settings().quota_bytes) && !handle.is_full() {
-            // Clear the flag first, because a write may reach the quota again right after the alarm is disarmed.
-            handle.set_over_quota(false);
+        if threshold.is_some_and(|threshold| in_use_bytes < threshold) && !handle.is_full() {
+            // Clear the threshold first, because a write may reach the quota again right after the alarm is disarmed.
+            handle.set_disarm_threshold(None);
             let is_disarmed = disarm(&handle, me).await;
             if !is_disarmed {
-                handle.set_over_quota(true);
+                handle.set_disarm_threshold(threshold);
             }
         }
         if handle.leads() {
@@ -67,10 +68,6 @@ async fn disarm(handle: &Handle, member: u64) -> bool {
         }
     }
     disarmed.is_ok()
-}
-
-fn has_space(in_use_bytes: u64, quota_bytes: Option<u64>) -> bool {
-    quota_bytes.is_none_or(|quota| in_use_bytes < quota - quota / FREE_SHARE)
 }
 
 /// As the leader, promotes learners that have caught up (`--auto-promote-learners`).
@@ -105,17 +102,5 @@ pub async fn promote_learners(handle: Handle) {
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_twentieth_of_the_quota_must_be_free() {
-        assert!(has_space(949, Some(1000)));
-        assert!(!has_space(950, Some(1000)));
-        assert!(has_space(u64::MAX, None));
     }
 }

@@ -28,6 +28,8 @@ mod verb;
 
 use std::process::ExitCode;
 
+pub use go::size::si as format_size;
+
 use cmd::ETCDCTL;
 use dispatch::{dispatch, is_called_as, report};
 

@@ -76,11 +76,15 @@ fn answer(path: &str, header: &[u8], body: &[u8], chunk_bytes: usize) -> (Status
         request.headers_mut().insert(name, value);
     }
     let (sender, calls) = channel();
-    let gateway = Gateway::new(MESSAGE_BYTES_MAX, move || {
-        let (near, far) = tokio::io::duplex(1 << 16);
-        tokio::spawn(serve(far, sender.clone()));
-        near
-    });
+    let gateway = Gateway::new(
+        MESSAGE_BYTES_MAX,
+        |_, text| assert!(text.is_ascii()),
+        move || {
+            let (near, far) = tokio::io::duplex(1 << 16);
+            tokio::spawn(serve(far, sender.clone()));
+            near
+        },
+    );
     Builder::new_current_thread().enable_time().build().expect("cannot build a runtime").block_on(async {
         let (head, body) = gateway.answer(request).await.into_parts();
         let body = body.collect().await.expect("the response is complete").to_bytes();

@@ -1,14 +1,16 @@
 //! Decodes JSON into a protobuf message, as Go's protojson does.
 //!
-//! Fields use their protobuf name (`range_end`) or lowerCamelCase. Unknown fields and unknown enum names are ignored,
-//! and `null` means absent. The deserializer of `prost-reflect` is not used for three reasons: its errors do not name
-//! the field, it accepts duplicate fields, and it rejects base64 with line breaks.
+//! Fields use their protobuf name (`range_end`) or lowerCamelCase. Unknown fields and unknown enum names are ignored
+//! with a warning, and `null` means absent. The deserializer of `prost-reflect` is not used for three reasons: its
+//! errors do not name the field, it accepts duplicate fields, and it rejects base64 with line breaks.
 
 use crate::failure::{Failure, INVALID_ARGUMENT};
+use crate::objects::UTF_16;
+use crate::warnings::WARNINGS_MAX;
 use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
+use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::cell::Cell;
 use std::fmt;
@@ -17,14 +19,34 @@ use std::fmt;
 /// value takes a hundred times more space in memory than in JSON.
 const VALUES_MAX: usize = 100_000;
 
-/// The number of further values that a request may contain.
-type Remaining = Cell<usize>;
+/// The longest part of an unknown field's name that a warning shows.
+const NAME_CHARS_MAX: usize = 40;
 
-/// Reads one JSON object.
-pub(crate) fn decode(kind: &MessageDescriptor, json: &[u8]) -> Result<DynamicMessage, Failure> {
+/// The state of decoding one request.
+struct Context<'a> {
+    /// The number of further values that the request may contain.
+    values_left: Cell<usize>,
+    warnings_left: Cell<usize>,
+    warn: &'a dyn Fn(String),
+}
+
+impl Context<'_> {
+    fn warn(&self, text: impl FnOnce() -> String) {
+        if let Some(left) = self.warnings_left.get().checked_sub(1) {
+            self.warnings_left.set(left);
+            (self.warn)(text());
+        }
+    }
+}
+
+/// Reads one JSON object. `warn` is called for the first parts that are ignored.
+pub(crate) fn decode(kind: &MessageDescriptor, json: &[u8], warn: &dyn Fn(String)) -> Result<DynamicMessage, Failure> {
+    if json.starts_with(b"{\0") {
+        return Err(Failure::new(INVALID_ARGUMENT, UTF_16));
+    }
     let mut reader = serde_json::Deserializer::from_slice(json);
-    let remaining = Cell::new(VALUES_MAX);
-    let message = Message(kind, &remaining).deserialize(&mut reader).and_then(|message| reader.end().map(|()| message));
+    let context = Context { values_left: Cell::new(VALUES_MAX), warnings_left: Cell::new(WARNINGS_MAX), warn };
+    let message = Message(kind, &context).deserialize(&mut reader).and_then(|message| reader.end().map(|()| message));
     message
         .map_err(|error| Failure::new(INVALID_ARGUMENT, format!("invalid {}: {}", kind.name(), without_value(&error))))
 }
@@ -38,7 +60,38 @@ fn without_value(error: &serde_json::Error) -> String {
     }
 }
 
-struct Message<'a>(&'a MessageDescriptor, &'a Remaining);
+fn unknown_field(kind: &MessageDescriptor, name: &str) -> String {
+    let plain = |name: &str| name.replace(['_', '-'], "").to_ascii_lowercase();
+    let name: String = name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_default).collect();
+    let advice = match kind.fields().find(|field| plain(field.name()) == plain(&name)) {
+        Some(field) => format!("write {}", field.name()),
+        None => "/openapi.json lists its fields".to_owned(),
+    };
+    format!("the field {name} is ignored, because {} has no such field; {advice}", kind.name())
+}
+
+/// A warning if the operand of a compare does not belong to its target. The target is then compared with its default.
+fn unused_operand(message: &DynamicMessage) -> Option<String> {
+    /// The operands have the order of the targets.
+    const FIRST_OPERAND: u32 = 4;
+    let kind = message.descriptor();
+    let operands = kind.oneofs().find(|oneof| oneof.full_name() == "etcdserverpb.Compare.target_union")?;
+    let operand = operands.fields().find(|field| message.has_field(field))?;
+    let target = message.get_field_by_name("target")?.as_enum_number()?;
+    let wanted = (operand.number() - FIRST_OPERAND).cast_signed();
+    let wanted = kind.get_field_by_name("target")?.kind().as_enum()?.get_value(wanted).filter(|_| wanted != target)?;
+    Some(format!("the field {} of a compare is ignored, because its target is not {}", operand.name(), wanted.name()))
+}
+
+/// The value is not quoted, because it may be a secret.
+fn unknown_name(field: &FieldDescriptor, kind: &EnumDescriptor) -> String {
+    let names: Vec<String> = kind.values().map(|value| value.name().to_owned()).collect();
+    let result =
+        if field.is_list() { "ignored".to_owned() } else { format!("read as {}", kind.default_value().name()) };
+    format!("an unknown value of the field {} is {result}; write one of {}", field.name(), names.join(", "))
+}
+
+struct Message<'a>(&'a MessageDescriptor, &'a Context<'a>);
 
 impl<'de> DeserializeSeed<'de> for Message<'_> {
     type Value = DynamicMessage;
@@ -61,6 +114,7 @@ impl<'de> Visitor<'de> for Message<'_> {
         while let Some(name) = json.next_key::<String>()? {
             let field = self.0.get_field_by_json_name(&name).or_else(|| self.0.get_field_by_name(&name));
             let Some(field) = field else {
+                self.1.warn(|| unknown_field(self.0, &name));
                 json.next_value::<IgnoredAny>()?;
                 continue;
             };
@@ -78,12 +132,15 @@ impl<'de> Visitor<'de> for Message<'_> {
             }
             message.set_field(&field, value);
         }
+        if let Some(text) = unused_operand(&message) {
+            self.1.warn(|| text);
+        }
         Ok(message)
     }
 }
 
 /// The value of a field; none if it is `null` or an unknown name.
-struct Field<'a>(&'a FieldDescriptor, &'a Remaining);
+struct Field<'a>(&'a FieldDescriptor, &'a Context<'a>);
 
 impl<'de> DeserializeSeed<'de> for Field<'_> {
     type Value = Option<Value>;
@@ -116,7 +173,7 @@ impl<'de> Visitor<'de> for Field<'_> {
     }
 }
 
-struct List<'a>(&'a FieldDescriptor, &'a Remaining);
+struct List<'a>(&'a FieldDescriptor, &'a Context<'a>);
 
 impl<'de> Visitor<'de> for List<'_> {
     type Value = Value;
@@ -135,16 +192,16 @@ impl<'de> Visitor<'de> for List<'_> {
 }
 
 /// One value of a field's type.
-struct Single<'a>(&'a FieldDescriptor, &'a Remaining);
+struct Single<'a>(&'a FieldDescriptor, &'a Context<'a>);
 
 impl<'de> DeserializeSeed<'de> for Single<'_> {
     type Value = Option<Value>;
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Value>, D::Error> {
-        let Some(remaining) = self.1.get().checked_sub(1) else {
+        let Some(remaining) = self.1.values_left.get().checked_sub(1) else {
             return Err(D::Error::custom(format!("there are more than {VALUES_MAX} values")));
         };
-        self.1.set(remaining);
+        self.1.values_left.set(remaining);
         match self.0.kind() {
             Kind::Message(kind) => {
                 Message(&kind, self.1).deserialize(json).map(|message| Some(Value::Message(message)))
@@ -156,6 +213,11 @@ impl<'de> DeserializeSeed<'de> for Single<'_> {
 
 impl Single<'_> {
     fn or_type_error<E: Error>(self, value: Option<Value>) -> Result<Option<Value>, E> {
+        if let (Some(Value::EnumNumber(number)), Kind::Enum(kind)) = (&value, self.0.kind())
+            && kind.get_value(*number).is_none()
+        {
+            self.1.warn(|| format!("the number {number} has no meaning in the field {}", self.0.name()));
+        }
         value.map(Some).ok_or_else(|| self.type_error())
     }
 
@@ -197,7 +259,11 @@ impl Visitor<'_> for Single<'_> {
             Kind::Bytes => bytes(text).map(|bytes| Value::Bytes(bytes.into())),
             // As in Go, an unknown name leaves the field unchanged.
             Kind::Enum(kind) => {
-                return Ok(kind.get_value_by_name(text).map(|value| Value::EnumNumber(value.number())));
+                let value = kind.get_value_by_name(text);
+                if value.is_none() {
+                    self.1.warn(|| unknown_name(self.0, &kind));
+                }
+                return Ok(value.map(|value| Value::EnumNumber(value.number())));
             }
             kind => quoted(text).and_then(|value| number(&kind, value)),
         };

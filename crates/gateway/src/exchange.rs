@@ -5,6 +5,7 @@ use crate::decode::decode;
 use crate::failure::{Failure, INVALID_ARGUMENT};
 use crate::objects::Objects;
 use crate::response::Body;
+use crate::warnings::Warnings;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use prost::Message;
@@ -21,6 +22,7 @@ pub(crate) struct Requests {
     /// If false, only the first object is used, and an empty body is an empty request.
     pub is_streaming: bool,
     pub progress: Progress,
+    pub warnings: Warnings,
 }
 
 /// The state of forwarding a request body.
@@ -58,11 +60,14 @@ impl Requests {
                 if !self.is_streaming {
                     self.sender.end();
                     self.progress = Progress::Draining;
+                    if self.objects.end().is_err() {
+                        self.warnings.add("the body is ignored after its first JSON object".to_owned());
+                    }
                 }
             }
             if self.progress == Progress::Reading {
                 let next = self.objects.next().and_then(|object| {
-                    let message = object.map(|object| decode(&self.kind, &object));
+                    let message = object.map(|object| decode(&self.kind, &object, &|text| self.warnings.add(text)));
                     Ok(message.transpose()?.map(|message| message.encode_to_vec()))
                 });
                 match next {

@@ -24,6 +24,7 @@ mod routes;
 mod schema;
 #[cfg(test)]
 mod tests;
+mod warnings;
 mod websocket;
 
 use bytes::Bytes;
@@ -45,10 +46,12 @@ use std::io;
 use std::sync::Arc;
 use tokio::io::DuplexStream;
 use tokio::sync::Mutex;
+use warnings::Warnings;
 
 pub use allowance::{Allowance, Share};
 pub use openapi::document as openapi;
 pub use response::Body;
+pub use warnings::Log;
 
 /// The prefix of all gateway paths.
 pub const PREFIX: &str = "/v3/";
@@ -69,14 +72,20 @@ struct Inner {
     /// Opened by the first call.
     connection: Mutex<Option<SendRequest<Bytes>>>,
     json_bytes_max: usize,
+    log: Log,
 }
 
 impl Gateway {
     /// `connect` opens a stream whose other end is served as a gRPC connection. The services refuse messages above
-    /// `message_bytes_max`, and the gateway derives its request size limit from that.
-    pub fn new(message_bytes_max: usize, connect: impl Fn() -> DuplexStream + Send + Sync + 'static) -> Gateway {
+    /// `message_bytes_max`, and the gateway derives its request size limit from that. `log` receives the
+    /// warnings about ignored parts of requests.
+    pub fn new(
+        message_bytes_max: usize,
+        log: Log,
+        connect: impl Fn() -> DuplexStream + Send + Sync + 'static,
+    ) -> Gateway {
         let json_bytes_max = message_bytes_max.saturating_mul(JSON_FACTOR);
-        Gateway(Arc::new(Inner { connect: Box::new(connect), connection: Mutex::default(), json_bytes_max }))
+        Gateway(Arc::new(Inner { connect: Box::new(connect), connection: Mutex::default(), json_bytes_max, log }))
     }
 
     /// Answers a request whose path begins with [`PREFIX`].
@@ -98,14 +107,21 @@ impl Gateway {
             return error_response(&Failure::new(UNIMPLEMENTED, "Method Not Allowed"));
         }
         let (_, output) = schema::types(method);
-        match self.begin(method, request).await {
+        let warnings = Warnings::new(method.path, self.0.log);
+        // etcd's WebSocket proxy takes the HTTP method from the query.
+        if request.uri().query().is_some_and(|query| !query.is_empty() && !query.starts_with("method=")) {
+            warnings.add("the query of the URL is ignored; send all fields in the JSON body".to_owned());
+        }
+        let mut response = match self.begin(method, request, warnings.clone()).await {
             Ok(exchange) if method.server_streaming => streamed(exchange, output).await,
             Ok(exchange) => unary(exchange, output).await.unwrap_or_else(|failure| error_response(&failure)),
             Err(failure) => error_response(&failure),
-        }
+        };
+        warnings.add_headers(&mut response);
+        response
     }
 
-    async fn begin(&self, method: &Method, request: Request<Body>) -> Result<Exchange, Failure> {
+    async fn begin(&self, method: &Method, request: Request<Body>, warnings: Warnings) -> Result<Exchange, Failure> {
         let metadata = metadata::metadata(request.headers())?;
         let (sender, responses) = call::begin(&mut self.connection().await?, method.path, metadata)?;
         let requests = Requests {
@@ -115,6 +131,7 @@ impl Gateway {
             sender,
             is_streaming: method.client_streaming,
             progress: Progress::Reading,
+            warnings,
         };
         Ok(Exchange { requests, responses })
     }

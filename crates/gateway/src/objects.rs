@@ -11,6 +11,11 @@ pub(crate) static INCOMPLETE: Allowance = Allowance::new(256 << 20);
 /// An incomplete object up to this size is always accepted.
 pub(crate) const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
 
+/// The refusal of a body in the encoding that Windows PowerShell writes to files.
+pub(crate) const UTF_16: &str = "the request body is encoded in UTF-16; send it in UTF-8";
+/// The byte order mark of UTF-8, which is skipped.
+const MARK: &[u8] = "\u{feff}".as_bytes();
+
 pub(crate) struct Objects {
     received: BytesMut,
     share: Share,
@@ -47,13 +52,17 @@ impl Objects {
     /// The next object, if it is complete. Fails if the input is not an object or is too long.
     pub fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         if self.scanned == 0 {
+            if self.received.starts_with(MARK) {
+                self.received.advance(MARK.len());
+            }
             let blank = self.received.iter().take_while(|byte| byte.is_ascii_whitespace()).count();
             self.received.advance(blank);
         }
         match self.received.first() {
-            None => return Ok(None),
+            _ if MARK.starts_with(&self.received) => return Ok(None),
             Some(b'{') => {}
-            Some(_) => {
+            Some(0 | 0xfe | 0xff) => return Err(Failure::new(INVALID_ARGUMENT, UTF_16)),
+            _ => {
                 // The body is not quoted, because it may be a password.
                 let text = "the request body must be a JSON object".to_owned();
                 return Err(Failure::new(INVALID_ARGUMENT, text));
@@ -115,8 +124,12 @@ mod tests {
 
     #[test]
     fn objects_are_found_at_any_chunk_size() {
-        let body = br#" {"a":"}\"{"} {"b":[{},{"c":"\\"}]}
-{}  "#;
+        let body = [
+            MARK,
+            br#" {"a":"}\"{"} {"b":[{},{"c":"\\"}]}
+{}  "#,
+        ]
+        .concat();
         for size in 1..=body.len() {
             let mut objects = Objects::new(100);
             let mut found = Vec::new();
@@ -142,6 +155,7 @@ mod tests {
         assert_eq!(failure(b"", 9), Ok(()));
         assert_eq!(failure(b"\n", 9), Ok(()));
         assert_eq!(failure(b"{} x", 9).unwrap_err().code, INVALID_ARGUMENT);
+        assert_eq!(failure(b"\xff\xfe{\0}\0", 9).unwrap_err().message, UTF_16);
         assert_eq!(failure(b"null", 9).unwrap_err().code, INVALID_ARGUMENT);
         assert_eq!(failure(b"{\"a\":1", 9).unwrap_err().code, INVALID_ARGUMENT);
         assert_eq!(failure(b"{\"a\":1}   ", 7), Ok(()));

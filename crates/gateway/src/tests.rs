@@ -21,7 +21,7 @@ fn kind(name: &str) -> MessageDescriptor {
 }
 
 fn read<M: Message + Default>(name: &str, json: &str) -> Result<M, String> {
-    let message = decode(&kind(name), json.as_bytes()).map_err(|failure| {
+    let message = decode(&kind(name), json.as_bytes(), &drop).map_err(|failure| {
         assert_eq!(failure.code, INVALID_ARGUMENT);
         failure.message
     })?;
@@ -162,7 +162,7 @@ fn messages_survive_json() {
                 let mut json = Vec::new();
                 encode(&kind, message.clone().into(), &mut json).unwrap();
                 let text = String::from_utf8_lossy(&json);
-                let back = decode(&kind, &json);
+                let back = decode(&kind, &json, &|text| assert!(text.contains("compare"), "{text}"));
                 let back = back.unwrap_or_else(|failure| panic!("seed {seed}: {}: {text}", failure.message));
                 assert_eq!(back.encode_to_vec(), message, "{} with seed {seed}: {text}", kind.name());
             }
@@ -249,4 +249,29 @@ fn value(kind: &Kind, rng: &mut Rng, depth: usize) -> Value {
         Kind::Bytes => Value::Bytes((0..rng.usize(0..9)).map(|_| rng.u8(..)).collect()),
         kind => panic!("etcd's messages have no {kind:?}"),
     }
+}
+
+#[test]
+fn ignored_fields_and_values_cause_warnings() {
+    let warnings = |name: &str, json: &str| {
+        let found = std::cell::RefCell::new(Vec::new());
+        decode(&kind(name), json.as_bytes(), &|text| found.borrow_mut().push(text)).expect("it is accepted");
+        found.into_inner()
+    };
+    for (name, json, expected) in [
+        ("MemberAddRequest", r#"{"is_learner":true}"#, "no such field; write isLearner"),
+        ("RangeRequest", r#"{"pre\u001bfix":true}"#, r"the field pre\u{1b}fix is ignored"),
+        ("Compare", r#"{"result":"not_equal"}"#, "is read as EQUAL; write one of EQUAL, GREATER, LESS, NOT_EQUAL"),
+        ("Compare", r#"{"result":7}"#, "the number 7 has no meaning in the field result"),
+        ("Compare", r#"{"value":"YQ=="}"#, "value of a compare is ignored, because its target is not VALUE"),
+        ("WatchCreateRequest", r#"{"filters":["noput"]}"#, "the field filters is ignored; write one of NOPUT"),
+    ] {
+        let found = warnings(name, json);
+        assert!(matches!(&found[..], [text] if text.contains(expected)), "{json}: {found:?}");
+    }
+    for json in [r#"{"version":1}"#, r#"{"lease":1,"target":"LEASE"}"#, r#"{"target":"MOD","modRevision":2}"#] {
+        assert_eq!(warnings("Compare", json), [""; 0], "{json}");
+    }
+    assert_eq!(warnings("RangeRequest", r#"{"a":1,"b":1,"c":1,"d":1,"e":1}"#).len(), 4);
+    assert!(read::<RangeRequest>("RangeRequest", "{\0}").unwrap_err().contains("UTF-16"));
 }

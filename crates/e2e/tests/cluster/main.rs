@@ -23,6 +23,7 @@ mod notify;
 mod odd_sizes;
 mod playground;
 mod quiet;
+mod reclaim;
 mod refusals;
 mod replaced_files;
 mod requests;

@@ -26,3 +26,18 @@ async fn calls_wait_for_the_first_quorum() {
     let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     assert_eq!(answer.expect("the cluster has a quorum").count, 0);
 }
+
+/// The cluster has no version until the leader stops waiting for the third member. No call may depend on that.
+#[tokio::test]
+async fn a_majority_serves_as_soon_as_it_reports_that() {
+    let mut cluster = Cluster::plan("ready-majority", 3, &crate::SHORT);
+    cluster.members[..2].iter_mut().for_each(testkit::Member::start);
+    let member = &cluster.members[0];
+    testkit::until("it is ready", async || member.output().contains("ready to serve client requests").then_some(()))
+        .await;
+    // Without the other member, the version cannot be set any more.
+    cluster.members[1].kill();
+    let member = &cluster.members[0];
+    let get = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+    grpc::unary::<_, RangeResponse>(&grpc::channel(member), path::RANGE, get).await.expect("it is served");
+}

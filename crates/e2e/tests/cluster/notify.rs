@@ -16,4 +16,7 @@ async fn systemd_is_notified_once_the_member_serves() {
     let count = testkit::in_time("a notification", systemd.recv(&mut received)).await.expect("a datagram");
     assert_eq!(&received[..count], b"READY=1");
     assert!(cluster.members[0].status().await.is_some(), "it serves");
+    for name in ["member/snap", "member/wal"] {
+        assert!(cluster.members[0].data.join(name).is_dir(), "start scripts look for {name}");
+    }
 }

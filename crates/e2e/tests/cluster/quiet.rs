@@ -12,9 +12,12 @@ use testkit::{Cluster, Member, http1};
 /// Keeps a busy machine from causing warnings about slow requests.
 const NOT_SLOW: [&str; 2] = ["--warning-apply-duration=1m", "--warning-unary-request-duration=1m"];
 
-/// All warnings, except the one about disabled fsync that every test member logs.
+/// All warnings, except those about disabled fsync and about a busy machine.
 fn warnings(member: &Member) -> Vec<Value> {
-    let is_expected = |record: &Value| record["msg"].as_str().is_some_and(|text| text.starts_with("fsync is off"));
+    let is_expected = |record: &Value| {
+        let starts = |start| record["msg"].as_str().is_some_and(|text| text.starts_with(start));
+        starts("fsync is off") || starts("leader failed to send out heartbeat on time")
+    };
     all_records(member).into_iter().filter(|record| record["level"] != "info" && !is_expected(record)).collect()
 }
 
@@ -129,6 +132,8 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
             records(member, NO_QUORUM).iter().skip(1).any(names_the_mismatch).then_some(())
         })
         .await;
+        let refusal = &records(member, "refused a member at the peer port")[0];
+        assert_eq!(refusal["error"], "request cluster ID mismatch", "Bitnami's script must not delete the data");
         for message in ["refused a member at the peer port", "request sent was ignored by remote peer"] {
             let lines = records(member, message);
             let once_a_minute = 1..=1 + begun.elapsed().as_secs() / 60;

@@ -1,9 +1,9 @@
-//! Space management: automatic compaction, the quota and its alarm, defragmentation, and snapshots for backups.
+//! Space management: automatic compaction, the quota and its alarm, and snapshots for backups.
 
 use client::Client;
 use proto::etcdserverpb::{
-    AlarmRequest, CompactionRequest, DefragmentRequest, DefragmentResponse, DeleteRangeRequest, DowngradeRequest,
-    DowngradeResponse, PutRequest, RangeRequest, SnapshotRequest, SnapshotResponse,
+    AlarmRequest, CompactionRequest, DeleteRangeRequest, DowngradeRequest, DowngradeResponse, PutRequest, RangeRequest,
+    SnapshotRequest, SnapshotResponse,
 };
 use proto::methods::path;
 use sha2::{Digest, Sha256};
@@ -55,7 +55,26 @@ async fn the_quota_blocks_writes_until_space_is_free() {
     assert!(cluster.members.iter().any(|member| member.output().contains(RAISED)));
     empty(&client).await;
     testkit::until("the alarms are disarmed", async || (alarms(&client).await == 0).then_some(())).await;
-    // A member's usage may still include the compacted data.
+    // Another member's usage may still include the compacted data.
+    testkit::until("writes are accepted again", async || put(&client, "after").await.ok()).await;
+}
+
+/// The refused put leaves far more than a twentieth of the quota free.
+#[tokio::test]
+async fn the_alarm_stays_until_space_is_freed() {
+    let mut cluster = Cluster::start("quota-large-put", 1, &["--quota-backend-bytes", "390000"]).await;
+    let client = cluster.client();
+    fill(&client).await;
+    for _ in 0..2 {
+        // An early disarm would be proposed before most of these requests.
+        for _ in 0..20 {
+            assert_eq!(alarms(&client).await, 1);
+        }
+        cluster.kill_all();
+        cluster.start_all();
+        cluster.leader().await;
+    }
+    empty(&client).await;
     testkit::until("writes are accepted again", async || put(&client, "after").await.ok()).await;
 }
 
@@ -66,10 +85,6 @@ async fn the_alarm_stays_without_auto_disarm() {
     let client = cluster.client();
     fill(&client).await;
     empty(&client).await;
-    testkit::until("the space is freed", async || {
-        (cluster.members[0].status().await?.db_size_in_use < 1_000_000).then_some(())
-    })
-    .await;
     let refused = put(&client, "refused").await.expect_err("the alarm is active");
     assert!(refused.says("etcdserver: mvcc: database space exceeded"), "{refused}");
     let alarm = client.alarm_list().await.expect("a list").alarms.remove(0);
@@ -126,22 +141,6 @@ async fn history_is_compacted_automatically() {
         })
     })
     .await;
-}
-
-#[tokio::test]
-async fn defragmentation_succeeds_after_a_compaction() {
-    let cluster = Cluster::start("defragment", 1, &[]).await;
-    let client = cluster.client();
-    for number in 0..100 {
-        put(&client, &format!("big/{number}")).await.expect("a put");
-    }
-    empty(&client).await;
-    let _: DefragmentResponse =
-        grpc::unary(&grpc::channel(&cluster.members[0]), path::DEFRAGMENT, DefragmentRequest {})
-            .await
-            .expect("a response");
-    assert!(cluster.members[0].output().contains("finished defragment"));
-    put(&client, "after").await.expect("a put");
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 use super::errors::unusable;
 use super::wal_dir;
 use crate::config::Config;
-use disk::{DirectoryLock, OsDisk};
-use member::boot::dirs;
+use disk::{DirectoryLock, Disk, OsDisk};
+use member::boot::{dirs, import};
 use offline::links;
 
 /// Opens the data directory, and creates it if it is missing.
@@ -46,6 +46,12 @@ fn link_log(config: &Config, disk: &OsDisk) -> Result<(), String> {
 pub fn claim(config: &Config, disk: &OsDisk) -> Result<(), String> {
     link_log(config, disk)?;
     links::PARTS.iter().try_for_each(|part| disk.hold(part)).map_err(|error| unusable(config, &error))?;
+    // Start scripts take a data directory without these for empty. A member must be able to start on a full disk.
+    for dir in [dirs::SNAPSHOTS, import::WAL] {
+        if let Err(error) = OsDisk::new(&config.data_dir).and_then(|without_wal_dir| without_wal_dir.create_dir(dir)) {
+            tracing::warn!(%error, "cannot create {dir}");
+        }
+    }
     for part in outside(config) {
         // A member must be able to start on a full disk.
         if let Err(error) = links::record_owner(disk, part, &config.data_dir) {

@@ -25,7 +25,7 @@ use crate::inline_poll::is_polling_inline;
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// The size limit of a request's header list, as HTTP/2 computes it.
-const HEAD_BYTES_MAX: u32 = 256 * 1024;
+pub(crate) const HEAD_BYTES_MAX: u32 = 256 * 1024;
 /// For each small unread DATA frame, h2 counts 256 bytes minus the payload, and it closes the connection above this
 /// total. The limit exceeds a stream window full of the smallest messages. A client that sends faster than its handler
 /// reads is therefore blocked by flow control, as with etcd.

@@ -93,8 +93,12 @@ fn begin<S: Service>(
         });
     }
     if let Some(response) = reject_non_grpc(&head) {
-        responder.begin(response, true);
-        return Box::pin(linger(body, linger_timeout));
+        // curl 7.88 hangs if the response ends while it is still sending.
+        return Box::pin(async move {
+            let mut body = body;
+            drain(&mut body, linger_timeout).await;
+            responder.begin(response, true);
+        });
     }
     let (method, metadata, decoder) = match parse_head(&*service, &head, limits.message_bytes_max) {
         Ok(parsed) => parsed,
@@ -123,6 +127,11 @@ fn begin<S: Service>(
 /// message. Dropping the stream earlier resets it, and late frames would count as protocol errors of the client. If the
 /// client sends too much or the timeout expires, the stream is dropped anyway.
 async fn linger(mut body: RecvStream, time_limit: Duration) {
+    drain(&mut body, time_limit).await;
+}
+
+/// Discards the rest of a request, within the limits of [`linger`].
+async fn drain(body: &mut RecvStream, time_limit: Duration) {
     if body.is_end_stream() {
         return;
     }
@@ -137,7 +146,6 @@ async fn linger(mut body: RecvStream, time_limit: Duration) {
             }
         }
     });
-    // The stream is dropped in either case.
     let _ended = timeout(time_limit, ended).await;
 }
 

@@ -33,6 +33,7 @@ use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 
 pub use answer::{Answer, LongMessage, Piece};
+pub(crate) use connection::HEAD_BYTES_MAX;
 pub use connection::serve_connection;
 pub use message::total_unsent_bytes;
 pub use metadata::Metadata;

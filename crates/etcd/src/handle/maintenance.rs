@@ -1,4 +1,4 @@
-//! Maintenance operations: defragmentation, the quota alarm and downgrades.
+//! Maintenance operations: compaction, defragmentation, the quota alarm and downgrades.
 
 use super::{Error, Handle, Unavailable};
 use crate::run::store_worker::StoreJob;
@@ -6,47 +6,52 @@ use crate::version::Version;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
 use store::Refusal;
 use tokio::sync::oneshot;
 
-/// How long a request waits for defragmentation, which then continues in the background. `etcdctl` waits for 5 seconds.
-const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(4);
+/// An alarm is disarmed only if `1 / FREE_SHARE` of the quota is free. Without this margin, the alarm would flap in a
+/// cluster that stays near its quota.
+const FREE_SHARE: u64 = 20;
 
 impl Handle {
-    /// Reclaims as much disk space as possible. The member keeps serving requests.
+    /// Reclaims as much disk space as possible. The member keeps serving requests. The work continues if the future is
+    /// dropped.
     ///
     /// # Errors
     /// When the member stops.
     pub async fn defragment(&self) -> Result<(), Error> {
-        let (started, before) = (Instant::now(), self.view().size_bytes());
-        tracing::info!("current-db-size-bytes" = before, "starting defragment");
+        self.await_store(StoreJob::Defragment).await
+    }
+
+    /// Waits until the applied compaction to `revision` has removed its data.
+    ///
+    /// # Errors
+    /// When the member stops.
+    pub async fn await_compaction(&self, revision: i64) -> Result<(), Error> {
+        self.await_store(|done| StoreJob::AwaitCompaction(revision, done)).await
+    }
+
+    async fn await_store(&self, job: impl FnOnce(oneshot::Sender<()>) -> StoreJob) -> Result<(), Error> {
         let (done, ended) = oneshot::channel();
-        self.0.store.put(StoreJob::Defragment(done)).map_err(|_| Unavailable::Stopped)?;
-        let message = match tokio::time::timeout(DEFRAGMENT_TIMEOUT, ended).await {
-            Ok(Ok(())) => "finished defragment",
-            Ok(Err(_)) => return Err(Unavailable::Stopped.into()),
-            Err(_) => "defragmentation continues in the background",
-        };
-        let view = self.view();
-        tracing::info!(
-            "current-db-size-bytes-diff" = view.size_bytes().cast_signed() - before.cast_signed(),
-            "current-db-size-bytes" = view.size_bytes(),
-            "current-db-size-in-use-bytes" = view.size_in_use_bytes(),
-            took = ?started.elapsed(),
-            "{message}"
-        );
-        Ok(())
+        self.0.store.put(job(done)).map_err(|_| Unavailable::Stopped)?;
+        ended.await.map_err(|_| Unavailable::Stopped.into())
     }
 
-    /// Whether this member has raised the NOSPACE alarm because of its quota. An operator may have raised it too.
-    pub fn is_over_quota(&self) -> bool {
-        self.0.over_quota.load(Ordering::Relaxed)
+    /// The size in use below which this member's NOSPACE alarm may be disarmed. `None` if the quota has not caused the
+    /// alarm: an operator may raise it too.
+    pub fn disarm_threshold(&self) -> Option<u64> {
+        Some(self.0.disarm_threshold.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
     }
 
-    /// Records whether this member's NOSPACE alarm is due to its quota.
-    pub fn set_over_quota(&self, is_over: bool) {
-        self.0.over_quota.store(is_over, Ordering::Relaxed);
+    /// Replaces [`Handle::disarm_threshold`].
+    pub fn set_disarm_threshold(&self, bytes: Option<u64>) {
+        self.0.disarm_threshold.store(bytes.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Records that the quota has caused this member's NOSPACE alarm, by refusing a write with this cost.
+    pub fn note_over_quota(&self, cost: u64) {
+        let threshold = |quota| disarm_threshold(quota, self.view().size_in_use_bytes(), cost);
+        self.set_disarm_threshold(Some(self.0.settings.quota_bytes.map_or(u64::MAX, threshold)));
     }
 
     /// Validates a downgrade to `target` (`X.Y`). Returns the current cluster version and the parsed target.
@@ -116,8 +121,25 @@ impl Handle {
     }
 }
 
+/// The refused write must fit again. If it is too large for that, half of the data must be gone.
+fn disarm_threshold(quota: u64, in_use: u64, cost: u64) -> u64 {
+    quota.saturating_sub(cost).max(in_use / 2).min(quota - quota / FREE_SHARE).max(1)
+}
+
 /// Parses `X.Y` or `X.Y.Z`, ignoring the patch version.
 fn target_version(text: &str) -> Result<Version, Refusal> {
     let version = Version::parse(text).or_else(|| Version::parse(&format!("{text}.0")));
     version.map(Version::cluster).ok_or(Refusal::WrongDowngradeVersionFormat)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_alarm_is_disarmed_only_after_space_is_freed() {
+        assert_eq!(disarm_threshold(1_000, 995, 10), 950, "a twentieth must be free");
+        assert_eq!(disarm_threshold(3_900_000, 3_000_000, 1_000_000), 2_900_000, "the write must fit");
+        assert_eq!(disarm_threshold(1_000, 600, 5_000), 300, "the write never fits");
+    }
 }

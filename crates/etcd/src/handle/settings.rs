@@ -37,6 +37,8 @@ pub struct Settings {
     pub warning_apply_duration: Duration,
     /// The database size at which writes are refused. `None` means no limit.
     pub quota_bytes: Option<u64>,
+    /// See [`Config::hash_check_log_interval`].
+    pub hash_check_log_interval: Option<Duration>,
     /// The election timeout.
     pub election_timeout: Duration,
     /// The heartbeat interval.
@@ -68,6 +70,7 @@ impl Settings {
             warning_unary_request_duration: config.warning_unary_request_duration,
             warning_apply_duration: config.warning_apply_duration,
             quota_bytes: config.quota_bytes,
+            hash_check_log_interval: config.hash_check_log_interval,
             election_timeout: config.election_timeout,
             heartbeat_interval: config.heartbeat_interval,
             strict_reconfig_check: config.strict_reconfig_check,

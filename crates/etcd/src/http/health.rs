@@ -3,9 +3,12 @@
 use super::page::{error, text};
 use super::query::query_values;
 use crate::handle::Handle;
+use crate::logging::throttle::Quota;
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use std::sync::Mutex;
+use std::time::Instant;
 use store::{AlarmKind, Alarms};
 
 pub(super) async fn answer(handle: &Handle, query: &str) -> Response<Bytes> {
@@ -14,6 +17,10 @@ pub(super) async fn answer(handle: &Handle, query: &str) -> Response<Bytes> {
     match reason {
         None => text(r#"{"health":"true","reason":""}"#.to_owned()),
         Some(reason) => {
+            static LINES: Mutex<Quota> = Mutex::new(Quota::new(1));
+            if LINES.lock().is_ok_and(|mut lines| lines.take(Instant::now())) {
+                tracing::warn!(reason, "serving /health false");
+            }
             let reason = serde_json::Value::from(reason);
             error(StatusCode::SERVICE_UNAVAILABLE, &format!(r#"{{"health":"false","reason":{reason}}}"#))
         }

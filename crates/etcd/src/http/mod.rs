@@ -61,7 +61,7 @@ impl Site {
     /// `is_tls` is whether the connection uses TLS.
     pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
-        let gateway = has_gateway.then(|| services::gateway(&handle, client.address, serve_non_grpc));
+        let gateway = has_gateway.then(|| services::gateway(&handle, client, serve_non_grpc));
         let has_common_name = client.common_name.as_ref().is_some_and(|name| !name.is_empty());
         Site { listener, handle, is_tls, has_common_name, gateway }
     }
@@ -70,7 +70,10 @@ impl Site {
     pub async fn answer(&self, request: Request<HttpBody>) -> Response<HttpBody> {
         let (mut head, body) = request.into_parts();
         if self.listener == Listener::Metrics {
-            return page(self.listener, &self.handle, &head).await.map(full_body);
+            return match paths::cleaned(&head.uri) {
+                Some(clean) => redirect(&clean).map(full_body),
+                None => page(self.listener, &self.handle, &head).await.map(full_body),
+            };
         }
         let settings = self.handle.settings();
         if !self.is_tls
@@ -134,17 +137,10 @@ async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Byt
         return method_not_allowed();
     }
     match path {
-        "/version" => json(version_text(handle)),
+        "/version" => json(version::json(handle.view().roster().cluster_version())),
         "/health" => health::answer(handle, head.uri.query().unwrap_or_default()).await,
         path => probes::answer(handle, path, head.uri.query().unwrap_or_default()).await,
     }
-}
-
-fn version_text(handle: &Handle) -> String {
-    let view = handle.view();
-    let cluster = view.roster().cluster_version();
-    let (decided, storage) = (cluster.unwrap_or("not_decided"), cluster.unwrap_or("unknown"));
-    format!(r#"{{"etcdserver":"{}","etcdcluster":"{decided}","storage":"{storage}"}}"#, version::SERVER)
 }
 
 fn metrics_page(handle: &Handle, head: &Parts) -> Response<Bytes> {

@@ -4,14 +4,15 @@ use super::protocol::Accepted;
 use super::shutdown::shutdown_signal;
 use crate::access::Client;
 use crate::connections::Slot;
-use crate::grpc::Limits;
+use crate::grpc::{HEAD_BYTES_MAX, Limits};
 use crate::handle::Handle;
 use crate::http::{Listener, Site};
+use crate::http1::{self, HalfClose};
 use ::http::Request;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use std::convert::Infallible;
@@ -42,7 +43,10 @@ pub(super) async fn serve(
     let is_http2 = is_http2 && stream.is_tls();
     let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), stream.is_tls()));
     let stream = Prefixed { first, stream, slot };
-    let answer = service_fn(move |request: Request<Incoming>| {
+    let half_close = HalfClose::default();
+    let answer = service_fn(|request: Request<Incoming>| {
+        // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
+        half_close.allow(!request.uri().path().starts_with("/v3"));
         let site = site.clone();
         async move {
             let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
@@ -54,30 +58,31 @@ pub(super) async fn serve(
     if is_http2 {
         let connection = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
+            .max_header_list_size(HEAD_BYTES_MAX)
             .keep_alive_interval(limits.keepalive_interval)
             .keep_alive_timeout(limits.keepalive_timeout)
             .serve_connection(TokioIo::new(stream), answer);
-        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), stopped).await;
+        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), &half_close, stopped).await;
     } else {
-        let connection = http1::Builder::new()
+        let head_timeout = if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout };
+        let connection = http1::builder(head_timeout)
             .title_case_headers(true)
-            .timer(TokioTimer::new())
-            .header_read_timeout(if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout })
-            .serve_connection(TokioIo::new(stream), answer)
+            .serve_connection(TokioIo::new(half_close.stream(stream)), answer)
             .with_upgrades();
-        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), stopped).await;
+        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), &half_close, stopped).await;
     }
 }
 
 /// Runs a connection until it closes. At shutdown, requests in flight are still answered.
 async fn until_stopped<C: Future<Output = hyper::Result<()>>>(
     connection: C,
-    shut_down: impl FnOnce(Pin<&mut C>),
+    shut_down: impl Fn(Pin<&mut C>) + Copy,
+    half_close: &HalfClose,
     stopped: watch::Receiver<bool>,
 ) -> hyper::Result<()> {
     let mut connection = pin!(connection);
     tokio::select! {
-        ended = connection.as_mut() => ended,
+        ended = half_close.run(connection.as_mut(), shut_down) => ended,
         () = shutdown_signal(stopped) => {
             shut_down(connection.as_mut());
             tokio::time::timeout(Limits::default().stop_timeout, connection).await.unwrap_or(Ok(()))

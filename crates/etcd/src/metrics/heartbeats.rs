@@ -26,9 +26,7 @@ impl Heartbeats {
     }
 
     fn ticked(&self, is_late: bool) {
-        if is_late {
-            self.is_late.store(true, Ordering::Relaxed);
-        }
+        self.is_late.store(is_late, Ordering::Relaxed);
     }
 
     fn sending(&self, messages: &[Message]) {
@@ -39,6 +37,9 @@ impl Heartbeats {
         if late > 0 {
             self.is_late.store(false, Ordering::Relaxed);
             self.late.inc_by(late as u64);
+            tracing::warn!(
+                "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk"
+            );
         }
     }
 }

@@ -179,6 +179,9 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
             .and_then(|from| from.0)
             .map(|from| from.to_string())
             .unwrap_or_default();
+        // Bitnami's start script deletes the data of a member that logs `"error":"cluster ID mismatch"`. Here the sender
+        // may be the misconfigured side.
+        let error = if matches!(refusal, Refusal::Cluster) { "request cluster ID mismatch" } else { message };
         tracing::warn!(
             "local-member-id" = %hex(transport.identity.member_id),
             "remote-peer-id" = from,
@@ -186,7 +189,7 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
             "remote-peer-urls" = ?peer_urls(headers),
             path = request.uri().path(),
             status = status.as_u16(),
-            error = message,
+            error,
             reason = refusal.reason(transport, headers),
             "suppressed-lines" = suppressed,
             "refused a member at the peer port"

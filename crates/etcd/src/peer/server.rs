@@ -13,7 +13,7 @@ use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -35,6 +35,7 @@ use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
 use super::{admission, pipeline, promotion, refusals, wire};
 use crate::connections::{PEERS, PEERS_MAX, SlotId};
+use crate::http1::{self, HalfClose};
 use crate::inline_poll::InlineConnection;
 use crate::listen::TlsMode;
 use crate::listen::protocol::open;
@@ -107,7 +108,10 @@ pub(super) async fn serve_connection<S>(
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let inline_connection = InlineConnection::new(transport.runtimes.links.clone());
+    let half_close = HalfClose::default();
+    let (stream, allowance) = (half_close.stream(stream), half_close.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
+        allowance.allow(matches!(request.uri().path(), "/version" | "/members" | "/raft/probing"));
         let transport = transport.clone();
         if let Some(slot) = slot
             && transport.is_same_cluster(request.headers()) == Some(true)
@@ -117,10 +121,10 @@ pub(super) async fn serve_connection<S>(
         request.extensions_mut().insert(admission::RemoteAddr(address));
         async move { Ok::<_, Infallible>(handle(&transport, request).await) }
     });
-    let mut http = hyper::server::conn::http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
-    let connection = http.serve_connection(TokioIo::new(stream), service);
-    if let Err(error) = inline_connection.run(async { Ok(connection.await?) }).await {
+    let connection = http1::builder(HEAD_TIMEOUT).serve_connection(TokioIo::new(stream), service);
+    let serving =
+        async move { Ok(half_close.run(pin!(connection), |connection| connection.graceful_shutdown()).await?) };
+    if let Err(error) = inline_connection.run(serving).await {
         log_closed(address, &*error);
     }
 }

@@ -1,6 +1,6 @@
 //! Admission checks for calls, equivalent to etcd's interceptors.
 //!
-//! A call is refused if the member is stopping, has no cluster version yet, is a learner, or has no leader although the
+//! A call is refused if the member is stopping, is a learner, or has no leader although the
 //! client requires one. The client's API version is counted. No check reads the request, except that a learner serves
 //! serializable ranges.
 
@@ -10,13 +10,10 @@ use crate::handle::{Handle, Unavailable};
 use crate::metrics;
 use member::core::Status as CoreStatus;
 use proto::etcdserverpb::RangeRequest;
-use std::sync::atomic::{AtomicBool, Ordering};
 use store::Refusal;
 
 pub(super) struct Admission {
     handle: Handle,
-    /// Caches that the cluster has a version. The version is never unset.
-    ready: AtomicBool,
 }
 
 /// Whether the method at `path` exposes keys or leases.
@@ -28,7 +25,7 @@ fn serves_state(path: &str) -> bool {
 
 impl Admission {
     pub(super) fn new(handle: Handle) -> Admission {
-        Admission { handle, ready: AtomicBool::new(false) }
+        Admission { handle }
     }
 
     /// Checks any call except a range.
@@ -74,21 +71,7 @@ impl Admission {
         if self.handle.is_stopping() {
             return Err(status_of(&Unavailable::Stopped.into()));
         }
-        if !self.is_ready() {
-            return Err(Status::new(Code::FailedPrecondition, "etcdserver: not capable"));
-        }
         check_status(&self.handle.status(), metadata.require_leader, allowed_on_learner)
-    }
-
-    fn is_ready(&self) -> bool {
-        if self.ready.load(Ordering::Relaxed) {
-            return true;
-        }
-        let ready = self.handle.view().roster().cluster_version().is_some();
-        if ready {
-            self.ready.store(true, Ordering::Relaxed);
-        }
-        ready
     }
 }
 

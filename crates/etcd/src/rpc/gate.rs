@@ -157,7 +157,7 @@ impl<'a> Permit<'a> {
     pub(super) fn token(&self) -> Option<Bytes> {
         match self.gate.access.credentials {
             Credentials::Token(token) => Some(token.clone()),
-            Credentials::None | Credentials::CommonName(_) => None,
+            _ => None,
         }
     }
 

@@ -185,7 +185,11 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
 pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
     let command = InternalRaftRequest { compaction: Some(request), ..Default::default() };
-    propose(handle, permit.caller(), command).await
+    let answer = propose(handle, permit.caller(), command).await?;
+    if request.physical {
+        handle.await_compaction(request.revision).await.map_err(|error| status_of(&error))?;
+    }
+    Ok(answer)
 }
 
 /// Whether a range may be slow because it returns, sorts or filters many keys.

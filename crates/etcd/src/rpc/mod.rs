@@ -102,6 +102,10 @@ impl Router {
             Some(Row::Unary(start)) => {
                 self.admission.check(metadata, path == path::STATUS)?;
                 match credentials(metadata, &self.client) {
+                    Credentials::None if self.client.may_list_members && path == path::MEMBER_LIST => {
+                        let access = Access { handle: &self.handle, credentials: Credentials::MemberListCertificate };
+                        start(Gate::new(access, &self.client.address), message)
+                    }
                     Credentials::None => start(self.gate(metadata), message),
                     // A login has no caller, and must not keep its message while it waits.
                     _ if path == path::AUTHENTICATE => start(self.gate(metadata), message),

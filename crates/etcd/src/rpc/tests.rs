@@ -21,7 +21,7 @@ fn unknown_paths_are_unimplemented() {
 
 #[test]
 fn a_certificate_counts_only_without_a_token_and_without_a_gateway() {
-    let client = Client { address: None, common_name: Some("root".into()) };
+    let client = Client { common_name: Some("root".into()), ..Client::default() };
     assert!(matches!(credentials(&Metadata::default(), &client), Credentials::CommonName("root")));
     let with_token = Metadata { token: Some(Bytes::new()), ..Metadata::default() };
     assert!(matches!(credentials(&with_token, &client), Credentials::Token(_)));

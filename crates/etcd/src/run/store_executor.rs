@@ -9,7 +9,7 @@ use super::combiner::{Closed, Combiner, Queue};
 use super::deferred_commits::DeferredCommits;
 use super::fail::Fatal;
 use super::inbox::Inbox;
-use super::store_worker::{FLUSH_EVERY, SWEEP_PAUSE, StoreJob, Worker};
+use super::store_worker::{FLUSH_EVERY, StoreJob, Worker};
 use disk::{DiskFile, OsFile};
 use member::boot;
 use member::core::Input;
@@ -94,14 +94,13 @@ impl StoreExecutor {
             let job = self.wait(timeout);
             let is_last = matches!(job, Some(StoreJob::End));
             if let Some(worker) = self.combiner.component().as_mut() {
-                match job {
-                    Some(job) => worker.work(job),
-                    // Deferred commits wake this thread early. Keep the pause, to leave CPU time for other threads.
-                    None if swept.elapsed() >= SWEEP_PAUSE => {
-                        worker.sweep();
-                        swept = Instant::now();
-                    }
-                    None => {}
+                let is_busy = job.is_some();
+                if let Some(job) = job {
+                    worker.work(job);
+                }
+                if swept.elapsed() >= worker.sweep_pause(is_busy) && !is_last {
+                    worker.sweep();
+                    swept = Instant::now();
                 }
                 if flushed.elapsed() >= FLUSH_EVERY {
                     worker.flush();

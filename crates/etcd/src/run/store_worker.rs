@@ -6,6 +6,7 @@ use super::fail::{Fatal, LogKind};
 use super::hub_queue::HubQueue;
 use super::inbox::Inbox;
 use super::keeper_loop::KeeperInput;
+use super::reclaim::Reclaim;
 use super::waiters::AllWaiters;
 use crate::auth::Tokens;
 use crate::inline_poll;
@@ -32,6 +33,8 @@ pub enum StoreJob {
     Adopt(Adoption),
     /// Reclaim as much disk space as possible, then notify the sender.
     Defragment(oneshot::Sender<()>),
+    /// Notify the sender when the applied compaction to this revision has finished.
+    AwaitCompaction(i64, oneshot::Sender<()>),
     /// Core has stopped. This is the last job.
     End,
 }
@@ -53,7 +56,9 @@ pub struct Context {
 }
 
 /// The pause between sweep steps while Store is idle.
-pub const SWEEP_PAUSE: Duration = Duration::from_millis(2);
+const SWEEP_PAUSE: Duration = Duration::from_millis(2);
+/// The pause while jobs keep Store busy and no request waits for the sweeps.
+const BUSY_SWEEP_PAUSE: Duration = Duration::from_millis(50);
 /// The interval at which buffered frames are written. A full buffer is written immediately.
 pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_INTERVAL_MS);
 
@@ -61,8 +66,7 @@ pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_INTERVAL_M
 pub struct Worker {
     driver: StoreDriver<OsDisk>,
     context: Context,
-    /// Callers that are waiting for the defragmentation to finish.
-    defragmenting: Vec<oneshot::Sender<()>>,
+    reclaim: Reclaim,
     /// Whether the current job has changed users or roles.
     has_changed_auth: bool,
 }
@@ -74,7 +78,8 @@ impl Worker {
             full.wait(LogKind::Revisions, fault.io_error());
             true
         }));
-        Worker { driver, context, defragmenting: Vec::new(), has_changed_auth: false }
+        let reclaim = Reclaim::new(context.disk.clone(), driver.store());
+        Worker { driver, context, reclaim, has_changed_auth: false }
     }
 
     /// Runs the job if it is cheap and cannot block. Otherwise returns it.
@@ -95,6 +100,7 @@ impl Worker {
             StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
             StoreJob::Synced(sync) => {
                 self.driver.synced(&sync);
+                tracing::info!(snapshot_index = sync.1, "saved snapshot to disk");
                 Ok(())
             }
             StoreJob::Adopt(Adoption { base, index, link }) => {
@@ -106,8 +112,11 @@ impl Worker {
             }
             StoreJob::Defragment(done) => {
                 self.driver.store_mut().begin_defragmentation();
-                self.defragmenting.retain(|waiting| !waiting.is_closed());
-                self.defragmenting.push(done);
+                self.reclaim.begin_defragmentation(self.driver.store(), done);
+                Ok(())
+            }
+            StoreJob::AwaitCompaction(revision, done) => {
+                self.reclaim.await_compaction(revision, done);
                 Ok(())
             }
             StoreJob::End => Ok(()),
@@ -130,7 +139,7 @@ impl Worker {
     fn apply(&mut self, entries: &[store::Entry]) -> Result<(), Fault> {
         let started = Instant::now();
         let slow_threshold = self.context.slow_threshold;
-        let catches_up = self.driver.is_replaying();
+        let (catches_up, compacted) = (self.driver.is_replaying(), self.driver.store().compacted());
         self.driver.apply(entries, |applied, store| {
             let took = started.elapsed();
             self.has_changed_auth |= applied.auth.contains(&AuthChange::Changed);
@@ -141,6 +150,9 @@ impl Worker {
                 crate::slow::applied(took, slow_threshold, entries, crate::slow::Keys::hidden_if(is_protected));
             }
         })?;
+        if self.driver.store().compacted() != compacted {
+            self.reclaim.begin_compaction(self.driver.store());
+        }
         self.context.fatal.written(LogKind::Revisions);
         Ok(())
     }
@@ -167,25 +179,23 @@ impl Worker {
         }
     }
 
-    /// Runs one step of reclaiming disk space. Called while Store is idle, and after changes of users or roles.
+    /// Runs one step of reclaiming disk space, and reports the work that has finished.
     pub fn sweep(&mut self) {
-        if !self.driver.store().wants_sweep() {
-            if !self.defragmenting.is_empty() {
-                self.driver.store_mut().end_defragmentation();
-                for done in self.defragmenting.drain(..) {
-                    // The operator may have stopped waiting.
-                    let _ = done.send(());
-                }
+        if self.driver.store().wants_sweep() {
+            let started = Instant::now();
+            match self.driver.sweep(&self.context.view.load_full()) {
+                Ok(Some(view)) => self.context.view.store(Arc::new(view)),
+                Ok(None) => {}
+                Err(fault) => return self.context.fatal.stop(&fault),
             }
-            return self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
+            crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
         }
-        let started = Instant::now();
-        match self.driver.sweep(&self.context.view.load_full()) {
-            Ok(Some(view)) => self.context.view.store(Arc::new(view)),
-            Ok(None) => {}
-            Err(fault) => return self.context.fatal.stop(&fault),
+        self.reclaim.finish_compactions(self.driver.store());
+        if !self.driver.store().wants_sweep() {
+            self.driver.store_mut().end_defragmentation();
+            self.reclaim.finish_defragmentation(self.driver.store());
+            self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
         }
-        crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
     }
 
     /// Makes all applied entries durable, and drops Store.
@@ -195,9 +205,19 @@ impl Worker {
         }
     }
 
+    /// The minimum time between sweep steps. It leaves CPU time for other threads, and for further jobs if Store is
+    /// busy.
+    pub fn sweep_pause(&self, is_busy: bool) -> Duration {
+        match (self.reclaim.is_awaited(), is_busy) {
+            (true, false) => Duration::ZERO,
+            (true, true) | (false, false) => SWEEP_PAUSE,
+            (false, true) => BUSY_SWEEP_PAUSE,
+        }
+    }
+
     /// How long the store thread may wait for a job.
     pub fn idle_timeout(&self) -> Duration {
-        if self.driver.store().wants_sweep() { SWEEP_PAUSE } else { FLUSH_EVERY }
+        if self.driver.store().wants_sweep() { self.sweep_pause(false) } else { FLUSH_EVERY }
     }
 }
 
@@ -240,10 +260,7 @@ impl Context {
             }
             Effect::Applied(applied) => self.inbox.applied(applied),
             Effect::Notify => self.roster_changed.send_modify(|count| *count += 1),
-            Effect::Durable(index) => {
-                self.inbox.report_without_running(Input::Synced(index));
-                tracing::debug!(index, "saved snapshot");
-            }
+            Effect::Durable(index) => self.inbox.report_without_running(Input::Synced(index)),
             // The sync thread outlives the worker.
             Effect::Sync(sync) => drop(self.syncs.send(sync)),
         }

@@ -220,7 +220,7 @@ impl Wiring {
             stopping: self.stopping.clone(),
             leader_elected,
             raising_alarm: tokio::sync::Mutex::default(),
-            over_quota: AtomicBool::default(),
+            disarm_threshold: AtomicU64::default(),
             budget: Budget::default(),
             retry_buffer: RetryBuffer::default(),
             tokens: self.tokens.clone(),

@@ -103,7 +103,8 @@ async fn address(url: &Url) -> Result<SocketAddr, String> {
         return Ok(address);
     }
     let found = tokio::net::lookup_host(url.authority()).await;
-    let first = found.ok().and_then(|mut found| found.next());
+    // Like Go, prefer IPv4. The resolver lists ::1 first for localhost.
+    let first = found.ok().and_then(|found| found.min_by_key(SocketAddr::is_ipv6));
     first.ok_or_else(|| format!("{} is not an address of this machine", url.host()))
 }
 

@@ -82,6 +82,17 @@ async fn non_grpc_requests_get_an_http_status() {
     assert_eq!(answer.grpc(), status("13", "Received a HEADERS frame with :method \"PUT\" which should be POST"));
 }
 
+/// curl 7.88 hangs if the response ends before its request.
+#[tokio::test(start_paused = true)]
+async fn a_non_grpc_request_is_answered_after_its_body() {
+    let (_server, mut client) = start().await;
+    let mut call = client.send(request("POST", "application/json"), false);
+    let early = tokio::time::timeout(std::time::Duration::from_secs(1), &mut call.response).await;
+    assert!(early.is_err(), "{early:?}");
+    call.send.send_data("{}".into(), true).unwrap();
+    assert_eq!(call.answer().await.status, 415);
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_content_type_selects_grpc_or_plain_http() {
     let server = Server::new(Limits { serves_http: true, ..Limits::default() });

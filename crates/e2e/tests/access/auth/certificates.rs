@@ -9,6 +9,8 @@ use proto::methods::path;
 use testkit::{TIMEOUT, http1};
 use tls::{Authority, ClientSettings, Socket};
 
+const MEMBER_LIST: &str = "/v3/cluster/member/list";
+
 /// One member whose client port accepts both plain text and TLS.
 struct Secured {
     fixture: Fixture,
@@ -47,6 +49,16 @@ impl Secured {
         assert_eq!(client.range(range(name)).await.map(drop), written);
         written.map_err(|error| Refusal::of(error.code().expect("a status"), &error.to_string()))
     }
+
+    /// Posts to the gateway with a certificate for this common name.
+    async fn post(&self, common_name: &str, path: &str, headers: &[(&str, &str)]) -> http1::Answer {
+        let pair = Some(self.authority.sign(common_name, &[]).expect("a certificate"));
+        let client = tls::Client::new(ClientSettings { pair, ..ClientSettings::default() }).expect("readable files");
+        let socket = http1::connect(self.fixture.cluster.members[0].client_port).await.expect("the member listens");
+        let stream = client.connect(Socket::Tcp(socket), "127.0.0.1", TIMEOUT).await.expect("a handshake");
+        let request = http1::request("POST", path, headers, r#"{"key":"YQ==","linearizable":true}"#);
+        http1::send(stream, request).await.expect("a response")
+    }
 }
 
 #[tokio::test]
@@ -72,20 +84,30 @@ async fn the_common_name_is_the_user_unless_there_is_a_token() {
 async fn the_common_name_is_ignored_without_client_cert_auth() {
     let secured = Secured::start("no-common-name", &[]).await;
     assert_eq!(secured.access("alice", None, "alice/key").await, Err(Refusal::NoUser));
+    assert_eq!(secured.post("", MEMBER_LIST, &[]).await.status, 400);
     secured.fixture.finish().await;
 }
 
 #[tokio::test]
 async fn the_gateway_refuses_a_common_name() {
-    let Secured { fixture, authority, .. } = Secured::start("gateway-common-name", &["--client-cert-auth"]).await;
-    let pair = Some(authority.sign("alice", &[]).expect("a certificate"));
-    let settings = ClientSettings { pair, ..ClientSettings::default() };
-    let client = tls::Client::new(settings).expect("the files can be read");
-    let socket = Socket::Tcp(http1::connect(fixture.cluster.members[0].client_port).await.expect("the member listens"));
-    let stream = client.connect(socket, "127.0.0.1", TIMEOUT).await.expect("a handshake");
-    let answer =
-        http1::send(stream, http1::request("POST", "/v3/maintenance/status", &[], "")).await.expect("a response");
+    let secured = Secured::start("gateway-common-name", &["--client-cert-auth"]).await;
+    let answer = secured.post("alice", "/v3/maintenance/status", &[]).await;
     let expected = "CommonName of client sending a request against gateway will be ignored and not used as expected";
     assert_eq!((answer.status.as_u16(), answer.text().trim_end()), (400, expected));
-    fixture.finish().await;
+    secured.fixture.finish().await;
+}
+
+/// Patroni asks for the list before it logs in.
+#[tokio::test]
+async fn at_the_gateway_a_certificate_allows_only_the_member_list() {
+    let secured = Secured::start("gateway-member-list", &["--client-cert-auth"]).await;
+    assert_eq!(secured.post("", MEMBER_LIST, &[]).await.json()["members"][0]["name"], "m1");
+    assert_eq!(secured.post("", MEMBER_LIST, &[("authorization", "unknown.1")]).await.status, 401);
+    for path in ["/v3/kv/range", "/v3/kv/put", "/v3/maintenance/alarm", "/v3/lease/grant", "/v3/auth/user/list"] {
+        let answer = secured.post("", path, &[]).await;
+        assert_eq!(answer.json()["message"], "etcdserver: user name is empty", "{path}");
+    }
+    let without_tls = http1::post(secured.fixture.cluster.members[0].client_port, MEMBER_LIST, "").await;
+    assert_eq!(without_tls.status, 400);
+    secured.fixture.finish().await;
 }

@@ -170,3 +170,24 @@ mod with_etcd {
         the_gateway_can_be_turned_off(testkit::etcd_3_7("etcd")).await;
     }
 }
+
+#[tokio::test]
+async fn ignored_parts_of_a_request_are_reported() {
+    let member = Single::start().await;
+    for _ in 0..2 {
+        let answer = member.post("/v3/lease/grant", "\u{feff}{\"ttl\":600}").await;
+        assert_eq!(answer.json()["TTL"], "2", "the result is etcd's");
+        let expected = "299 - \"the field ttl is ignored, because LeaseGrantRequest has no such field; write TTL\"";
+        assert_eq!(answer.header("warning"), expected);
+    }
+    for (path, body, expected) in [
+        ("/v3/kv/range?limit=1", r#"{"key":"YQ=="}"#, "the query of the URL is ignored"),
+        ("/v3/kv/put", r#"{"key":"YQ=="} {"key":"Yg=="}"#, "ignored after its first JSON object"),
+    ] {
+        assert!(member.post(path, body).await.header("warning").contains(expected), "{path}");
+    }
+    assert_eq!(member.post("/v3/kv/put", "{\"key\":\"YQ==\"}\n").await.header("warning"), "");
+    testkit::until("the last one is logged", async || member.output().contains("first JSON object").then_some(()))
+        .await;
+    assert_eq!(member.output().matches("write TTL").count(), 1);
+}

@@ -3,6 +3,7 @@
 //! The expected behaviour was observed with etcd 3.7.4.
 
 mod exposure;
+mod lenient;
 mod members;
 mod open_files;
 mod privileged;
