@@ -4,8 +4,9 @@
 //! completed the HTTP/2 handshake. It is retried if:
 //!
 //! - no server can have processed it (see `attempt`),
-//! - a member refused it because the token is stale or the member is a learner, or
-//! - it is `Retry::Safe` and the response is `Unavailable`.
+//! - a member refused it because the token or the auth revision is stale, or the member is a learner, or
+//! - it is `Retry::Safe` and the response is `Unavailable`, or `Cancelled` or `DeadlineExceeded` before the call's
+//!   own deadline. etcd's client also repeats a write after the last two, which can apply it twice.
 //!
 //! A pause follows each round over the endpoints, except the first round of lost connections, which are replaced
 //! immediately. No other code in this crate retries a unary call.
@@ -242,8 +243,7 @@ impl Client {
                 refusal = Some(error);
                 continue;
             } else {
-                let unavailable = error.code() == Some(Code::Unavailable);
-                if retry == Retry::Never || !unavailable || tries >= ATTEMPTS_MAX {
+                if retry == Retry::Never || !is_temporary(&error) || tries >= ATTEMPTS_MAX {
                     return Err(error);
                 }
                 if !is_lost {
@@ -314,6 +314,12 @@ pub(crate) async fn with_deadline<T>(deadline: Option<Instant>, work: impl Futur
         Some(_) if is_past(deadline) => Err(Error::deadline()),
         Some(at) => timeout_at(at, work).await.unwrap_or_else(|_| Err(Error::deadline())),
     }
+}
+
+/// Whether a member could not serve the call, or gave up on it while the caller still waits.
+pub(crate) fn is_temporary(error: &Error) -> bool {
+    use Code::{Cancelled, DeadlineExceeded, Unavailable};
+    matches!(error, Error::Status(Status { code: Unavailable | Cancelled | DeadlineExceeded, .. }))
 }
 
 pub(crate) fn refused_by_learner(error: &Error) -> bool {

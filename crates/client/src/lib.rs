@@ -10,7 +10,8 @@
 //!
 //! A client with a name and a password logs in at its first call. It logs in again and repeats the call, a limited
 //! number of times, if the token has expired, if it predates a change of permissions, or if authentication was enabled
-//! since. This includes streams.
+//! since. This includes streams. A client without credentials, whose certificate names its user, repeats a call that
+//! a change of permissions has overtaken.
 //!
 //! Two types outlive a call. [`Watcher`] survives broken connections without losing or repeating an event, and
 //! [`KeepAlive`] keeps a lease from expiring.

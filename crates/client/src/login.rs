@@ -34,9 +34,9 @@ impl Client {
         matches!(self.config().credentials, Some(Credentials::User { .. }))
     }
 
-    /// The limit on new logins for a call that starts now.
+    /// The limit on repetitions with a new identity, for a call that starts now.
     pub(crate) fn refreshes(&self) -> Refreshes {
-        Refreshes::new(self.has_password())
+        Refreshes::new(self.config().credentials.as_ref())
     }
 
     /// The token to send. Logs in if there is none yet, or if a member has refused it.

@@ -38,7 +38,7 @@ impl Client {
     /// Transfers leadership. Must be sent to the leader.
     pub async fn move_leader(&self, target: u64) -> Result<MoveLeaderResponse> {
         let request = MoveLeaderRequest { target_id: target };
-        self.unary(path::MOVE_LEADER, Retry::Never, request).await
+        self.unary(path::MOVE_LEADER, Retry::Safe, request).await
     }
 
     /// Releases unused space in the member's database. The member may not serve requests meanwhile.

@@ -2,11 +2,11 @@
 
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use proto::methods::path;
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 use crate::Client;
 use crate::backoff::back_off;
-use crate::call::ATTEMPTS_MAX;
+use crate::call::{ATTEMPTS_MAX, is_temporary};
 use crate::endpoints::ConnectionHandle;
 use crate::error::Result;
 
@@ -37,7 +37,7 @@ impl Snapshot {
 impl Client {
     /// Downloads a member's snapshot. Use [`Client::at`] to choose the member. The client's timeout does not apply.
     ///
-    /// Until the first chunk arrives, the request is retried on `Unavailable` and on a stale token.
+    /// Until the first chunk arrives, the request is retried like a read.
     pub async fn snapshot(&self) -> Result<Snapshot> {
         let mut tries = 0;
         let mut refreshes = self.refreshes();
@@ -61,7 +61,7 @@ impl Client {
                 continue;
             }
             tries += 1;
-            if error.code() != Some(Code::Unavailable) || tries >= ATTEMPTS_MAX {
+            if !is_temporary(&error) || tries >= ATTEMPTS_MAX {
                 return Err(error);
             }
             back_off(tries).await;

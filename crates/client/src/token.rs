@@ -7,16 +7,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::backoff::back_off;
+use crate::call::ATTEMPTS_MAX;
+use crate::config::Credentials;
 use crate::error::{Error, Result};
 
 /// How often one call is repeated with a new token. Once is not enough: every change of a user or role outdates all
 /// JWTs.
 const REFRESHES_MAX: usize = 16;
 
+/// A user or role has changed since the member identified the caller. The member has not executed the request.
+const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
+
 /// Errors that a new login resolves. The member has not executed the request.
 const STALE: [&str; 3] = [
     "etcdserver: invalid auth token",
-    "etcdserver: revision of auth store is old",
+    OLD_REVISION,
     // Authentication was enabled after the last login.
     "etcdserver: user name is empty",
 ];
@@ -51,7 +56,7 @@ impl Token {
 
     /// Marks the token as stale if it has caused this error. Returns the error.
     pub(crate) fn failed(&self, error: Error) -> Error {
-        if let Some(issued) = self.0.as_ref().filter(|_| needs_login(&error)) {
+        if let Some(issued) = self.0.as_ref().filter(|_| is_any(&error, &STALE)) {
             issued.is_stale.store(true, Ordering::Relaxed);
         }
         error
@@ -64,31 +69,40 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Limits how often one call is repeated with a new token.
+/// Limits how often one call is repeated because the caller's identity is stale.
 pub(crate) struct Refreshes {
-    left: usize,
+    /// The errors that a repetition can resolve.
+    causes: &'static [&'static str],
+    count: usize,
+    max: usize,
 }
 
 impl Refreshes {
-    /// A client without a password cannot get a new token.
-    pub(crate) fn new(has_password: bool) -> Refreshes {
-        Refreshes { left: if has_password { REFRESHES_MAX } else { 0 } }
+    /// A given token cannot be renewed. Without credentials, a member takes the user from the client certificate, again
+    /// for each attempt.
+    pub(crate) fn new(credentials: Option<&Credentials>) -> Refreshes {
+        let (causes, max): (&[&str], _) = match credentials {
+            Some(Credentials::User { .. }) => (&STALE, REFRESHES_MAX),
+            Some(Credentials::Token(_)) => (&[], 0),
+            None => (&[OLD_REVISION], ATTEMPTS_MAX - 1),
+        };
+        Refreshes { causes, count: 0, max }
     }
 
     /// Whether to repeat a call that failed with this error. Pauses before every repetition but the first.
     pub(crate) async fn should_retry(&mut self, error: &Error) -> bool {
-        if self.left == 0 || !needs_login(error) {
+        if self.count == self.max || !is_any(error, self.causes) {
             return false;
         }
-        if self.left < REFRESHES_MAX {
+        if self.count > 0 {
             back_off(1).await;
         }
-        self.left -= 1;
+        self.count += 1;
         true
     }
 }
 
 /// The cancel reason of a watch has the gRPC code before the message.
-fn needs_login(error: &Error) -> bool {
-    matches!(error, Error::Status(status) if STALE.iter().any(|message| status.message.ends_with(message)))
+fn is_any(error: &Error, messages: &[&str]) -> bool {
+    matches!(error, Error::Status(status) if messages.iter().any(|message| status.message.ends_with(message)))
 }

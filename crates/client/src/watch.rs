@@ -53,7 +53,8 @@ impl Client {
 
     async fn open_watch_stream(&self, first: WatchRequest) -> Result<WatchStream> {
         let mut stream = WatchStream { bidi: self.bidi(path::WATCH, first, &mut None).await?, unread: None };
-        if self.has_password() {
+        let has_certificate = self.config().tls.as_ref().is_some_and(|tls| tls.pair.is_some());
+        if self.has_password() || has_certificate {
             stream.unread = stream.next().await?;
         }
         Ok(stream)
@@ -79,7 +80,7 @@ impl Client {
 #[derive(Debug)]
 pub struct WatchStream {
     bidi: Bidi<WatchRequest, WatchResponse>,
-    /// The first response, if it was read to check the token.
+    /// The first response, if it was read to check the identity.
     unread: Option<WatchResponse>,
 }
 

@@ -236,3 +236,26 @@ async fn a_watch_may_end_without_a_leader() {
     assert!(tokio::time::timeout(SHORT_TIMEOUT, retrying.next()).await.is_err(), "it waits for a leader");
     assert!(server.requests() > 2, "the watch was retried");
 }
+
+#[tokio::test]
+async fn a_call_that_the_member_abandons_is_retried_unless_it_writes() {
+    clock::start();
+    let server = Server::new(|count, _, _| match count {
+        0 | 3 => Answer::Error(Code::Cancelled, "etcdserver: request canceled"),
+        1 => Answer::Error(Code::DeadlineExceeded, "etcdserver: context deadline exceeded"),
+        _ => body(&()),
+    })
+    .await;
+    let client = client(&[&server.endpoint]);
+    client.range(RangeRequest::default()).await.unwrap();
+    let error = client.put(PutRequest::default()).await.unwrap_err();
+    assert_eq!((error.code(), server.requests()), (Some(Code::Cancelled), 4));
+}
+
+#[tokio::test]
+async fn a_leadership_transfer_is_retried() {
+    clock::start();
+    let server = Server::new(|count, _, _| if count == 0 { NO_LEADER } else { body(&()) }).await;
+    client(&[&server.endpoint]).move_leader(1).await.unwrap();
+    assert_eq!(server.requests(), 2);
+}

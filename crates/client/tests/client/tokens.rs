@@ -8,6 +8,7 @@ use proto::etcdserverpb::{
 use proto::methods::path;
 
 const INVALID: &str = "etcdserver: invalid auth token";
+const OLD: &str = "etcdserver: revision of auth store is old";
 const CALLS: [&str; 6] = [path::PUT, path::RANGE_STREAM, path::SNAPSHOT, path::WATCH, path::LEASE_KEEP_ALIVE, RENEWALS];
 const RENEWALS: &str = "repeated renewals";
 
@@ -67,7 +68,7 @@ async fn each_cause_of_a_stale_token_leads_to_a_login() {
             (path::AUTHENTICATE, None) => token(count),
             (_, None) => refusal(path, Code::InvalidArgument, "etcdserver: user name is empty"),
             (_, Some("secret-2")) => refusal(path, Code::Unauthenticated, INVALID),
-            (_, Some("secret-4")) => refusal(path, Code::InvalidArgument, "etcdserver: revision of auth store is old"),
+            (_, Some("secret-4")) => refusal(path, Code::InvalidArgument, OLD),
             _ => success(path),
         })
         .await;
@@ -99,6 +100,24 @@ async fn a_given_token_is_sent_once() {
         call(&client_with(&server, Credentials::Token("given".into())), kind).await.unwrap_err();
         assert_eq!(server.requests(), 1, "{kind}");
     }
+}
+
+/// A member takes the user from the certificate, and a role changes before the request is executed.
+#[tokio::test]
+async fn an_old_auth_revision_is_retried_without_credentials() {
+    clock::start();
+    let anonymous = |server: &Server| Client::new(Config::to([&server.endpoint])).unwrap();
+    for kind in CALLS {
+        let server = Server::new(|count, path, _| match count {
+            0 => Answer::Error(Code::InvalidArgument, OLD),
+            _ => success(path),
+        })
+        .await;
+        assert_eq!((call(&anonymous(&server), kind).await, server.requests()), (Ok(()), 2), "{kind}");
+    }
+    let server = Server::new(|_, _, _| Answer::Error(Code::InvalidArgument, "etcdserver: user name is empty")).await;
+    call(&anonymous(&server), path::PUT).await.unwrap_err();
+    assert_eq!(server.requests(), 1, "only a login resolves this error");
 }
 
 #[tokio::test]
