@@ -84,6 +84,12 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
     let (pieces, receiver) = mpsc::channel(PIECES_MAX);
     let (body_sent, mut done) = oneshot::channel();
     let body = PiecesBody { head: Some(frame::framed(&message)), receiver, body_sent: Some(body_sent) };
+    // Each piece is counted at once, so that the metric shows the progress of the transfer.
+    let sent_bytes = remote.counters.sent_bytes.clone();
+    let body = body.map_frame(move |frame| {
+        count(&sent_bytes, frame.data_ref().map_or(0, Bytes::len));
+        frame
+    });
     let write = snapshot.write;
     let writer = tokio::task::spawn_blocking(move || produce(write, &pieces));
 
@@ -110,7 +116,6 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
         pipeline::check(status, &text)
     };
     posted.await?;
-    count(&remote.counters.sent_bytes, usize::try_from(size_bytes).unwrap_or(usize::MAX));
     writer.await.map_err(|error| SendError::Create(io::Error::other(error)))?;
     Ok((index, size_bytes))
 }
