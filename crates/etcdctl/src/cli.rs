@@ -58,6 +58,8 @@ pub enum Parsed {
     Help(Vec<&'static Verb>),
     /// `help` was given an unknown topic.
     UnknownTopic(Vec<Vec<u8>>),
+    /// This group has no such command. As in etcd, its help is shown and the exit code is 0.
+    UnknownSubcommand(Vec<&'static Verb>, Vec<u8>),
     /// No such command.
     UnknownCommand(String),
     /// A usage error of this command, with its message.
@@ -111,6 +113,7 @@ pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
         _ if HELP_FLAG.is_on(&matches) => Parsed::Help(path),
         [only] if only.name() == HELP.name() => topic(program, &arguments(&matches)),
         [.., last] if last.verbs.is_empty() => Parsed::Run(path, matches),
+        [_, ..] if !arguments(&matches).is_empty() => Parsed::UnknownSubcommand(path, arguments(&matches).remove(0)),
         _ => Parsed::Help(path),
     }
 }
@@ -155,7 +158,7 @@ fn first_below(program: &Program, path: &[&'static Verb], words: &[OsString]) ->
 }
 
 /// Whether the word is a boolean flag known at `path`.
-fn is_switch(program: &Program, path: &[&'static Verb], word: &[u8]) -> bool {
+pub fn is_switch(program: &Program, path: &[&'static Verb], word: &[u8]) -> bool {
     let own = path.last().into_iter().flat_map(|verb| verb.flags);
     let shared = path.iter().flat_map(|verb| verb.shared);
     let help = path.is_empty().then_some(&HELP_FLAG);
@@ -363,7 +366,6 @@ mod tests {
     fn groups_and_topics_give_help() {
         for (line, expected) in [
             ("lease", "lease"),
-            ("lease foo", "lease"),
             ("get -h", "get"),
             ("--help", ""),
             ("help", ""),
@@ -380,6 +382,7 @@ mod tests {
             }
         }
         assert!(matches!(parsed("help foo"), Parsed::UnknownTopic(_)));
+        assert!(matches!(parsed("lease foo"), Parsed::UnknownSubcommand(_, word) if word == b"foo"));
     }
 
     #[test]

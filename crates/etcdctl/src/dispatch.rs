@@ -8,7 +8,7 @@ use clap::ArgMatches;
 use crate::cli::{self, Parsed, Program};
 use crate::fail::{Exit, Failure, Result};
 use crate::verb::Verb;
-use crate::{help, log, out};
+use crate::{help, log, misread, out};
 
 /// Whether this process was started under the given name.
 pub fn is_called_as(program: &str) -> bool {
@@ -35,6 +35,12 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatche
     let line: Vec<OsString> = std::env::args_os().skip(1).collect();
     match cli::parse(program, &line) {
         Parsed::Help(path) => out::write(help::help(program, &path).as_bytes()),
+        Parsed::UnknownSubcommand(path, word) => {
+            out::write(help::help(program, &path).as_bytes())?;
+            let word = crate::go::quote(&word);
+            out::warning(&format!("nothing was executed: {word} is not a subcommand. The help lists them"));
+            Ok(())
+        }
         Parsed::UnknownTopic(words) => {
             let quote = |word: &Vec<u8>| format!("`{}`", String::from_utf8_lossy(word));
             let words: Vec<String> = words.iter().map(quote).collect();
@@ -57,6 +63,10 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatche
             out::error_line(format_args!("Error: {text}\n{}", help::usage(program, &path)));
             Err(if program.repeats_errors { Failure::new(Exit::Error, text) } else { Failure::silent(Exit::Error) })
         }
-        Parsed::Run(path, matches) => run(&path, &matches),
+        Parsed::Run(path, matches) => {
+            let words: Vec<Vec<u8>> = line.into_iter().map(OsString::into_encoded_bytes).collect();
+            misread::command(program, &path, &words, &matches).iter().for_each(|text| out::warning(text));
+            run(&path, &matches)
+        }
     }
 }

@@ -18,6 +18,7 @@ mod global;
 mod go;
 mod help;
 mod log;
+mod misread;
 mod out;
 mod password;
 mod print;
@@ -32,6 +33,9 @@ pub use go::size::si as format_size;
 
 use cmd::ETCDCTL;
 use dispatch::{dispatch, is_called_as, report};
+
+/// The etcd release that etcd, etcdctl and etcdutl are compatible with, and report as their version.
+pub const VERSION: &str = "3.7.4";
 
 /// Whether this process was started as `etcdctl`, for example through a link to the `etcd` binary.
 pub fn is_called() -> bool {

@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use client::Credentials;
 
 use crate::fail::{Exit, Failure, Result};
-use crate::out;
 use crate::text::utf8;
+use crate::{misread, out};
 
 /// The byte that Ctrl-C sends.
 const INTERRUPT: u8 = 3;
@@ -29,14 +29,36 @@ pub fn credentials(user: &str, password: String, prompt: &str) -> Result<Option<
         Some((name, password)) => (name, password.to_owned()),
         None => (user, ask(prompt)?),
     };
+    warn_about(&password);
+    if !name.is_empty() && password.is_empty() {
+        out::warning("the user is ignored, because the password is empty. Give a password to log in");
+    }
     let is_complete = !name.is_empty() && !password.is_empty();
     Ok(is_complete.then(|| Credentials::User { name: name.to_owned(), password }))
+}
+
+/// Warns about invisible characters in a password.
+pub fn warn_about(password: &str) {
+    misread::password(password).into_iter().for_each(out::warning);
 }
 
 /// Reads a line without a prompt, and returns its first word, like Go's `Scanf("%s")`.
 pub fn read_word() -> Result<String> {
     let line = line(&mut std::io::stdin().lock().take(INPUT_BYTES_MAX), false)?;
-    Ok(utf8(line.unwrap_or_default())?.split_whitespace().next().unwrap_or_default().to_owned())
+    let line = text(line.unwrap_or_default())?;
+    let mut words = line.split_whitespace();
+    let first = words.next().unwrap_or_default();
+    if first.is_empty() {
+        out::warning("the password is empty. With --interactive=false, it is the first line of standard input");
+    } else if words.next().is_some() {
+        out::warning("the password is only the first word of the input. For one with spaces, omit --interactive=false");
+    }
+    Ok(first.to_owned())
+}
+
+fn text(line: Vec<u8>) -> Result<String> {
+    misread::encoding(&line).into_iter().for_each(out::warning);
+    utf8(line)
 }
 
 /// Prints the prompt and reads a line, without its newline.
@@ -54,7 +76,7 @@ pub fn ask(prompt: &str) -> Result<String> {
     // The newline of the input was not echoed.
     out::line("")?;
     match typed? {
-        Some(line) => Ok(utf8(line)?.trim_end_matches('\r').to_owned()),
+        Some(line) => Ok(text(line)?.trim_end_matches('\r').to_owned()),
         None => Err(Failure::silent(INTERRUPTED)),
     }
 }

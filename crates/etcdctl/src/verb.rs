@@ -26,6 +26,8 @@ pub struct Verb {
     pub verbs: &'static [Verb],
     /// What may follow the flags.
     pub rest: Rest,
+    /// How many arguments are read, and advice for a caller who gives more. `None` if no argument is ignored.
+    pub reads: Option<(usize, &'static str)>,
 }
 
 /// What may follow the flags of a command.
@@ -43,13 +45,24 @@ const PROGRAM: &str = "program";
 impl Verb {
     /// A command without flags.
     pub const fn new(usage: &'static str, short: &'static str) -> Self {
-        Self { usage, short, long: "", flags: &[], shared: &[], verbs: &[], rest: Rest::Arguments }
+        Self { usage, short, long: "", flags: &[], shared: &[], verbs: &[], rest: Rest::Arguments, reads: None }
     }
 
     /// Sets the flags.
     pub const fn flags(mut self, flags: &'static [Flag]) -> Self {
         self.flags = flags;
         self
+    }
+
+    /// Declares that arguments after the first `count` are ignored, as in etcd. They cause a warning with the advice.
+    pub const fn reading(mut self, count: usize, advice: &'static str) -> Self {
+        self.reads = Some((count, advice));
+        self
+    }
+
+    /// Declares that all arguments are ignored.
+    pub const fn without_arguments(self) -> Self {
+        self.reading(0, "Use flags; --help lists them")
     }
 
     /// Sets the subcommands.

@@ -1,6 +1,8 @@
 //! Reclaiming the disk space of compacted revisions.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use member::boot::dirs;
 
 use crate::Error;
 use crate::location::{DATABASE, Location, LockTimeout, open_member};
@@ -8,20 +10,24 @@ use crate::location::{DATABASE, Location, LockTimeout, open_member};
 /// Bytes scanned per step.
 const STEP_BYTES: u64 = 64 << 20;
 
-/// The result of a defragmentation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Defragmented {
-    /// The size of the revision log before.
-    pub before_bytes: u64,
-    /// The size of the revision log afterwards.
-    pub after_bytes: u64,
+/// The disk usage of a revision log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Usage {
+    /// The directory of the revision log.
+    pub path: PathBuf,
+    /// Its size.
+    pub size_bytes: u64,
+    /// The part of it that is live.
+    pub in_use_bytes: u64,
 }
 
 /// Reclaims unused space in a Quorate data directory. A running member does this automatically.
 ///
+/// Calls `begin` once the directory is locked and open. Returns the usage before and afterwards.
+///
 /// # Errors
 /// If `dir` is not a Quorate data directory, is in use, or cannot be read.
-pub fn defrag(dir: &Path, lock_timeout: LockTimeout) -> Result<Defragmented, Error> {
+pub fn defrag(dir: &Path, lock_timeout: LockTimeout, begin: impl FnOnce(&Usage)) -> Result<[Usage; 2], Error> {
     let dir = match Location::of(dir) {
         Location::Member(dir) => dir,
         Location::Image(path) => {
@@ -32,11 +38,17 @@ pub fn defrag(dir: &Path, lock_timeout: LockTimeout) -> Result<Defragmented, Err
         }
     };
     let mut locked = open_member(&dir, lock_timeout)?;
-    let before_bytes = locked.store.stats().size_bytes;
+    let usage = |stats: store::Stats| Usage {
+        path: dir.join(dirs::STORE),
+        size_bytes: stats.size_bytes,
+        in_use_bytes: stats.size_in_use_bytes,
+    };
+    let before = usage(locked.store.stats());
+    begin(&before);
     locked.store.begin_defragmentation();
     while locked.store.wants_sweep() {
         locked.store.sweep(STEP_BYTES)?;
     }
     locked.store.sync()?;
-    Ok(Defragmented { before_bytes, after_bytes: locked.store.stats().size_bytes })
+    Ok([before, usage(locked.store.stats())])
 }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use store::{HashKv, ReadError, snapshot};
 
-use crate::Error;
 use crate::location::{Location, LockTimeout, open_image, read_member};
+use crate::{Error, foreign};
 
 /// The hash of the history up to a main revision (0: the latest), as the HashKV RPC returns it.
 ///
@@ -17,7 +17,7 @@ pub fn hash_kv(path: &Path, revision: i64, lock_timeout: LockTimeout) -> Result<
         Location::Image(file) => snapshot::hash_kv(open_image(&file, lock_timeout)?, revision),
     };
     hashed.map_err(|error| match error {
-        ReadError::Fault(fault) => fault.into(),
+        ReadError::Fault(fault) => foreign::explain(path, fault.into()),
         ReadError::Refusal(refusal) => {
             let text = refusal.to_string();
             // Only gRPC errors have this prefix.

@@ -14,6 +14,7 @@ pub mod cluster;
 mod defrag;
 mod error;
 mod file;
+mod foreign;
 mod freshest;
 mod hash_kv;
 pub mod links;
@@ -23,7 +24,7 @@ mod source;
 mod status;
 mod url;
 
-pub use defrag::{Defragmented, defrag};
+pub use defrag::{Usage, defrag};
 pub use error::Error;
 pub use freshest::{Survivor, freshest};
 pub use hash_kv::hash_kv;

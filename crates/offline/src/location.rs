@@ -54,7 +54,11 @@ impl Location {
 pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backup, Error> {
     let found = std::fs::metadata(path).map_err(Error::file("stat", path))?;
     if found.is_dir() {
-        return Err(Error::Refused(format!("{} is a directory, but contains no member data", path.display())));
+        return Err(Error::Refused(format!(
+            "{} is a directory without {} or {DATABASE}: give a backup, or the directory that contains `member`",
+            path.display(),
+            dirs::STORE
+        )));
     }
     let file = File::open(path).map_err(Error::file("open", path))?;
     wait(path, lock_timeout, || match file.try_lock_shared() {

@@ -19,10 +19,10 @@ use member::log::Identity;
 use store::Settings;
 use store::snapshot::RestoredCluster;
 
-use crate::Error;
 use crate::cluster::Cluster;
 use crate::location::{LockTimeout, lock};
 use crate::source::Source;
+use crate::{Error, foreign};
 use wal_dir::WalDir;
 
 /// The staging directory, inside the data directory.
@@ -81,7 +81,8 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     let bump = bump.map_err(|_| Error::Refused(format!("--bump-revision={} is too large", flags.bump_revision)))?;
     check_free(data_dir)?;
     let wal_dir = wal_dir(flags)?;
-    let source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.lock_timeout)?;
+    let explain = |error| foreign::explain(&flags.snapshot, error);
+    let source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.lock_timeout).map_err(explain)?;
 
     let partial = Partial::begin(data_dir, wal_dir, flags.lock_timeout)?;
     let mut disk = OsDisk::new(&partial.path).map_err(Error::file("mkdir", &partial.path))?;
@@ -99,12 +100,14 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     let identity = Identity { member_id: cluster.me, cluster_id: cluster.id };
     let settings = Settings { member_id: cluster.me, cluster_id: cluster.id, ..Settings::default() };
     let store = member::boot::restore(&disk, identity, image, &beginning, settings).map_err(|fault| match fault {
-        member::Fault::Store(fault) => fault.into(),
+        member::Fault::Store(fault) => explain(fault.into()),
         other => Error::Member(other),
     })?;
     if let Some(dir) = &partial.wal_dir {
         crate::links::record_owner(&disk, dirs::LOG, data_dir).map_err(Error::file("write", &dir.log()))?;
     }
+    // Scripts take a data directory without this directory for an empty one.
+    disk.create_dir(dirs::SNAPSHOTS).map_err(Error::file("mkdir", &partial.path.join(dirs::SNAPSHOTS)))?;
     let view = store.view();
     partial.finish(&disk)?;
     Ok(Restored { cluster, revision: view.revision(), compacted: view.compacted() })

@@ -7,8 +7,8 @@ use bolt::Image;
 use prost::Message;
 use proto::mvccpb::KeyValue;
 
-use crate::Error;
 use crate::location::{Location, LockTimeout, open_image, read_member};
+use crate::{Error, foreign};
 
 /// The length of a row's key without the tombstone marker.
 const REVISION_BYTES: usize = 17;
@@ -37,6 +37,10 @@ pub struct Status {
 /// # Errors
 /// [`Error::Damaged`] if the data is truncated or corrupt.
 pub fn status(path: &Path, lock_timeout: LockTimeout) -> Result<Status, Error> {
+    read(path, lock_timeout).map_err(|error| foreign::explain(path, error))
+}
+
+fn read(path: &Path, lock_timeout: LockTimeout) -> Result<Status, Error> {
     let mut tally = Tally::default();
     let size_bytes = match Location::of(path) {
         Location::Member(dir) => {

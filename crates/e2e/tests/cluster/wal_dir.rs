@@ -326,9 +326,10 @@ async fn a_copy_does_not_write_through_other_links() {
         serves(cluster, "data", None, &[], "a").await;
         run_in(cluster, &format!("{CLOCK_ADVANCES}; cp -a data drill"));
         is_refused(cluster, "drill", None, "cp -aL").await;
-        let refused = offline::defrag(&cluster.directory.join("drill"), Some(TIMEOUT)).expect_err("it is shared");
+        let refused =
+            offline::defrag(&cluster.directory.join("drill"), Some(TIMEOUT), |_| ()).expect_err("it is shared");
         assert!(refused.to_string().contains("belongs to the data directory"), "{refused}");
-        offline::defrag(&cluster.directory.join("data"), Some(TIMEOUT)).expect("the original owns it");
+        offline::defrag(&cluster.directory.join("data"), Some(TIMEOUT), |_| ()).expect("the original owns it");
 
         // Earlier builds record no owner.
         run_in(cluster, &format!("rm disk/owner; {CLOCK_ADVANCES}; cp -a data later"));

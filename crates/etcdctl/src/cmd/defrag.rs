@@ -5,7 +5,7 @@ use std::time::Instant;
 use clap::ArgMatches;
 
 use super::deprecated::{LOCK_TIMEOUT, print_deprecation};
-use super::endpoint::{CLUSTER, endpoints, open};
+use super::endpoint::{CLUSTER, USE_ENDPOINTS, endpoints, open};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
 use crate::go;
@@ -19,8 +19,9 @@ const DATA_DIR: Flag =
     Flag::text("data-dir", "", "[deprecated] Defragments a data directory not in use by etcd, and no endpoints");
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("defrag", "Defragments the storage of the etcd members with given endpoints").flags(&[CLUSTER, DATA_DIR]);
+pub const VERB: Verb = Verb::new("defrag", "Defragments the storage of the etcd members with given endpoints")
+    .flags(&[CLUSTER, DATA_DIR])
+    .reading(0, USE_ENDPOINTS);
 
 /// Defragments one member at a time, because a member may not serve requests meanwhile.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::verb::{Verb, arguments};
 pub const VERB: Verb = Verb::new("downgrade <TARGET_VERSION>", "Downgrade related commands").verbs(&[
     Verb::new("validate <TARGET_VERSION>", "Validate downgrade capability before starting downgrade"),
     Verb::new("enable <TARGET_VERSION>", "Start a downgrade action to cluster"),
-    Verb::new("cancel", "Cancel the ongoing downgrade action to cluster"),
+    Verb::new("cancel", "Cancel the ongoing downgrade action to cluster").without_arguments(),
 ]);
 
 /// `downgrade validate`

@@ -22,6 +22,9 @@ use crate::verb::Verb;
 pub const CLUSTER: Flag = Flag::switch("cluster", "use all endpoints from the cluster member list");
 const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest revision)");
 
+/// The advice for a caller who gives a member as an argument.
+pub const USE_ENDPOINTS: &str = "Select members with --endpoints";
+
 /// The commands.
 pub const VERB: Verb = Verb {
     shared: &[CLUSTER],
@@ -29,7 +32,8 @@ pub const VERB: Verb = Verb {
         Verb::new(
             "health",
             "Checks the healthiness of endpoints specified in `--endpoints` flag",
-        ),
+        )
+        .reading(0, USE_ENDPOINTS),
         Verb {
             long: "\
 When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.
@@ -39,12 +43,14 @@ The items in the lists are endpoint, ID, version, storage version, db size, in u
                 "status",
                 "Prints out the status of endpoints specified in `--endpoints` flag",
             )
+            .reading(0, USE_ENDPOINTS)
         },
         Verb::new(
             "hashkv",
             "Prints the KV history hash for each endpoint in --endpoints",
         )
-        .flags(&[REV]),
+        .flags(&[REV])
+        .reading(0, USE_ENDPOINTS),
     ])
 };
 

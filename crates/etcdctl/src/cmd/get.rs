@@ -33,23 +33,25 @@ const MAX_MOD_REV: Flag = Flag::int("max-mod-rev", "Maximum modification revisio
 const STREAM: Flag = Flag::switch("stream", "Get the results in pieces, as a stream");
 
 /// The command.
-pub const VERB: Verb = Verb::new("get [options] <key> [range_end]", "Gets the key or a range of keys").flags(&[
-    CONSISTENCY,
-    ORDER,
-    SORT_BY,
-    LIMIT,
-    PREFIX,
-    FROM,
-    REV,
-    KEYS_ONLY,
-    COUNT_ONLY,
-    VALUE_ONLY,
-    MIN_CREATE_REV,
-    MAX_CREATE_REV,
-    MIN_MOD_REV,
-    MAX_MOD_REV,
-    STREAM,
-]);
+pub const VERB: Verb = Verb::new("get [options] <key> [range_end]", "Gets the key or a range of keys")
+    .flags(&[
+        CONSISTENCY,
+        ORDER,
+        SORT_BY,
+        LIMIT,
+        PREFIX,
+        FROM,
+        REV,
+        KEYS_ONLY,
+        COUNT_ONLY,
+        VALUE_ONLY,
+        MIN_CREATE_REV,
+        MAX_CREATE_REV,
+        MIN_MOD_REV,
+        MAX_MOD_REV,
+        STREAM,
+    ])
+    .reading(2, "The first two are the start and the end of a range; use one `get` for each key");
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

@@ -19,7 +19,7 @@ pub const VERB: Verb = Verb::new("lease <subcommand>", "Lease related commands")
     Verb::new("grant <ttl>", "Creates leases"),
     Verb::new("revoke <leaseID>", "Revokes leases"),
     Verb::new("timetolive <leaseID> [options]", "Get lease information").flags(&[KEYS]),
-    Verb::new("list", "List all active leases"),
+    Verb::new("list", "List all active leases").without_arguments(),
     Verb::new("keep-alive [options] <leaseID>", "Keeps leases alive (renew)").flags(&[ONCE]),
 ]);
 

@@ -34,7 +34,7 @@ pub const VERB: Verb = Verb::new("member <subcommand>", "Membership related comm
 When --write-out is set to simple, this command prints out comma-separated member lists for each endpoint.
 The items in the lists are ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.
 ",
-        ..Verb::new("list", "Lists all members in the cluster").flags(&[CONSISTENCY])
+        ..Verb::new("list", "Lists all members in the cluster").flags(&[CONSISTENCY]).without_arguments()
     },
 ]);
 

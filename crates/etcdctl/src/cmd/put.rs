@@ -43,6 +43,7 @@ will store the content of the file to <key>.
         "Puts the given key into the store",
     )
     .flags(&[LEASE, PREV_KV, IGNORE_VALUE, IGNORE_LEASE])
+    .reading(2, "Put quotes around a key or value that contains spaces")
 };
 
 /// Runs the command.

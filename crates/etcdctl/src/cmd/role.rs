@@ -8,6 +8,7 @@ use proto::authpb::{Permission, permission};
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
+use crate::out;
 use crate::print::{Answer, AuthChange};
 use crate::text::{names, utf8};
 use crate::verb::{Verb, arguments};
@@ -18,6 +19,8 @@ const FROM_KEY: Flag = Flag::switch(
     "grant a permission of keys that are greater than or equal to the given key using byte compare",
 );
 
+const ONE_RANGE: &str = "Two keys are the start and the end of a range; use one command for each key";
+
 /// The commands.
 pub const VERB: Verb = Verb::new("role <subcommand>", "Role related commands").verbs(&[
     Verb::new("add <role name>", "Adds a new role"),
@@ -25,14 +28,17 @@ pub const VERB: Verb = Verb::new("role <subcommand>", "Role related commands").v
     Verb::new("get <role name>", "Gets detailed information of a role"),
     Verb::new("list", "Lists all roles"),
     Verb::new("grant-permission [options] <role name> <permission type> <key> [endkey]", "Grants a key to a role")
-        .flags(&[PREFIX, FROM_KEY]),
-    Verb::new("revoke-permission <role name> <key> [endkey]", "Revokes a key from a role").flags(&[
-        Flag { help: "revoke a prefix permission", ..PREFIX },
-        Flag {
-            help: "revoke a permission of keys that are greater than or equal to the given key using byte compare",
-            ..FROM_KEY
-        },
-    ]),
+        .flags(&[PREFIX, FROM_KEY])
+        .reading(4, ONE_RANGE),
+    Verb::new("revoke-permission <role name> <key> [endkey]", "Revokes a key from a role")
+        .flags(&[
+            Flag { help: "revoke a prefix permission", ..PREFIX },
+            Flag {
+                help: "revoke a permission of keys that are greater than or equal to the given key using byte compare",
+                ..FROM_KEY
+            },
+        ])
+        .reading(3, ONE_RANGE),
 ]);
 
 /// `role add`
@@ -103,6 +109,9 @@ pub async fn revoke_permission(matches: &ArgMatches) -> Result<()> {
 /// The key and range end of a permission. As in etcd's etcdctl, an end after an empty key is ignored.
 fn range(matches: &ArgMatches, key: &[u8], rest: &[Vec<u8>]) -> Result<(Bytes, Bytes)> {
     let (prefix, from_key) = (PREFIX.is_on(matches), FROM_KEY.is_on(matches));
+    if key.is_empty() && !rest.is_empty() {
+        out::warning("the endkey is ignored, because the key is empty. Give the first key of the range");
+    }
     let mut range_end = match rest.first().filter(|_| !key.is_empty()) {
         Some(_) if prefix => return Err(Failure::arguments("unexpected endkey argument with --prefix flag")),
         Some(_) if from_key => return Err(Failure::arguments("unexpected endkey argument with --from-key flag")),

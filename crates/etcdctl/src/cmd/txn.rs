@@ -2,7 +2,7 @@
 //!
 //! The input has three paragraphs, each ended by an empty line: comparisons, success requests and failure requests.
 
-use std::io::BufRead;
+use std::io::{BufRead, BufReader, Read};
 
 use clap::ArgMatches;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -10,7 +10,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 
 use crate::cli::{first_word, parse_alone};
-use crate::cmd::{del, get, put};
+use crate::cmd::{ETCDCTL, del, get, put};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -18,6 +18,7 @@ use crate::go::number::parse_int;
 use crate::go::quote;
 use crate::go::quote::unquote_prefix;
 use crate::go::words;
+use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::out;
 use crate::print::Answer;
 use crate::verb::{Verb, arguments};
@@ -47,23 +48,17 @@ The left side of a condition is ver, mod, create, val or lease of a key, and the
     ..Verb::new("txn [options]", "Txn processes all the requests in one transaction").flags(&[INTERACTIVE])
 };
 
+/// The advice for misplaced empty lines.
+const LAYOUT: &str = "One empty line ends each part: the conditions, the success requests and the failure requests";
+
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     if !arguments(matches).is_empty() {
         return Err(Failure::arguments("txn command does not accept argument"));
     }
     let session = Session::open(matches).await?;
-    let prompt = |text| {
-        if INTERACTIVE.is_on(matches) { out::line(text) } else { Ok(()) }
-    };
-    let mut input = std::io::stdin().lock();
-    prompt("compares:")?;
-    let compare = paragraph(&mut input, compare)?;
-    prompt("success requests (get, put, del):")?;
-    let success = paragraph(&mut input, operation)?;
-    prompt("failure requests (get, put, del):")?;
-    let failure = paragraph(&mut input, operation)?;
-    let request = TxnRequest { compare, success, failure };
+    let prompt = |text: &str| if INTERACTIVE.is_on(matches) { out::line(text) } else { Ok(()) };
+    let request = read(std::io::stdin().lock(), prompt, &mut out::warning)?;
     // The command timeout does not apply to transactions.
     let response = session.client.txn(request).await?;
     session.style.show(&Answer::Txn(response))
@@ -73,24 +68,62 @@ fn invalid(text: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::InvalidInput, text)
 }
 
-/// Parses lines up to an empty one. An unterminated line counts as EOF.
-fn paragraph<T>(input: &mut impl BufRead, parse: impl Fn(&[u8]) -> Result<T>) -> Result<Vec<T>> {
-    let mut all = Vec::new();
-    loop {
-        let mut line = Vec::new();
-        input.read_until(b'\n', &mut line)?;
-        if line.last() != Some(&b'\n') {
-            return Err(invalid("EOF"));
+/// Receives warnings.
+type Warn<'a> = &'a mut dyn FnMut(&str);
+
+/// Reads the three paragraphs.
+fn read(input: impl Read, prompt: impl Fn(&str) -> Result<()>, warn: Warn<'_>) -> Result<TxnRequest> {
+    let mut input = Input { reader: BufReader::new(input), lines: 0, paragraphs: 0 };
+    prompt("compares:")?;
+    let compare = input.paragraph(compare, warn)?;
+    prompt("success requests (get, put, del):")?;
+    let success = input.paragraph(operation, warn)?;
+    prompt("failure requests (get, put, del):")?;
+    let failure = input.paragraph(operation, warn)?;
+    // Only input that has arrived is inspected. The writer may keep the pipe open until it has the result.
+    if !input.reader.buffer().trim_ascii().is_empty() {
+        warn(&format!("the input after line {} is ignored. {LAYOUT}", input.lines));
+    }
+    if compare.is_empty() && !failure.is_empty() {
+        warn(&format!("the failure requests are never executed, because there is no condition. {LAYOUT}"));
+    }
+    Ok(TxnRequest { compare, success, failure })
+}
+
+/// The input, and how much of it has been read.
+struct Input<R> {
+    reader: BufReader<R>,
+    lines: usize,
+    paragraphs: usize,
+}
+
+impl<R: Read> Input<R> {
+    /// Parses lines up to an empty one. An unterminated line counts as EOF.
+    fn paragraph<T>(&mut self, parse: fn(&[u8], Warn<'_>) -> Result<T>, warn: Warn<'_>) -> Result<Vec<T>> {
+        let mut all = Vec::new();
+        loop {
+            let mut line = Vec::new();
+            self.reader.read_until(b'\n', &mut line)?;
+            self.lines += 1;
+            misread::encoding(&line).into_iter().for_each(&mut *warn);
+            if line.last() != Some(&b'\n') {
+                let missing = 3 - self.paragraphs + usize::from(!line.trim_ascii().is_empty());
+                let breaks = if missing == 1 { "line break" } else { "line breaks" };
+                warn(&format!("nothing was executed: the input lacks {missing} {breaks} at its end. {LAYOUT}"));
+                return Err(invalid("EOF"));
+            }
+            match line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&line).trim_ascii() {
+                [] => break,
+                line => all.push(parse(line, &mut |text| warn(&format!("line {}: {text}", self.lines)))?),
+            }
         }
-        match line.trim_ascii() {
-            [] => return Ok(all),
-            line => all.push(parse(line)?),
-        }
+        self.paragraphs += 1;
+        Ok(all)
     }
 }
 
 /// `target("key") op "value"`
-fn compare(line: &[u8]) -> Result<Compare> {
+fn compare(line: &[u8], warn: Warn<'_>) -> Result<Compare> {
     let shown = String::from_utf8_lossy(line);
     let Some(open) = line.iter().position(|byte| *byte == b'(') else {
         return Err(invalid(format!("malformed comparison: {shown}")));
@@ -134,6 +167,9 @@ fn compare(line: &[u8]) -> Result<Compare> {
             return Err(invalid(text));
         }
     };
+    if parts.has_more {
+        warn("the text after the condition is ignored. Write each condition on its own line; all must be true");
+    }
     Ok(Compare {
         result: result.into(),
         target: target.into(),
@@ -149,6 +185,8 @@ struct Parts {
     key: Option<Vec<u8>>,
     operator: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
+    /// Whether text follows the value.
+    has_more: bool,
 }
 
 impl Parts {
@@ -171,15 +209,18 @@ impl Parts {
             return parts;
         }
         parts.operator = Some(operator.to_vec());
-        parts.value = unquote_prefix(rest.trim_ascii_start()).map(|(value, _)| value);
+        if let Some((value, rest)) = unquote_prefix(rest.trim_ascii_start()) {
+            (parts.value, parts.has_more) = (Some(value), !rest.is_empty());
+        }
         parts
     }
 }
 
 /// `get`, `put` or `del`, with their flags.
-fn operation(line: &[u8]) -> Result<RequestOp> {
+fn operation(line: &[u8], warn: Warn<'_>) -> Result<RequestOp> {
     let shown = String::from_utf8_lossy(line);
-    let mut words = words::split(line).ok_or_else(|| invalid("invalid syntax"))?;
+    let (mut words, quoting) = words::split(line).ok_or_else(|| invalid("invalid syntax"))?;
+    quoting.into_iter().for_each(&mut *warn);
     if words.len() < 2 {
         return Err(invalid(format!("invalid txn compare request: {shown}")));
     }
@@ -188,9 +229,10 @@ fn operation(line: &[u8]) -> Result<RequestOp> {
     let at = first_word(words.iter().map(Vec::as_slice), |_| false).ok_or_else(refused)?;
     let name = words.remove(at);
     // Command names may be abbreviated.
-    let verbs = [put::VERB, get::VERB, del::VERB];
-    let verb = verbs.iter().find(|verb| verb.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
+    let verbs: [&'static Verb; 3] = [&put::VERB, &get::VERB, &del::VERB];
+    let verb = verbs.into_iter().find(|verb| verb.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
     let matches = parse_alone(verb, &words).map_err(|_| refused())?;
+    misread::command(&ETCDCTL, &[verb], &words, &matches).iter().for_each(|text| warn(text));
     let request = match verb.name() {
         "put" => Request::RequestPut(put::request(&matches, Vec::new)?),
         "get" => Request::RequestRange(get::request(&matches)?),
@@ -217,7 +259,7 @@ mod tests {
             (r#"value("a") != "x y""#, CompareTarget::Value, CompareResult::NotEqual, TargetUnion::Value("x y".into())),
             (r#"lease("a") = "1f""#, CompareTarget::Lease, CompareResult::Equal, TargetUnion::Lease(31)),
         ] {
-            let comparison = compare(line.as_bytes()).unwrap();
+            let comparison = compare(line.as_bytes(), &mut |_| ()).unwrap();
             assert_eq!(comparison.target(), target, "{line}");
             assert_eq!(comparison.result(), result, "{line}");
             assert_eq!(comparison.key, "a", "{line}");
@@ -236,25 +278,25 @@ mod tests {
             (r#"ver("a") = "b""#, r#"invalid txn compare request: ver("a") = "b""#),
             (r#"ver("a") ? "3""#, r#"malformed comparison: ver("a") ? "3" (unknown operator ?)"#),
         ] {
-            let failure = compare(line.as_bytes()).unwrap_err();
+            let failure = compare(line.as_bytes(), &mut |_| ()).unwrap_err();
             assert_eq!(failure, invalid(text), "{line}");
         }
     }
 
     #[test]
     fn operations() {
-        let put = operation(br#"pu a "x y" --prev-kv"#).unwrap().request;
+        let put = operation(br#"pu a "x y" --prev-kv"#, &mut |_| ()).unwrap().request;
         let Some(Request::RequestPut(put)) = put else {
             panic!("no put: {put:?}");
         };
         assert_eq!((&put.value[..], put.prev_kv), (&b"x y"[..], true));
-        let get = operation(b"get --prefix 'a'").unwrap().request;
+        let get = operation(b"get --prefix 'a'", &mut |_| ()).unwrap().request;
         let Some(Request::RequestRange(get)) = get else {
             panic!("no range: {get:?}");
         };
         assert_eq!(get.range_end, "b");
-        assert!(operation(b"del a b").is_ok());
-        let get = operation(b"--rev=2 --limit 3 get a").unwrap().request;
+        assert!(operation(b"del a b", &mut |_| ()).is_ok());
+        let get = operation(b"--rev=2 --limit 3 get a", &mut |_| ()).unwrap().request;
         let Some(Request::RequestRange(get)) = get else {
             panic!("no range: {get:?}");
         };
@@ -270,20 +312,57 @@ mod tests {
             ("get a -w json", "invalid txn request: get a -w json"),
             ("get a --limit=x", "invalid txn request: get a --limit=x"),
         ] {
-            let failure = operation(line.as_bytes()).unwrap_err();
+            let failure = operation(line.as_bytes(), &mut |_| ()).unwrap_err();
             assert_eq!(failure, invalid(text), "{line}");
         }
-        let failure = operation(b"put a").unwrap_err();
+        let failure = operation(b"put a", &mut |_| ()).unwrap_err();
         assert_eq!(failure.exit, Exit::BadArguments);
+    }
+
+    /// The request, and the warnings.
+    fn parsed(input: &[u8]) -> (Result<TxnRequest>, Vec<String>) {
+        let mut warnings = Vec::new();
+        (read(input, |_| Ok(()), &mut |text| warnings.push(text.to_owned())), warnings)
     }
 
     #[test]
     fn paragraphs_end_with_an_empty_line() {
-        let mut input = &b"a\n  b \n\t\nc\n"[..];
-        let keep = |line: &[u8]| Ok(line.to_vec());
-        let first = paragraph(&mut input, keep).unwrap();
-        assert_eq!(first, [b"a", b"b"]);
-        let failure = paragraph(&mut input, keep).unwrap_err();
-        assert_eq!(failure, invalid("EOF"));
+        let plain = parsed(b"ver(\"a\") > \"0\"\n\nput a 1\nput b 2\n\nget a\n\n");
+        let TxnRequest { compare, success, failure } = plain.0.as_ref().unwrap();
+        assert_eq!((compare.len(), success.len(), failure.len(), plain.1.len()), (1, 2, 1, 0));
+        let windows = "\u{feff}ver(\"a\") > \"0\"\r\n\t\r\nput a 1\r\n  put b 2 \r\n\r\nget a\r\n\r\n\r\n";
+        assert_eq!(parsed(windows.as_bytes()), plain);
+    }
+
+    #[test]
+    fn an_early_end_is_explained() {
+        for (input, missing) in [("", 3), ("\nput a 1", 3), ("\nput a 1\n", 2), ("\nput a 1\n\n", 1)] {
+            let (request, warnings) = parsed(input.as_bytes());
+            assert_eq!(request, Err(invalid("EOF")));
+            assert!(warnings[0].contains(&format!("lacks {missing} line break")), "{warnings:?}");
+            assert!(parsed((input.to_owned() + &"\n".repeat(missing)).as_bytes()).0.is_ok(), "{input:?}");
+        }
+        assert!(parsed(b"\xff\xfe\r\0\n\0").1[0].contains("UTF-16"));
+    }
+
+    #[test]
+    fn misread_input_keeps_its_result_and_has_a_warning() {
+        for (input, read_as, warning) in [
+            ("\nput r {\"a\": 1}\n\n\n", "\nput r {\"a\":\n\n\n", "line 2: `put` has 3 arguments, and ignores"),
+            (
+                "value(\"a\") = \"x\" and mod(\"a\") = \"1\"\n\n\n\n",
+                "value(\"a\") = \"x\"\n\n\n\n",
+                "line 1: the text after the condition is ignored",
+            ),
+            ("\nget a b c\n\n\n", "\nget a b\n\n\n", "line 2: `get` has 3 arguments"),
+            ("\nput a 'b\n\n\n", "\nput a b\n\n\n", "line 2: a quote without"),
+            ("\ndel a --prev-kv false\n\n\n", "\ndel a false --prev-kv\n\n\n", "line 2: `--prev-kv false` turns"),
+            ("\n\n\nput a b\n\n", "\n\n\n", "the input after line 3 is ignored"),
+            ("\n\nput a b\n\n", "\n\nput a b\n\n", "the failure requests are never executed"),
+        ] {
+            let (request, warnings) = parsed(input.as_bytes());
+            assert_eq!(request.unwrap(), parsed(read_as.as_bytes()).0.unwrap(), "{input:?}");
+            assert!(warnings.len() == 1 && warnings[0].starts_with(warning), "{input:?}: {warnings:?}");
+        }
     }
 }

@@ -36,6 +36,9 @@ pub const VERB: Verb = Verb::new("user <subcommand>", "User related commands").v
 pub async fn add(matches: &ArgMatches) -> Result<()> {
     let [argument] = names(matches, "user add command requires user name as its argument")?;
     let given = NEW_USER_PASSWORD.value(matches);
+    if NO_PASSWORD.is_on(matches) && !given.is_empty() {
+        out::warning("--new-user-password is ignored because of --no-password. Give only one of them");
+    }
     let (user, password) = match argument.split_once(':') {
         _ if NO_PASSWORD.is_on(matches) => (argument.as_str(), None),
         _ if !given.is_empty() => (argument.as_str(), Some(given)),
@@ -43,6 +46,7 @@ pub async fn add(matches: &ArgMatches) -> Result<()> {
         Some((user, password)) => (user, Some(password.to_owned())),
         None => (argument.as_str(), Some(new_password(matches, &argument)?)),
     };
+    password::warn_about(password.as_deref().unwrap_or_default());
     let session = Session::open(matches).await?;
     let response = match password {
         Some(password) => session.client.user_add(user, &password).await?,
@@ -87,6 +91,7 @@ pub async fn list(matches: &ArgMatches) -> Result<()> {
 pub async fn change_password(matches: &ArgMatches) -> Result<()> {
     let [user] = names(matches, "user passwd command requires user name as its argument")?;
     let password = new_password(matches, &user)?;
+    password::warn_about(&password);
     let session = Session::open(matches).await?;
     let response = session.client.user_change_password(&user, &password).await?;
     session.style.show(&Answer::AuthChange(AuthChange::PasswordChanged, response.header))

@@ -1,14 +1,11 @@
 //! `version`
 
 use crate::fail::Result;
-use crate::out;
 use crate::verb::Verb;
+use crate::{VERSION, out};
 
 /// The command.
-pub const VERB: Verb = Verb::new("version", "Prints the version of etcdctl");
-
-/// The etcdctl version that this program is compatible with.
-const VERSION: &str = "3.7.1";
+pub const VERB: Verb = Verb::new("version", "Prints the version of etcdctl").without_arguments();
 
 /// Runs the command. Environment variables are ignored.
 pub fn run() -> Result<()> {

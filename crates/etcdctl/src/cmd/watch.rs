@@ -14,10 +14,12 @@ use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use tokio::sync::{broadcast, mpsc};
 
 use crate::cli::parse_alone;
+use crate::cmd::ETCDCTL;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::go::{process, quote, words};
+use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::out;
 use crate::print::{Answer, Style};
 use crate::verb::{Rest, Verb, arguments, program};
@@ -51,6 +53,10 @@ const QUEUED_REQUESTS_MAX: usize = 16;
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let bounds = environment()?;
     if INTERACTIVE.is_on(matches) {
+        let has_flags = [PREFIX, REV, PREV_KV, PROGRESS_NOTIFY].iter().any(|flag| flag.is_given(matches));
+        if has_flags || !arguments(matches).is_empty() || !program(matches).is_empty() {
+            out::warning("`watch --interactive` ignores its arguments and watch flags. Write them on each input line");
+        }
         return interactive(&Session::open(matches).await?, &bounds).await;
     }
     let bare_dashes = std::env::args_os().next_back().is_some_and(|last| last == "--");
@@ -128,6 +134,12 @@ impl Job {
         }
         if !given.is_empty() && !bounds.is_empty() {
             return Err(Failure::arguments(CONFLICT));
+        }
+        if given.len() > 2 {
+            out::warning(
+                "`watch` has more than 2 arguments, and ignores all but the first. Use one `watch` for each key, and \
+                 write `--` before a program",
+            );
         }
         let bounds = if bounds.is_empty() { &given } else { bounds };
         Ok(Self { create: create(matches, bounds), program })
@@ -226,14 +238,18 @@ async fn interactive(session: &Session, bounds: &[Vec<u8>]) -> Result<()> {
         let line: Vec<u8> = tokio::select! {
             line = lines.recv() => match line {
                 Some(line) => line?,
-                None => return Err(invalid_input("EOF")),
+                None => {
+                    out::warning("the end of the input ends all watches. Keep it open, or omit --interactive");
+                    return Err(invalid_input("EOF"));
+                }
             },
             Some(failure) = failures.recv() => return Err(failure),
         };
         let shown = String::from_utf8_lossy(&line).into_owned();
-        let Some(words) = words::split(&line) else {
+        let Some((words, quoting)) = words::split(&line) else {
             return Err(Failure::new(Exit::InvalidInput, "invalid syntax"));
         };
+        quoting.into_iter().for_each(out::warning);
         match words.first().map(Vec::as_slice) {
             None => out::error_line(format_args!("Invalid command: {shown} (watch and progress supported)")),
             Some(b"progress") => drop(ask_progress.send(())),
@@ -268,17 +284,21 @@ fn parse_line(words: &[Vec<u8>], bounds: &[Vec<u8>]) -> Result<Job> {
         return Err(Failure::arguments(NO_PROGRAM));
     }
     let matches = parse_alone(&VERB, words).map_err(Failure::arguments)?;
+    misread::command(&ETCDCTL, &[&VERB], words, &matches).iter().for_each(|text| out::warning(text));
     Job::of(&matches, bounds, false)
 }
 
-/// Sends each line without its newline, and finally the EOF or read error.
+/// Sends each line without its newline, and finally a read error, if any. An unterminated line counts as EOF.
 fn read_lines(sender: &mpsc::Sender<Result<Vec<u8>>>) {
     let mut input = std::io::stdin().lock();
     loop {
         let mut line = Vec::new();
         let read = match input.read_until(b'\n', &mut line) {
-            Ok(_) if line.pop() == Some(b'\n') => Ok(line),
-            Ok(_) => Err(invalid_input("EOF")),
+            Ok(_) if line.pop() == Some(b'\n') => {
+                misread::encoding(&line).into_iter().for_each(out::warning);
+                Ok(line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&line).to_vec())
+            }
+            Ok(_) => return,
             Err(error) => Err(invalid_input(error)),
         };
         let last = read.is_err();

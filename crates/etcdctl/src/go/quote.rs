@@ -6,17 +6,26 @@ use std::fmt::Write;
 ///
 /// Printable characters are kept. Invalid UTF-8 bytes become `\xNN`.
 pub fn quote(bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len() + 2);
-    out.push('"');
+    format!("\"{}\"", escape_if(bytes, |_| true))
+}
+
+/// Text with Go's escapes for invalid UTF-8, for characters that override the writing direction, and for control
+/// characters other than `kept`.
+pub fn escape_controls(bytes: &[u8], kept: &[char]) -> String {
+    let is_direction = |character| matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    escape_if(bytes, |character| (character.is_control() || is_direction(character)) && !kept.contains(&character))
+}
+
+fn escape_if(bytes: &[u8], is_selected: impl Fn(char) -> bool) -> String {
+    let mut out = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
-            escape(&mut out, character);
+            if is_selected(character) { escape(&mut out, character) } else { out.push(character) }
         }
         for byte in chunk.invalid() {
             push(&mut out, format_args!("\\x{byte:02x}"));
         }
     }
-    out.push('"');
     out
 }
 
@@ -173,5 +182,13 @@ mod tests {
         for text in broken {
             assert_eq!(unquote_prefix(text), None, "{text:?}");
         }
+    }
+
+    #[test]
+    fn only_control_characters_are_escaped() {
+        let ordinary = "é \"世\" \\ a\u{200d}b\n";
+        assert_eq!(escape_controls(ordinary.as_bytes(), &['\n']), ordinary);
+        let controls = ["\x1b[2J\r\n\u{9b}\u{202e}".as_bytes(), b"\x9b"].concat();
+        assert_eq!(escape_controls(&controls, &[]), r"\x1b[2J\r\n\u009b\u202e\x9b");
     }
 }

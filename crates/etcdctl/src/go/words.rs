@@ -2,14 +2,24 @@
 
 use super::quote::unquote_prefix;
 
+const UNMATCHED: &str =
+    "a quote without a closing quote is skipped. Close it, or put the word in the other kind of quotes";
+const ADJACENT: &str = "a closing quote ends the word, unlike in a shell. Put the whole word in one pair of quotes";
+const TYPOGRAPHIC: &str = "typographic quotes are part of the word. To quote it, use \" or '";
+
 /// Splits a line into words. `"…"` is a Go literal, `'…'` is taken verbatim, and any other word ends at whitespace. An
 /// unmatched quote is skipped.
 ///
-/// Returns `None` if a `"…"` contains an escape that is invalid in Go.
-pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+/// Also returns a warning if the quotes are probably not read as they were meant. Returns `None` if a `"…"` contains an escape that is invalid in Go.
+pub fn split(line: &[u8]) -> Option<(Vec<Vec<u8>>, Option<&'static str>)> {
+    let mut warning = None;
     let mut words = Vec::new();
     let mut rest = line;
     while let Some(first) = rest.first() {
+        let count = words.len();
+        if ["“", "„", "‘"].iter().any(|quote| rest.starts_with(quote.as_bytes())) {
+            warning = warning.or(Some(TYPOGRAPHIC));
+        }
         rest = match first {
             b'"' => match closing_quote(rest) {
                 None => &rest[1..],
@@ -34,8 +44,13 @@ pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
                 after
             }
         };
+        if matches!(first, b'"' | b'\'') && words.len() == count {
+            warning = warning.or(Some(UNMATCHED));
+        } else if words.len() > count && rest.first().is_some_and(|next| !is_space(*next)) {
+            warning = warning.or(Some(ADJACENT));
+        }
     }
-    Some(words)
+    Some((words, warning))
 }
 
 /// The index of the `"` that closes the one at the start of `text`.
@@ -62,7 +77,7 @@ mod tests {
     use super::*;
 
     fn words(line: &str) -> Vec<String> {
-        let words = split(line.as_bytes()).unwrap();
+        let (words, _) = split(line.as_bytes()).unwrap();
         let text = |word| String::from_utf8(word).unwrap();
         words.into_iter().map(text).collect()
     }
@@ -80,5 +95,17 @@ mod tests {
     #[test]
     fn unknown_escapes_are_refused() {
         assert_eq!(split(br#"put "\q""#), None);
+    }
+
+    #[test]
+    fn doubtful_quotes_have_a_warning() {
+        for (line, warning) in [
+            (r#"put "a b" '{"c": 1}' {"d":"e"} it's"#, None),
+            ("put a 'open", Some(UNMATCHED)),
+            (r#"put "a"b"#, Some(ADJACENT)),
+            ("put a “b”", Some(TYPOGRAPHIC)),
+        ] {
+            assert_eq!(split(line.as_bytes()).unwrap().1, warning, "{line}");
+        }
     }
 }

@@ -9,6 +9,7 @@ mod auth;
 mod fields;
 pub mod joining;
 mod json;
+mod names;
 mod object;
 mod protobuf;
 mod rows;
@@ -26,6 +27,10 @@ use crate::out;
 impl Style {
     /// Writes the answer to standard output.
     pub fn show(&self, answer: &Answer) -> Result<()> {
+        // The other formats quote names.
+        let is_plain = matches!(self.format, Format::Simple | Format::Table);
+        let escaped = if is_plain && out::is_terminal() { names::escaped(answer) } else { None };
+        let answer = escaped.as_ref().unwrap_or(answer);
         let bytes = match self.format {
             Format::Simple => {
                 for line in simple::error_lines(answer) {
@@ -38,6 +43,8 @@ impl Style {
             Format::Protobuf => protobuf::bytes(answer)?,
             Format::Table => table::text(answer)?.into_bytes(),
         };
-        out::write(&bytes)
+        let has_values =
+            matches!(answer, Answer::Get(_) | Answer::Put(_) | Answer::Delete(_) | Answer::Txn(_) | Answer::Watch(_));
+        if has_values || self.format == Format::Protobuf { out::data(&bytes) } else { out::write(&bytes) }
     }
 }

@@ -1,13 +1,16 @@
 //! `defrag`
 
 use std::path::Path;
+use std::time::Instant;
 
 use clap::ArgMatches;
-use offline::LockTimeout;
+use offline::{LockTimeout, Usage};
+use serde_json::Value;
 
 use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
+use crate::go::{self, size::si};
 use crate::log;
 use crate::utl::args::{lock_timeout, require};
 use crate::verb::Verb;
@@ -15,7 +18,8 @@ use crate::verb::Verb;
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. Defragments a data directory not in use by etcd.");
 
 /// The command.
-pub const VERB: Verb = Verb::new("defrag", "Defragments the storage of the etcd").flags(&[DATA_DIR]);
+pub const VERB: Verb =
+    Verb::new("defrag", "Defragments the storage of the etcd").flags(&[DATA_DIR]).without_arguments();
 
 /// Runs the command.
 pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
@@ -25,11 +29,31 @@ pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> R
 
 /// Defragments a data directory.
 pub fn defragment(dir: &str, lock_timeout: LockTimeout) -> Result<()> {
-    let done = offline::defrag(Path::new(dir), lock_timeout)
-        .map_err(|error| Failure::new(Exit::Error, format!("Failed to defragment etcd data[{dir}] ({error})")))?;
-    let (before, after) = (done.before_bytes.to_string(), done.after_bytes.to_string());
-    let reclaimed = done.before_bytes.saturating_sub(done.after_bytes).to_string();
+    let started = Instant::now();
+    let [before, after] =
+        offline::defrag(Path::new(dir), lock_timeout, |usage| log::info("defragmenting", fields(usage)))
+            .map_err(|error| Failure::new(Exit::Error, format!("Failed to defragment etcd data[{dir}] ({error})")))?;
+    let change = |before: u64, after: u64| Value::from(after.wrapping_sub(before).cast_signed());
+    let changes = [
+        ("current-db-size-bytes-diff", change(before.size_bytes, after.size_bytes)),
+        ("current-db-size-in-use-bytes-diff", change(before.in_use_bytes, after.in_use_bytes)),
+        ("took", go::Duration::from(started.elapsed()).to_string().into()),
+    ];
+    log::info("finished defragmenting directory", fields(&after).into_iter().chain(changes));
+    let reclaimed = before.size_bytes.saturating_sub(after.size_bytes).to_string();
+    let (before, after) = (before.size_bytes.to_string(), after.size_bytes.to_string());
     let fields = [("data-dir", dir), ("bytes-before", &before), ("bytes-after", &after), ("given-back", &reclaimed)];
     log::line("info", "defragmented", &fields);
     Ok(())
+}
+
+/// etcd's fields for the size of a database.
+fn fields(usage: &Usage) -> [(&'static str, Value); 5] {
+    [
+        ("path", usage.path.display().to_string().into()),
+        ("current-db-size-bytes", usage.size_bytes.into()),
+        ("current-db-size", si(usage.size_bytes).into()),
+        ("current-db-size-in-use-bytes", usage.in_use_bytes.into()),
+        ("current-db-size-in-use", si(usage.in_use_bytes).into()),
+    ]
 }

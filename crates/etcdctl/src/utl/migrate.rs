@@ -3,7 +3,8 @@
 //! etcd writes the version of its storage format into its database, and this command changes it. Our format is the same for
 //! every cluster version, so there is nothing to change.
 
-use std::path::{Path, PathBuf};
+use std::cmp::Ordering;
+use std::path::PathBuf;
 
 use clap::ArgMatches;
 use offline::Location;
@@ -11,9 +12,9 @@ use offline::Location;
 use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
-use crate::log;
 use crate::utl::args::require;
 use crate::verb::Verb;
+use crate::{log, out};
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Path to the etcd data dir");
 const TARGET_VERSION: Flag = Flag::text(
@@ -27,32 +28,43 @@ const FORCE: Flag =
 /// The command.
 pub const VERB: Verb =
     Verb::new("migrate", "Migrates schema of etcd data dir files to make them compatible with different etcd version")
-        .flags(&[DATA_DIR, TARGET_VERSION, FORCE]);
+        .flags(&[DATA_DIR, TARGET_VERSION, FORCE])
+        .without_arguments();
+
+/// The newest storage version.
+const CURRENT: (i64, i64) = (3, 7);
 
 /// Runs the command.
 pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
     require(program, path, matches, &[DATA_DIR, TARGET_VERSION])?;
     let target = TARGET_VERSION.value(matches);
-    check_version(&target).map_err(Failure::arguments)?;
-    match Location::of(&PathBuf::from(DATA_DIR.value(matches))) {
-        Location::Member(_) => {
-            log::line("info", "storage version up-to-date", &[("storage-version", &target)]);
-            Ok(())
-        }
-        Location::Image(database) => Err(Failure::new(Exit::Error, foreign(&database))),
+    let version = check_version(&target).map_err(Failure::arguments)?;
+    let dir = PathBuf::from(DATA_DIR.value(matches));
+    if let Location::Image(path) = Location::of(&dir) {
+        let text = match path.is_file() {
+            true if path == dir => format!("{} is a file: give a data directory", path.display()),
+            true => format!("{} is an etcd database: migrate it with etcd's own etcdutl", path.display()),
+            false => format!("stat {}: no such file or directory", path.join("member/snap/db").display()),
+        };
+        return Err(Failure::new(Exit::Error, text));
     }
+    if version <= CURRENT {
+        log::line("info", "storage version up-to-date", &[("storage-version", &target)]);
+    }
+    match version.cmp(&CURRENT) {
+        Ordering::Equal => {}
+        Ordering::Less => out::warning(&format!(
+            "nothing was changed: Quorate has one format for all versions, and etcd {target} cannot read it. To move \
+             to etcd, save a snapshot and restore it with etcd's own etcdutl"
+        )),
+        Ordering::Greater => out::warning(&format!(
+            "nothing was changed: version {target} is newer than this etcdutl. Check --target-version"
+        )),
+    }
+    Ok(())
 }
 
-fn foreign(database: &Path) -> String {
-    match std::fs::metadata(database) {
-        Ok(found) if found.is_file() => {
-            format!("{} is an etcd database: migrate it with etcd's own etcdutl", database.display())
-        }
-        _ => format!("stat {}: no such file or directory", database.join("member/snap/db").display()),
-    }
-}
-
-fn check_version(target: &str) -> std::result::Result<(), String> {
+fn check_version(target: &str) -> std::result::Result<(i64, i64), String> {
     let quoted = crate::go::quote(target.as_bytes());
     let parts: Vec<&str> = target.split('.').collect();
     let [major, minor] = parts.as_slice() else {
@@ -65,7 +77,7 @@ fn check_version(target: &str) -> std::result::Result<(), String> {
     let version = (number(major)?, number(minor)?);
     match version < (3, 5) {
         true => Err(format!("target version {quoted} not supported. Minimal \"3.5\"")),
-        false => Ok(()),
+        false => Ok(version),
     }
 }
 
@@ -75,7 +87,7 @@ mod tests {
 
     #[test]
     fn version_errors_match_etcd() {
-        assert_eq!(check_version("3.6"), Ok(()));
+        assert_eq!(check_version("3.6"), Ok((3, 6)));
         assert_eq!(check_version("3.4"), Err("target version \"3.4\" not supported. Minimal \"3.5\"".to_owned()));
         let wrong = "wrong target version format, expected \"X.Y\", got \"3.6.0\"";
         assert_eq!(check_version("3.6.0"), Err(wrong.to_owned()));

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::ArgMatches;
-use offline::{LockTimeout, Restore, Status};
+use offline::{LockTimeout, Restore, Restored, Status};
+use serde_json::Value;
 
 use crate::fail::{Failure, Result};
 use crate::flag::{Flag, Kind};
@@ -105,11 +106,20 @@ pub fn restore_with(
     let bump_revision = bump_revision(matches)?;
     let name = NAME.value(matches);
     let given = |flag: &Flag| Some(flag.value(matches)).filter(|value| !value.is_empty());
-    let data_dir = given(&DATA_DIR).unwrap_or_else(|| format!("{name}.etcd"));
+    let data_dir = PathBuf::from(given(&DATA_DIR).unwrap_or_else(|| format!("{name}.etcd")));
+    let wal_dir = given(&WAL_DIR).map(PathBuf::from);
+    let places = [
+        ("path", snapshot.clone()),
+        ("wal-dir", wal_dir.clone().unwrap_or_else(|| data_dir.join("member/log"))),
+        ("data-dir", data_dir.clone()),
+        ("snap-dir", data_dir.join("member/snap")),
+    ];
+    let places = places.map(|(name, path)| (name, Value::from(path.display().to_string())));
+    log::info("restoring snapshot", places.clone());
     let restored = offline::restore(&Restore {
         snapshot: snapshot.clone(),
-        data_dir: PathBuf::from(&data_dir),
-        wal_dir: given(&WAL_DIR).map(PathBuf::from),
+        data_dir,
+        wal_dir,
         name,
         initial_cluster: INITIAL_CLUSTER.value(matches),
         initial_cluster_token: INITIAL_CLUSTER_TOKEN.value(matches),
@@ -118,16 +128,40 @@ pub fn restore_with(
         bump_revision,
         lock_timeout,
     })?;
-    let fields = [
-        ("path", snapshot.display().to_string()),
-        ("data-dir", data_dir),
+    log_changes(&restored, bump_revision);
+    let result = [
         ("cluster-id", format!("{:x}", restored.cluster.id)),
         ("local-member-id", format!("{:x}", restored.cluster.me)),
         ("revision", restored.revision.to_string()),
         ("compact-revision", restored.compacted.to_string()),
     ];
-    log::line("info", "restored snapshot", &fields.each_ref().map(|(name, value)| (*name, value.as_str())));
+    log::info("restored snapshot", places.into_iter().chain(result.map(|(name, text)| (name, text.into()))));
     Ok(())
+}
+
+/// Logs what a restore has changed, with etcd's messages and fields. None of it takes effect before the restore is
+/// complete.
+fn log_changes(Restored { cluster, revision, .. }: &Restored, bump: u64) {
+    log::info("Trimming membership information from the backend...", []);
+    if bump > 0 {
+        let fields = [
+            ("latest-revision", revision.saturating_sub_unsigned(bump).into()),
+            ("bump-amount", bump.into()),
+            ("new-latest-revision", (*revision).into()),
+        ];
+        log::info("bumping latest revision", fields);
+        log::info("marking revision compacted", [("revision", (*revision).into())]);
+    }
+    for member in &cluster.members {
+        let fields = [
+            ("cluster-id", format!("{:x}", cluster.id).into()),
+            ("local-member-id", format!("{:x}", cluster.me).into()),
+            ("added-peer-id", format!("{:x}", member.id).into()),
+            ("added-peer-peer-urls", member.peer_urls.clone().into()),
+            ("added-peer-is-learner", false.into()),
+        ];
+        log::info("added member", fields);
+    }
 }
 
 fn bump_revision(matches: &ArgMatches) -> Result<u64> {

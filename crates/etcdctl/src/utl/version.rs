@@ -1,14 +1,11 @@
 //! `version`
 
 use crate::fail::Result;
-use crate::out;
 use crate::verb::Verb;
+use crate::{VERSION, out};
 
 /// The command.
-pub const VERB: Verb = Verb::new("version", "Prints the version of etcdutl");
-
-/// The etcdutl version that this program is compatible with.
-const VERSION: &str = "3.7.4";
+pub const VERB: Verb = Verb::new("version", "Prints the version of etcdutl").without_arguments();
 
 /// Runs the command.
 pub fn run() -> Result<()> {

@@ -1,8 +1,9 @@
 //! Runs `etcdctl` without a server. The program `tools` of the crate `e2e` compares it with etcd's.
 
 mod output_errors;
-mod password;
+mod terminal;
 mod unreachable;
+mod warnings;
 
 use std::process::Command;
 use std::sync::LazyLock;

@@ -105,6 +105,9 @@ fn a_backup_becomes_a_member() {
     let restored = restore(&flags(&backup, data.clone())).unwrap();
     assert_eq!((restored.revision, restored.compacted, restored.cluster.members.len()), (6, -1, 2));
     assert_eq!(fs::read_dir(&data).unwrap().count(), 1, "only the member directory remains");
+    assert!(data.join("member/snap").is_dir());
+    assert_eq!(boot::import::find(&OsDisk::new(&data).unwrap()).unwrap(), boot::import::Found::Nothing);
+    assert_eq!(offline::Location::of(&data), offline::Location::Member(data.clone()));
     let opened = open(&data);
     assert_eq!(opened.identity.member_id, restored.cluster.me);
     assert_eq!(opened.store.applied(), (2, 1), "one entry for each initial member");
@@ -145,8 +148,8 @@ fn a_data_directory_is_a_backup_too() {
     assert_eq!(status(&file, lock_timeout).unwrap().keys, 2);
     let second = dir.path().join("second");
     assert_eq!(restore(&flags(&file, second.clone())).unwrap().revision, 6);
-    let defragmented = defrag(&second, lock_timeout).unwrap();
-    assert!(defragmented.after_bytes <= defragmented.before_bytes);
+    let [before, after] = defrag(&second, lock_timeout, |_| ()).unwrap();
+    assert!(after.size_bytes <= before.size_bytes);
     let found = freshest(&[first.clone(), second], lock_timeout).unwrap();
     assert_eq!(
         (found[0].dir.clone(), found[0].last_term, found[0].last_index, found[0].revision),
@@ -237,6 +240,23 @@ fn damaged_and_foreign_files_are_refused() {
     refuses(|bytes| bytes.truncate(bytes.len() / 2), true, "the file is truncated");
     refuses(|bytes| *bytes = b"no database".repeat(1000), true, "not a bbolt database");
     refuses(|bytes| bytes.clear(), true, "not a bbolt database");
+}
+
+#[test]
+fn every_command_names_the_kind_of_a_foreign_file() {
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("backup.db");
+    let hint = format!("\n{} is a gzip file, not an etcd snapshot: unpack it with `gunzip`", path.display());
+    // The second length is that of a file with a checksum.
+    for (length, first) in [(100, "snapshot missing hash but --skip-hash-check=false\n"), (544, "expected sha256 [")] {
+        fs::write(&path, b"\x1f\x8b".repeat(length / 2)).unwrap();
+        let restored = |skip_hash_check| restore(&Restore { skip_hash_check, ..flags(&path, dir.path().join("data")) });
+        let errors =
+            [restored(false).err(), restored(true).err(), status(&path, None).err(), hash_kv(&path, 0, None).err()];
+        let errors = errors.map(|error| error.unwrap().to_string());
+        assert!(errors[0].starts_with(first), "{errors:?}");
+        assert!(errors.iter().all(|error| error.contains(&hint)), "{errors:?}");
+    }
 }
 
 #[test]

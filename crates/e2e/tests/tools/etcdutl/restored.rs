@@ -2,11 +2,52 @@
 
 use super::files::{Files, directory};
 use serde_json::Value;
+use std::mem::discriminant;
 use std::path::Path;
-use testkit::{etcd_3_7, ours};
+use testkit::{command, etcd_3_7, ours};
 
 fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text:?}"))
+}
+
+/// The messages of a successful run, with their fields. etcd's lines from bbolt are omitted.
+fn log(directory: &Path, program: &Path, line: &str) -> Vec<(String, Value)> {
+    let output = command::run(command::new(program).args(line.split(' ')).current_dir(directory), b"");
+    assert!(output.status.success(), "{output:?}");
+    let parse = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+        [_, _, "bbolt", ..] => None,
+        [_, _, _, message] => Some((message.to_owned(), json("{}"))),
+        [_, _, _, message, fields] => Some((message.to_owned(), json(fields))),
+        _ => Some((json(line)["msg"].as_str().expect("a message").to_owned(), json(line))),
+    };
+    String::from_utf8_lossy(&output.stderr).lines().filter_map(parse).collect()
+}
+
+#[test]
+fn the_log_has_etcds_lines_and_fields() {
+    let (files, one, other) = (Files::new(), directory(), directory());
+    let restore = format!(
+        "snapshot restore {} --bump-revision 10 --mark-compacted --initial-cluster \
+         default=http://localhost:2380,b=http://localhost:1",
+        files.backup().display()
+    );
+    for line in [&restore, "defrag --data-dir default.etcd"] {
+        let (mine, theirs) = (log(&one, &ours("etcdutl"), line), log(&other, &etcd_3_7("etcdutl"), line));
+        assert!(!theirs.is_empty() && mine.len() >= theirs.len(), "{mine:?} {theirs:?}");
+        for ((message, fields), (expected, expected_fields)) in mine.iter().zip(&theirs) {
+            assert_eq!(message, expected);
+            for (name, value) in expected_fields.as_object().expect("an object") {
+                if name == "initial-memory-map-size" {
+                    assert!(fields[name].is_null(), "there is no memory map");
+                } else if line != restore || ["wal-dir", "local-member-id"].contains(&name.as_str()) {
+                    // The files differ, and etcd logs 0 as its own id.
+                    assert_eq!(discriminant(&fields[name]), discriminant(value), "{message}: {name}");
+                } else {
+                    assert_eq!(&fields[name], value, "{message}: {name}");
+                }
+            }
+        }
+    }
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub fn theirs() -> PathBuf {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub stdout: Vec<u8>,
-    /// Without log lines.
+    /// Without log lines, and without the warnings that etcd lacks.
     pub stderr: String,
     pub exit: Option<i32>,
 }
@@ -44,8 +44,10 @@ impl Outcome {
 impl From<Output> for Outcome {
     fn from(Output { status, stdout, stderr }: Output) -> Outcome {
         let stderr = String::from_utf8_lossy(&stderr);
+        let is_own_warning = |line: &str| line.starts_with("Warning: ") && !line.starts_with("Warning: Keys between");
         // etcd's etcdctl runs `stty` even on a pipe.
-        let lines: Vec<&str> = stderr.lines().filter(|line| !is_log(line) && !line.contains("stty: ")).collect();
+        let is_compared = |line: &&str| !is_log(line) && !is_own_warning(line) && !line.contains("stty: ");
+        let lines: Vec<&str> = stderr.lines().filter(is_compared).collect();
         Outcome { stdout, stderr: lines.join("\n"), exit: status.code() }
     }
 }

@@ -31,6 +31,7 @@ pub const VERB: Verb = Verb {
         "Check the memory usage of holding data for different workloads on a given server endpoint.",
     )
     .flags(&[LOAD, PREFIX, AUTO_COMPACT, AUTO_DEFRAG])
+    .without_arguments()
 };
 
 /// The number of keys and of clients for each load.

@@ -28,12 +28,9 @@ const PREFIX: Flag =
     Flag::text("prefix", "/etcdctl-check-perf/", "The prefix for writing the performance check's keys.");
 
 /// The command.
-pub const VERB: Verb = Verb::new("perf [options]", "Check the performance of the etcd cluster").flags(&[
-    LOAD,
-    PREFIX,
-    AUTO_COMPACT,
-    AUTO_DEFRAG,
-]);
+pub const VERB: Verb = Verb::new("perf [options]", "Check the performance of the etcd cluster")
+    .flags(&[LOAD, PREFIX, AUTO_COMPACT, AUTO_DEFRAG])
+    .without_arguments();
 
 /// Writes per second and number of clients, for each load.
 const LOADS: [(u32, usize); 4] = [(150, 50), (1000, 200), (8000, 500), (15_000, 1000)];

@@ -6,6 +6,7 @@ use super::peer_urls::split;
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
+use crate::out;
 use crate::print::Answer;
 use crate::print::joining::JoinSettings;
 use crate::verb::{Verb, arguments};
@@ -34,6 +35,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let id = response.member.as_ref().map_or(0, |member| member.id);
     let joining = JoinSettings::new(id, &name, &typed, &response.members);
+    if let Some(warning) = joining.warning() {
+        out::warning(&warning);
+    }
     session.style.show(&Answer::MemberAdd(response, joining))
 }
 

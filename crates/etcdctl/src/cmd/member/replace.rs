@@ -4,6 +4,7 @@
 //! cluster. The command can therefore be interrupted at any point and resumed, even from another machine.
 
 mod errors;
+mod link;
 mod liveness;
 mod marker;
 mod plan;
@@ -17,6 +18,7 @@ use proto::etcdserverpb::{Member, MemberListRequest};
 use tokio::time::sleep;
 
 use self::errors::{already_claimed, ambiguous_name, learner_limit, unknown_learner};
+use self::link::Link;
 use self::liveness::Liveness;
 use self::plan::{Lookup, Step, describe};
 use self::waiting::{WaitReporter, Waiting};
@@ -221,13 +223,13 @@ impl Replacement {
             }
             Step::Add => self.add(members).await?,
             Step::Promote(new) => {
-                if new.name.is_empty() && !*has_shown_settings {
+                if !*has_shown_settings && !self.has_started(new, members).await {
                     *has_shown_settings = true;
                     self.show_settings(new, members)?;
                 }
-                self.promote(new).await?;
+                self.promote(new, members).await?;
             }
-            Step::Retire { new, .. } if new.name.is_empty() => return Err(Waiting::NotStarted.into()),
+            Step::Retire { new, .. } if new.name.is_empty() => return Err(Waiting::Promoted.into()),
             Step::Retire { old, new } => {
                 // A successful promotion already proves that the member is running.
                 if !self.has_promoted
@@ -297,21 +299,31 @@ impl Replacement {
         Ok(out::line(&format!("Member {id:16x} added as learner to cluster {cluster:16x}"))?)
     }
 
+    /// Whether the new member is known to have started. It must not be started again with an empty directory then.
+    async fn has_started(&self, new: &Member, members: &[Member]) -> bool {
+        let is_connected =
+            async || matches!(link::observe(&self.client, members, new.id).await, Link::Up | Link::Snapshot { .. });
+        !new.name.is_empty() || (self.added != Some(new.id) && is_connected().await)
+    }
+
     /// Prints the settings for the new member, as `member add` does.
     fn show_settings(&self, new: &Member, members: &[Member]) -> Result<()> {
         let own = format!("{:x}", new.id);
         let preferred = if self.name.is_empty() { &own } else { &self.name };
         let name = plan::name(members, new.id, preferred);
         let joining = JoinSettings::new(new.id, &name, &self.typed, members);
+        if let Some(warning) = joining.warning() {
+            out::warning(&warning);
+        }
         let other = if self.name.is_empty() { " Any other name that is free will do, too." } else { "" };
         let start = "Start the new member with these settings and an empty data directory. Move any old data aside.";
         out::line(&format!("\n{joining}\n{start}{other}"))
     }
 
-    async fn promote(&mut self, new: &Member) -> std::result::Result<(), StepError> {
+    async fn promote(&mut self, new: &Member, members: &[Member]) -> std::result::Result<(), StepError> {
         const BEHIND: &str = "etcdserver: can only promote a learner member which is in sync with leader";
         let response = match self.client.member_promote(new.id).await {
-            Err(error) if error.says(BEHIND) => return Err(self.lag_reason(new).await.into()),
+            Err(error) if error.says(BEHIND) => return Err(self.lag_reason(new, members).await.into()),
             other => other?,
         };
         self.has_promoted = true;
@@ -319,16 +331,18 @@ impl Replacement {
     }
 
     /// Why the new member cannot be promoted yet.
-    async fn lag_reason(&self, new: &Member) -> Waiting {
-        if new.name.is_empty() {
-            return Waiting::NotStarted;
+    async fn lag_reason(&self, new: &Member, members: &[Member]) -> Waiting {
+        let link = link::observe(&self.client, members, new.id).await;
+        if new.name.is_empty() || matches!(link, Link::Snapshot { .. }) {
+            return Waiting::on(link);
         }
         match (liveness::probe(&self.client, new).await, self.client.status().await) {
-            (Liveness::Unreachable(why), _) => Waiting::Silent(why),
+            (Liveness::Unreachable(why), _) if link != Link::Up => Waiting::Silent(why),
             (Liveness::Reachable(_, own), Ok(other)) => {
                 Waiting::Behind(other.raft_index.saturating_sub(own.raft_applied_index))
             }
-            _ => Waiting::Behind(0),
+            (_, Err(error)) => Waiting::Cluster(error.to_string()),
+            _ => Waiting::CatchingUp,
         }
     }
 

@@ -6,14 +6,24 @@ use std::time::{Duration, Instant};
 
 use client::{Code, Error};
 
+use super::link::Link;
 use crate::fail::Result;
+use crate::go::size::si;
 use crate::out;
 
 /// A reason to wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// The new member has not published its name.
+    /// The new member has not published its name, and is not connected.
     NotStarted,
+    /// The new member has not published its name. Whether it is connected is unknown.
+    Unpublished,
+    /// The leader has sent this many bytes of a snapshot of about this size.
+    Snapshot(u64, u64),
+    /// The new member is connected. How far it is behind is unknown.
+    CatchingUp,
+    /// The new member is a voter that has not published its name.
+    Promoted,
     /// The new member is this many entries behind.
     Behind(u64),
     /// The new member is an unreachable learner, with the reason.
@@ -28,7 +38,23 @@ pub enum Waiting {
     Cluster(String),
 }
 
+/// Fewer bytes may be heartbeats, and do not show the progress of a snapshot.
+const PROGRESS_BYTES_MIN: u64 = 1_000_000;
+
 impl Waiting {
+    /// The reason to wait for a learner that does not serve clients.
+    pub fn on(link: Link) -> Waiting {
+        match link {
+            Link::Unknown => Waiting::Unpublished,
+            Link::Down => Waiting::NotStarted,
+            Link::Up => Waiting::CatchingUp,
+            Link::Snapshot { sent_bytes, size_bytes } if sent_bytes < PROGRESS_BYTES_MIN => {
+                Waiting::Snapshot(0, size_bytes)
+            }
+            Link::Snapshot { sent_bytes, size_bytes } => Waiting::Snapshot(sent_bytes, size_bytes),
+        }
+    }
+
     /// The reason to wait after an error, or `None` if the error is permanent.
     pub fn of(error: &Error) -> Option<Waiting> {
         const TOO_FEW: &str = "etcdserver: re-configuration failed due to not enough started members";
@@ -54,6 +80,13 @@ impl fmt::Display for Waiting {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Waiting::NotStarted => out.write_str("the new member has not started"),
+            Waiting::Unpublished => out.write_str("the new member has not started, or is still catching up"),
+            Waiting::Snapshot(0, size) => write!(out, "the new member is receiving a snapshot of about {}", si(*size)),
+            Waiting::Snapshot(sent, size) => {
+                write!(out, "the new member is receiving a snapshot of about {}, {} sent", si(*size), si(*sent))
+            }
+            Waiting::CatchingUp => out.write_str("the new member is connected and catching up"),
+            Waiting::Promoted => out.write_str("the new member is promoted, but does not serve clients yet"),
             Waiting::Behind(0) => out.write_str("the leader has yet to see that the new member has all entries"),
             Waiting::Behind(1) => out.write_str("the new member lacks 1 entry"),
             Waiting::Behind(count) => write!(out, "the new member lacks {count} entries"),
@@ -71,7 +104,7 @@ impl fmt::Display for Waiting {
 }
 
 /// The minimum interval between two lines with the same kind of reason.
-const SAME_KIND_PAUSE: Duration = Duration::from_secs(10);
+const SAME_KIND_PAUSE: Duration = Duration::from_secs(3);
 
 /// Prints reasons without repeating them.
 #[derive(Debug, Default)]
@@ -84,7 +117,11 @@ impl WaitReporter {
             discriminant(last) != discriminant(&waiting) || (*last != waiting && at.elapsed() >= SAME_KIND_PAUSE)
         });
         if has_changed {
-            out::line(&format!("Waiting: {waiting}."))?;
+            let advice = match waiting {
+                Waiting::NotStarted => " If it is running, it is not connected to the cluster: see its log.",
+                _ => "",
+            };
+            out::line(&format!("Waiting: {waiting}.{advice}"))?;
             self.0 = Some((waiting, Instant::now()));
         }
         Ok(())
@@ -116,5 +153,19 @@ mod tests {
             "the cluster cannot do it now: context deadline exceeded"
         });
         assert_eq!(Waiting::of(&status(Code::PermissionDenied, "etcdserver: permission denied")), None);
+    }
+
+    #[test]
+    fn a_connected_member_is_reported_with_its_progress() {
+        let snapshot = |sent_bytes| Link::Snapshot { sent_bytes, size_bytes: 200_000_000 };
+        for (link, text) in [
+            (Link::Down, "has not started"),
+            (Link::Unknown, "has not started, or is still catching up"),
+            (Link::Up, "is connected and catching up"),
+            (snapshot(900), "is receiving a snapshot of about 200 MB"),
+            (snapshot(80_000_000), "is receiving a snapshot of about 200 MB, 80 MB sent"),
+        ] {
+            assert_eq!(Waiting::on(link).to_string(), format!("the new member {text}"));
+        }
     }
 }

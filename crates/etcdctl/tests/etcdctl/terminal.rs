@@ -1,4 +1,5 @@
-//! The password prompt hides its input and restores the terminal, also after Ctrl-C.
+//! The password prompt hides its input and restores the terminal, also after Ctrl-C. Messages cannot control the
+//! terminal.
 
 use crate::{ETCDCTL, closed};
 use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
@@ -6,19 +7,18 @@ use std::fs::File;
 use std::io::{Read, Write};
 use testkit::{Process, command, poll};
 
-/// Types `answer` at the prompt, on a pseudo-terminal. Returns the terminal's output, followed by the exit code and the
-/// terminal's settings.
-fn typed(answer: &[u8]) -> String {
+/// Runs a script on a pseudo-terminal, and types `answer` at the prompt, if given. Returns the terminal's output. `$0`
+/// is etcdctl, and `$1` a closed endpoint.
+fn on_terminal(script: &str, answer: Option<&[u8]>) -> String {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let master = File::from(openpt(flags).expect("a pseudo-terminal"));
     unlockpt(&master).expect("the terminal can be unlocked");
     rustix::io::ioctl_fionbio(&master, true).expect("reads can be non-blocking");
     let terminal = || ioctl_tiocgptpeer(&master, flags).expect("the terminal can be opened");
 
-    let script = r#""$0" get a --user root --endpoints "$1" --dial-timeout 100ms 2>/dev/null
-                    echo code=$?; stty -a; printf end"#;
+    let script = format!("{script}; printf end");
     let mut shell = command::new("sh");
-    shell.args(["-c", script, ETCDCTL, &closed()]).stdin(terminal()).stdout(terminal());
+    shell.args(["-c", &script, ETCDCTL, &closed()]).stdin(terminal()).stdout(terminal());
     let _shell = Process::spawn(&mut shell).expect("sh starts");
 
     let mut shown = Vec::new();
@@ -27,9 +27,17 @@ fn typed(answer: &[u8]) -> String {
         assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock);
         String::from_utf8_lossy(&shown).into_owned()
     };
-    poll(&mut read, |shown| shown.ends_with("Password: "));
-    (&master).write_all(answer).expect("the write succeeds");
+    if let Some(answer) = answer {
+        poll(&mut read, |shown| shown.ends_with("Password: "));
+        (&master).write_all(answer).expect("the write succeeds");
+    }
     poll(read, |shown| shown.ends_with("\nend"))
+}
+
+/// Types `answer` at the prompt. Returns the terminal's output, followed by the exit code and the terminal's settings.
+fn typed(answer: &[u8]) -> String {
+    let script = r#""$0" get a --user root --endpoints "$1" --dial-timeout 100ms 2>/dev/null; echo code=$?; stty -a"#;
+    on_terminal(script, Some(answer))
 }
 
 fn is_terminal_restored(shown: &str) -> bool {
@@ -50,4 +58,14 @@ fn an_interrupt_restores_the_terminal() {
     let shown = typed(b"sec\x03");
     assert!(shown.starts_with("Password: \r\ncode=255\r\n"), "{shown}");
     assert!(is_terminal_restored(&shown), "{shown}");
+}
+
+#[test]
+fn control_characters_are_escaped_only_on_a_terminal() {
+    let error = "\"$0\" get a --order '\x1b[2J' 2>&1";
+    let prompt = "\"$0\" user add '\x1b[2J' </dev/null 2>/dev/null";
+    let shown = on_terminal(&format!("{error}; {prompt}"), None);
+    assert_eq!(shown, "Error: bad sort order \\x1b[2J\r\nPassword of \\x1b[2J: \r\nend");
+    let piped = on_terminal(&format!("({error}; {prompt}) | cat"), None);
+    assert_eq!(piped, "Error: bad sort order \x1b[2J\r\nPassword of \x1b[2J: \r\nend");
 }
