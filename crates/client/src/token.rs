@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::backoff::back_off;
-use crate::call::ATTEMPTS_MAX;
 use crate::config::Credentials;
 use crate::error::{Error, Result};
 
 /// How often one call is repeated with a new token. Once is not enough: every change of a user or role outdates all
 /// JWTs.
 const REFRESHES_MAX: usize = 16;
+/// How often a call without credentials is repeated. No login is needed, so the limit is that of etcd's client.
+const REPETITIONS_MAX: usize = 99;
 
 /// A user or role has changed since the member identified the caller. The member has not executed the request.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
@@ -84,7 +85,7 @@ impl Refreshes {
         let (causes, max): (&[&str], _) = match credentials {
             Some(Credentials::User { .. }) => (&STALE, REFRESHES_MAX),
             Some(Credentials::Token(_)) => (&[], 0),
-            None => (&[OLD_REVISION], ATTEMPTS_MAX - 1),
+            None => (&[OLD_REVISION], REPETITIONS_MAX),
         };
         Refreshes { causes, count: 0, max }
     }

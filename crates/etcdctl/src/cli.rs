@@ -154,16 +154,15 @@ pub fn first_word<'a>(words: impl Iterator<Item = &'a [u8]>, is_switch: impl Fn(
 
 /// Like [`first_word`], with the flags known at `path`.
 fn first_below(program: &Program, path: &[&'static Verb], words: &[OsString]) -> Option<usize> {
-    first_word(words.iter().map(|word| word.as_encoded_bytes()), |word| is_switch(program, path, word))
+    first_word(words.iter().map(|word| word.as_encoded_bytes()), |word| is_switch(program.global, path, word))
 }
 
 /// Whether the word is a boolean flag known at `path`.
-pub fn is_switch(program: &Program, path: &[&'static Verb], word: &[u8]) -> bool {
+pub fn is_switch(global: &[Flag], path: &[&'static Verb], word: &[u8]) -> bool {
     let own = path.last().into_iter().flat_map(|verb| verb.flags);
     let shared = path.iter().flat_map(|verb| verb.shared);
     let help = path.is_empty().then_some(&HELP_FLAG);
-    let mut switches =
-        program.global.iter().chain(own).chain(shared).chain(help).filter(|flag| flag.kind == Kind::Bool);
+    let mut switches = global.iter().chain(own).chain(shared).chain(help).filter(|flag| flag.kind == Kind::Bool);
     match word {
         [b'-', b'-', name @ ..] => switches.any(|flag| flag.name.as_bytes() == name),
         [b'-', letter] => switches.any(|flag| flag.short == Some(char::from(*letter))),

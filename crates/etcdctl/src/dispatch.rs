@@ -65,7 +65,7 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatche
         }
         Parsed::Run(path, matches) => {
             let words: Vec<Vec<u8>> = line.into_iter().map(OsString::into_encoded_bytes).collect();
-            misread::command(program, &path, &words, &matches).iter().for_each(|text| out::warning(text));
+            misread::command(program.global, &path, &words, &matches).iter().for_each(|text| out::warning(text));
             run(&path, &matches)
         }
     }

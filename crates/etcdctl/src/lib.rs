@@ -26,6 +26,7 @@ mod secure;
 mod text;
 pub mod utl;
 mod verb;
+mod version;
 
 use std::process::ExitCode;
 
@@ -33,9 +34,7 @@ pub use go::size::si as format_size;
 
 use cmd::ETCDCTL;
 use dispatch::{dispatch, is_called_as, report};
-
-/// The etcd release that etcd, etcdctl and etcdutl are compatible with, and report as their version.
-pub const VERSION: &str = "3.7.4";
+pub use version::VERSION;
 
 /// Whether this process was started as `etcdctl`, for example through a link to the `etcd` binary.
 pub fn is_called() -> bool {

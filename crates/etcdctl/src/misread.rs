@@ -4,17 +4,18 @@
 
 use clap::ArgMatches;
 
-use crate::cli::{Program, is_switch};
+use crate::cli::is_switch;
+use crate::flag::Flag;
 use crate::verb::{Verb, arguments};
 
 /// The byte order mark with which some editors begin a file in UTF-8.
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// The warnings for a command line. `matches` is the result of parsing `words`.
-pub fn command(program: &Program, path: &[&'static Verb], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
+/// The warnings for a command line. `matches` is the result of parsing `words` with these global flags.
+pub fn command(global: &[Flag], path: &[&'static Verb], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
     let mut warnings = Vec::new();
     for pair in words.windows(2).take_while(|pair| pair[0] != b"--") {
-        if is_switch(program, path, &pair[0]) && matches!(&pair[1][..], b"true" | b"false") {
+        if is_switch(global, path, &pair[0]) && matches!(&pair[1][..], b"true" | b"false") {
             let [flag, value] = [&pair[0], &pair[1]].map(|word| String::from_utf8_lossy(word));
             warnings.push(format!(
                 "`{flag} {value}` turns the flag on, and `{value}` is a separate argument. To set the flag, write \
@@ -61,7 +62,7 @@ mod tests {
     fn warnings(line: &str) -> String {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
         let Parsed::Run(path, matches) = parse(&ETCDCTL, &words) else { panic!("{line} is not a command") };
-        command(&ETCDCTL, &path, &line.split(' ').map(Vec::from).collect::<Vec<_>>(), &matches).join("\n")
+        command(ETCDCTL.global, &path, &line.split(' ').map(Vec::from).collect::<Vec<_>>(), &matches).join("\n")
     }
 
     #[test]

@@ -10,7 +10,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 
 use crate::cli::{first_word, parse_alone};
-use crate::cmd::{ETCDCTL, del, get, put};
+use crate::cmd::{del, get, put};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -232,7 +232,7 @@ fn operation(line: &[u8], warn: Warn<'_>) -> Result<RequestOp> {
     let verbs: [&'static Verb; 3] = [&put::VERB, &get::VERB, &del::VERB];
     let verb = verbs.into_iter().find(|verb| verb.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
     let matches = parse_alone(verb, &words).map_err(|_| refused())?;
-    misread::command(&ETCDCTL, &[verb], &words, &matches).iter().for_each(|text| warn(text));
+    misread::command(&[], &[verb], &words, &matches).iter().for_each(|text| warn(text));
     let request = match verb.name() {
         "put" => Request::RequestPut(put::request(&matches, Vec::new)?),
         "get" => Request::RequestRange(get::request(&matches)?),

@@ -14,7 +14,6 @@ use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use tokio::sync::{broadcast, mpsc};
 
 use crate::cli::parse_alone;
-use crate::cmd::ETCDCTL;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -284,7 +283,7 @@ fn parse_line(words: &[Vec<u8>], bounds: &[Vec<u8>]) -> Result<Job> {
         return Err(Failure::arguments(NO_PROGRAM));
     }
     let matches = parse_alone(&VERB, words).map_err(Failure::arguments)?;
-    misread::command(&ETCDCTL, &[&VERB], words, &matches).iter().for_each(|text| out::warning(text));
+    misread::command(&[], &[&VERB], words, &matches).iter().for_each(|text| out::warning(text));
     Job::of(&matches, bounds, false)
 }
 

@@ -1,8 +1,9 @@
 //! `version`
 
 use crate::fail::Result;
+use crate::out;
 use crate::verb::Verb;
-use crate::{VERSION, out};
+use crate::version::VERSION;
 
 /// The command.
 pub const VERB: Verb = Verb::new("version", "Prints the version of etcdutl").without_arguments();
