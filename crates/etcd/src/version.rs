@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// The etcd version that this server implements. It is reported in `Status`, in `/version` and to peers.
-pub const SERVER: &str = "3.7.1";
+pub const SERVER: &str = etcdctl::VERSION;
 /// The oldest cluster version that this server supports.
 pub const MIN_CLUSTER: &str = "3.0.0";
 /// The oldest version that supports lowering the cluster version. A 3.5 member exits when that happens.
@@ -187,8 +187,8 @@ mod tests {
 
     #[test]
     fn version_endpoint_before_and_after_the_decision() {
-        assert_eq!(json(None), r#"{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"unknown"}"#);
-        assert_eq!(json(Some("3.7.0")), r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
+        assert_eq!(json(None), r#"{"etcdserver":"3.7.4","etcdcluster":"not_decided","storage":"unknown"}"#);
+        assert_eq!(json(Some("3.7.0")), r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
         assert_eq!(banner().lines().count(), 4);
     }
 }
