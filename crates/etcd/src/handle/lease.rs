@@ -40,8 +40,9 @@ impl Handle {
                     Err(error) => return Err(error),
                 }
             } else if leader != 0 {
+                // Boxed, so that the leader's renewals do not carry the large future of a request to a peer.
                 let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
-                if let Some((sent, Ok(ttl))) = self.forward(leader, deadline, renewal).await
+                if let Some((sent, Ok(ttl))) = Box::pin(self.forward(leader, deadline, renewal)).await
                     && self.is_fresh(sent)
                 {
                     return Ok(ttl);
