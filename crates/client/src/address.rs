@@ -53,7 +53,12 @@ impl Address {
             None | Some("") => Err(bad("it has no host")),
             // Ignore the colons inside the brackets of an IPv6 address.
             Some(host) if !host.rsplit(']').next().is_some_and(|end| end.contains(':')) => Err(bad("it has no port")),
-            Some(host) => Ok(Address { location: Location::Tcp(host.to_owned()), is_tls }),
+            // As in Go, a port alone is on this machine. In a URL, `%25` precedes the zone of an IPv6 address.
+            Some(host) => {
+                let host =
+                    if host.starts_with(':') { format!("localhost{host}") } else { host.replacen("%25", "%", 1) };
+                Ok(Address { location: Location::Tcp(host), is_tls })
+            }
         }
     }
 
@@ -88,6 +93,7 @@ mod tests {
             ("http://host:1/", "host:1", plain, "host:1", "host"),
             ("HTTPS://host:1", "host:1", secure, "host:1", "host"),
             ("https://user:word@host:1?a=b", "host:1", secure, "host:1", "host"),
+            (":2379", "localhost:2379", open, "localhost:2379", "localhost"),
             ("[::1]:2379", "[::1]:2379", open, "[::1]:2379", "[::1]"),
             ("unix:///run/etcd.sock", "/run/etcd.sock", open, "etcd.sock", "etcd.sock"),
             ("unix:/run/etcd.sock", "/run/etcd.sock", open, "etcd.sock", "etcd.sock"),

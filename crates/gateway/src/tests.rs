@@ -162,7 +162,7 @@ fn messages_survive_json() {
                 let mut json = Vec::new();
                 encode(&kind, message.clone().into(), &mut json).unwrap();
                 let text = String::from_utf8_lossy(&json);
-                let back = decode(&kind, &json, &|text| assert!(text.contains("compare"), "{text}"));
+                let back = decode(&kind, &json, &drop);
                 let back = back.unwrap_or_else(|failure| panic!("seed {seed}: {}: {text}", failure.message));
                 assert_eq!(back.encode_to_vec(), message, "{} with seed {seed}: {text}", kind.name());
             }

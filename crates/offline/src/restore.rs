@@ -106,8 +106,10 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     if let Some(dir) = &partial.wal_dir {
         crate::links::record_owner(&disk, dirs::LOG, data_dir).map_err(Error::file("write", &dir.log()))?;
     }
-    // Scripts take a data directory without this directory for an empty one.
-    disk.create_dir(dirs::SNAPSHOTS).map_err(Error::file("mkdir", &partial.path.join(dirs::SNAPSHOTS)))?;
+    // Scripts take a data directory without these for an empty one.
+    for dir in [dirs::SNAPSHOTS, member::boot::import::WAL] {
+        disk.create_dir(dir).map_err(Error::file("mkdir", &partial.path.join(dir)))?;
+    }
     let view = store.view();
     partial.finish(&disk)?;
     Ok(Restored { cluster, revision: view.revision(), compacted: view.compacted() })

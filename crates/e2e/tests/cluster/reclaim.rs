@@ -48,6 +48,8 @@ async fn sizes_are_final_when_the_response_arrives() {
     let record = first_record(member, "finished defragmenting directory").await;
     assert_eq!(record["current-db-size-bytes"], status.db_size);
     assert!(record["current-db-size-bytes-diff"].as_i64() < Some(-19_000_000), "{record}");
+    let metrics = testkit::http1::get(member.client_port, "/metrics").await.text();
+    assert!(metrics.contains("\netcd_disk_backend_defrag_duration_seconds_count 1\n"));
 }
 
 #[tokio::test]

@@ -219,7 +219,6 @@ async fn incomplete_directories() {
         std::fs::rename(&aside, data.join(part)).unwrap();
     }
     // The files that etcd creates if it is started on this directory.
-    std::fs::create_dir(data.join("member/wal")).unwrap();
     std::fs::write(data.join("member/wal/0000000000000000-0000000000000000.wal"), []).unwrap();
     fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]);
     std::fs::rename(data.join("member/log"), &aside).unwrap();

@@ -6,7 +6,7 @@ use crate::flags::parse_bool;
 
 /// etcd 3.7's gates.
 const GATES: [Gate; 9] = [
-    // No effect: there is no defragmentation.
+    // No effect: requests are served during a defragmentation.
     alpha("StopGRPCServiceOnDefrag"),
     // The corruption check is always on. The second gate only adds a log line.
     alpha("InitialCorruptCheck"),

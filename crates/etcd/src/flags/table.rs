@@ -356,7 +356,7 @@ pub const FLAGS: &[Flag] = &[
 
     always(COMPARED, Features, "corrupt-check-time", Duration, "0s", "Duration of time between cluster corruption check passes.")
         .alias(&["experimental-corrupt-check-time"]),
-    always(COMPARED, Features, "compact-hash-check-time", Duration, "1m", "Duration of time between leader checks followers compaction hashes.")
+    works(Features, "compact-hash-check-time", Duration, "1m", "With the gate CompactHashCheck, the interval at which the leader logs that it has compared the members.")
         .alias(&["experimental-compact-hash-check-time"]),
     ignored("a compaction never blocks other work", Features, "compaction-batch-limit", Int, "1000", "Sets the maximum revisions deleted in each compaction batch.")
         .alias(&["experimental-compaction-batch-limit"]),
@@ -375,7 +375,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "auto-promote-learners", Bool, "false", "Promote learners that have caught up, without 'etcdctl member promote'."),
     works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again. Set to false to disarm it with 'etcdctl alarm disarm'."),
     always(COMPARED, Features, "experimental-initial-corrupt-check", Bool, "false", "Former name of the feature gate InitialCorruptCheck."),
-    always(COMPARED, Features, "experimental-compact-hash-check-enabled", Bool, "false", "Former name of the feature gate CompactHashCheck."),
+    works(Features, "experimental-compact-hash-check-enabled", Bool, "false", "Former name of the feature gate CompactHashCheck."),
     works(Features, "experimental-enable-lease-checkpoint", Bool, "false", "Former name of the feature gate LeaseCheckpoint."),
     works(Features, "experimental-enable-lease-checkpoint-persist", Bool, "false", "Former name of the feature gate LeaseCheckpointPersist."),
     ignored(NO_DEFRAG, Features, "experimental-stop-grpc-service-on-defrag", Bool, "false", "Former name of the feature gate StopGRPCServiceOnDefrag."),

@@ -28,23 +28,24 @@ pub(super) struct Disk {
     compacting: AtomicU64,
     compaction_last: IntGauge,
     compaction_keys: IntCounter,
+    defragmenting: IntGauge,
+    defragmentation: Arc<Histogram>,
 }
 
 impl Disk {
     fn new(registry: &Registry) -> Disk {
-        // There is no defragmentation, so these metrics stay zero.
-        registry.gauge(
-            "etcd_disk_defrag_inflight",
-            "Whether or not defrag is active on the member. 1 means active, 0 means not.",
-        );
-        registry.seconds(
-            "etcd_disk_backend_defrag_duration_seconds",
-            "The latency distribution of backend defragmentation.",
-            0.1,
-            13,
-        );
         let millis = |name, help, first, count| registry.histogram(name, help, Unit::Milliseconds, first, count);
         Disk {
+            defragmenting: registry.gauge(
+                "etcd_disk_defrag_inflight",
+                "Whether or not defrag is active on the member. 1 means active, 0 means not.",
+            ),
+            defragmentation: registry.seconds(
+                "etcd_disk_backend_defrag_duration_seconds",
+                "The latency distribution of backend defragmentation.",
+                0.1,
+                13,
+            ),
             wal_write: registry.seconds(
                 "etcd_disk_wal_write_duration_seconds",
                 "The latency distributions of write called by WAL.",
@@ -180,6 +181,17 @@ pub fn received(since: Instant, written: Instant) {
 /// Records that a snapshot was written for a peer or a client.
 pub fn sent(since: Instant) {
     DISK.send.observe(since.elapsed());
+}
+
+/// Records that a defragmentation has begun.
+pub fn defragmenting() {
+    DISK.defragmenting.set(1);
+}
+
+/// Records that it has finished.
+pub fn defragmented(since: Instant) {
+    DISK.defragmenting.set(0);
+    DISK.defragmentation.observe(since.elapsed());
 }
 
 /// Records one step of the sweep after a compaction.

@@ -84,6 +84,7 @@ impl Reclaim {
     pub fn begin_defragmentation(&mut self, store: &Store<OsDisk>, waiter: oneshot::Sender<()>) {
         let task = self.defragmentation.get_or_insert_with(|| {
             let task = Task::new(store);
+            crate::metrics::disk::defragmenting();
             tracing::info!("starting defragment");
             tracing::info!(
                 path = %self.disk.root().join(dirs::STORE).display(),
@@ -148,6 +149,7 @@ impl Reclaim {
             "finished defragmenting directory"
         );
         tracing::info!("finished defragment");
+        crate::metrics::disk::defragmented(task.started);
         task.finish();
     }
 }

@@ -16,7 +16,7 @@ struct Observed<'a> {
     labels: BTreeSet<&'a str>,
     /// The bucket bounds, in the file's notation.
     bounds: &'a str,
-    /// `measured`, `constant` or `absent`.
+    /// `measured` or `absent`.
     status: &'a str,
     /// The help text or a reason.
     text: &'a str,
@@ -28,7 +28,7 @@ fn observed() -> impl Iterator<Item = Observed<'static>> {
         let mut part = || parts.next().unwrap_or_else(|| panic!("five parts: {line}"));
         let (name, kind, labels, bounds) = (part(), part(), part(), part());
         let (status, text) = part().split_once(": ").unwrap_or_else(|| panic!("no status: {line}"));
-        assert!(["measured", "constant", "absent"].contains(&status), "{line}");
+        assert!(["measured", "absent"].contains(&status), "{line}");
         let labels = labels.split(',').filter(|label| *label != "-").collect();
         Observed { name, kind, labels, bounds, status, text }
     })

@@ -522,7 +522,7 @@ fn spaces_that_gos_parser_does_not_need_may_be_missing() {
         ("peer-transport-security:\n  allowed-cn: [\n  a,\nb#c]", "peer-transport-security:\n  allowed-cn: [a, b#c]"),
         ("name: \"a\\\"\nb\\\nc\"# x", "name: a\" bc"),
         ("name: 'a''\nb'", "name: a' b"),
-        ("{\"name\": \"m1\"}}", "name: m1"),
+        ("{\n\"name\": \"m1\"\n}\n{}", "name: m1"),
     ] {
         assert_eq!(config(text), config(same), "{text}");
     }
