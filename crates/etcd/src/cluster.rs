@@ -12,17 +12,17 @@ use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use store::roster::{Member, Roster};
+use store::roster::Member;
 use tokio::sync::watch;
 
 /// How often the leader checks whether the cluster version can be raised (etcd: 4 s).
 const VERSION_INTERVAL: Duration = Duration::from_secs(4);
-/// The same interval while the cluster has no version yet.
+/// The same interval while the cluster has no version, or for one `VERSION_INTERVAL` only the minimum version.
 const INITIAL_VERSION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the first leader waits for members that are still starting, before it sets the minimum version.
-const INITIAL_VERSION_TIMEOUT: Duration = Duration::from_secs(3);
+const INITIAL_VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member of a new cluster waits for the version before it serves clients.
-const READY_TIMEOUT: Duration = Duration::from_secs(1);
+const READY_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for fetching a member's version.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum time to wait for committed entries to be replayed before serving the peer port.
@@ -127,7 +127,7 @@ pub async fn follow_roster(handle: Handle, mut changes: watch::Receiver<u64>) {
     loop {
         let view = handle.view();
         if let Some(version) = view.roster().cluster_version().and_then(Version::parse) {
-            log_version(logged.replace(version), version, view.roster());
+            log_version(logged.replace(version), version);
         }
         if view.roster().members().next().is_some() {
             link(&handle, view.roster().members());
@@ -139,18 +139,13 @@ pub async fn follow_roster(handle: Handle, mut changes: watch::Receiver<u64>) {
     }
 }
 
-/// etcd's lines about the cluster version. Its procedures for upgrades and downgrades wait for them.
-fn log_version(before: Option<Version>, after: Version, roster: &Roster) {
+/// etcd's lines about the cluster version. Its procedure for upgrades waits for them.
+fn log_version(before: Option<Version>, after: Version) {
     let short = |version: Version| format!("{}.{}", version.major, version.minor);
     match before {
-        Some(before) if before == after => return,
+        Some(before) if before == after => {}
         Some(before) => tracing::info!(from = short(before), to = short(after), "updated cluster version"),
         None => tracing::info!(cluster_version = short(after), "set initial cluster version"),
-    }
-    if let Some(downgrade) = roster.downgrade().filter(|downgrade| downgrade.enabled)
-        && Version::parse(&downgrade.target_version) == Some(after)
-    {
-        tracing::info!(target_version = %after, server_version = version::SERVER, "The server is ready to downgrade");
     }
 }
 
@@ -259,7 +254,8 @@ pub async fn maintain_version(handle: Handle) {
             end_downgrade(&handle, target).await;
         }
         // Members do not announce their versions, so they are polled.
-        let next = if known.is_none() { INITIAL_VERSION_INTERVAL } else { VERSION_INTERVAL };
+        let is_provisional = known == Version::parse(version::MIN_CLUSTER) && leads_for < VERSION_INTERVAL;
+        let next = if known.is_none() || is_provisional { INITIAL_VERSION_INTERVAL } else { VERSION_INTERVAL };
         let _ = tokio::time::timeout(next, changes.changed()).await;
     }
 }

@@ -106,8 +106,7 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     if let Some(dir) = &partial.wal_dir {
         crate::links::record_owner(&disk, dirs::LOG, data_dir).map_err(Error::file("write", &dir.log()))?;
     }
-    // Scripts take a data directory without these for an empty one.
-    for dir in [dirs::SNAPSHOTS, member::boot::import::WAL] {
+    for dir in dirs::EXPECTED {
         disk.create_dir(dir).map_err(Error::file("mkdir", &partial.path.join(dir)))?;
     }
     let view = store.view();

@@ -107,13 +107,15 @@ impl<D: Disk> Reclaimer<D> {
                 seal_if_dirty(writer, state)?;
             } else {
                 match Sweep::begin(writer, state)? {
-                    SweepStart::Sweep(sweep) => writer.background.sweep = Some(sweep),
-                    SweepStart::Nothing => break,
-                    SweepStart::NoSpace(backoff) => {
-                        writer.background.note_aborted(backoff);
-                        break;
+                    SweepStart::Sweep(sweep) => {
+                        writer.background.sweep = Some(sweep);
+                        continue;
                     }
+                    SweepStart::Nothing => {}
+                    SweepStart::NoSpace(backoff) => writer.background.note_aborted(backoff),
                 }
+                writer.background.is_defragmenting = false;
+                break;
             }
         }
         stats.swept_bytes += freed_bytes;
@@ -132,7 +134,7 @@ impl<D: Disk> Reclaimer<D> {
         !writer.background.hashes.is_idle()
             || writer.background.sweep.is_some()
             || self.accounted < state.compacted
-            || writer.background.may_seal
+            || writer.background.is_defragmenting
             || Sweep::is_due(writer)
     }
 }

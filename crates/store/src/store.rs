@@ -219,16 +219,15 @@ impl<D: Disk> Store<D> {
         self.reclaimer.finished(&self.writer, revision)
     }
 
-    /// Makes [`Store::sweep`] also rewrite the active segment and mostly live ones, until
-    /// [`Store::end_defragmentation`].
+    /// Makes [`Store::sweep`] also rewrite the active segment and mostly live ones, until none is left.
     pub fn begin_defragmentation(&mut self) {
         self.writer.background.is_defragmenting = true;
         self.writer.background.may_seal = true;
     }
 
-    /// Limits [`Store::sweep`] to mostly dead segments again.
-    pub fn end_defragmentation(&mut self) {
-        self.writer.background.is_defragmenting = false;
+    /// Whether a defragmentation is unfinished.
+    pub fn is_defragmenting(&self) -> bool {
+        self.writer.background.is_defragmenting
     }
 
     /// The space that [`Store::sweep`] cannot reclaim because the disk is too full for a rewrite.

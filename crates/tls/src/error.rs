@@ -1,5 +1,5 @@
-//! Handshake errors. The messages name the cause and the side that must fix it. They begin with the words of Go and etcd,
-//! because runbooks search for those.
+//! Handshake errors. The messages name the cause and the side that must fix it. They begin with the words of Go and
+//! etcd, because runbooks search for those.
 
 use crate::verify::Refusal;
 use rustls::{AlertDescription, PeerMisbehaved};

@@ -4,6 +4,10 @@ use crate::verify::Unreadable;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+const NO_END: &str = "its END line is missing";
 
 /// The file as ASCII, if it is PEM in UTF-16, as Windows PowerShell writes it. Other files are unchanged.
 pub(crate) fn narrow(bytes: &[u8]) -> Cow<'_, [u8]> {
@@ -40,7 +44,7 @@ pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unrea
             }
         }
     }
-    blocks.extend(open.map(|_| Err(Unreadable::new("its END line is missing"))));
+    blocks.extend(open.map(|_| Err(Unreadable::new(NO_END))));
     blocks
 }
 
@@ -50,18 +54,27 @@ fn joint(line: &[u8]) -> Option<usize> {
     line.windows(JOINT.len()).position(|part| part == JOINT).map(|at| at + "-----".len())
 }
 
-/// Like [`blocks`], for certificates. As in Go, malformed blocks are skipped, unless there is no other.
+/// Like [`blocks`], for certificates. As in Go, malformed blocks are skipped, unless there is no other. A file that
+/// ends within a block is refused, because it may be a replacement that is not completely written.
 pub(crate) fn certificates(bytes: &[u8], labels: &[&str]) -> Result<Vec<Vec<u8>>, Unreadable> {
     let blocks = blocks(bytes, labels);
-    let has_valid = blocks.iter().any(Result::is_ok);
+    let has_valid = blocks.iter().any(Result::is_ok) && blocks.last() != Some(&Err(Unreadable::new(NO_END)));
     for (number, block) in (1..).zip(&blocks) {
         match block.as_ref().map_err(|error| error.clone().within(&format!("certificate {number}"))) {
-            Err(error) if has_valid => tracing::warn!(%error, "skipped a malformed certificate in a PEM file"),
+            Err(error) if has_valid => warn_once(error.to_string()),
             Err(error) => return Err(error),
             Ok(_) => {}
         }
     }
     Ok(blocks.into_iter().flatten().collect())
+}
+
+/// A file that has just changed is parsed for every handshake.
+fn warn_once(error: String) {
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if LOGGED.lock().is_ok_and(|mut logged| logged.insert(error.clone())) {
+        tracing::warn!(error, "skipped a malformed certificate in a PEM file");
+    }
 }
 
 fn decode(text: &[u8]) -> Result<Vec<u8>, Unreadable> {

@@ -27,7 +27,7 @@ async fn calls_wait_for_the_first_quorum() {
     assert_eq!(answer.expect("the cluster has a quorum").count, 0);
 }
 
-/// The cluster has no version until the leader stops waiting for the third member. No call may depend on that.
+/// The leader waits for the third member before it sets the cluster version.
 #[tokio::test]
 async fn a_majority_serves_as_soon_as_it_reports_that() {
     let mut cluster = Cluster::plan("ready-majority", 3, &crate::SHORT);
@@ -35,7 +35,7 @@ async fn a_majority_serves_as_soon_as_it_reports_that() {
     let member = &cluster.members[0];
     testkit::until("it is ready", async || member.output().contains("ready to serve client requests").then_some(()))
         .await;
-    // Without the other member, the version cannot be set any more.
+    // Without the other member, nothing that the member might still wait for can happen.
     cluster.members[1].kill();
     let member = &cluster.members[0];
     let get = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };

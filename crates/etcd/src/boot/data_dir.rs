@@ -4,7 +4,7 @@ use super::errors::unusable;
 use super::wal_dir;
 use crate::config::Config;
 use disk::{DirectoryLock, Disk, OsDisk};
-use member::boot::{dirs, import};
+use member::boot::dirs;
 use offline::links;
 
 /// Opens the data directory, and creates it if it is missing.
@@ -46,14 +46,13 @@ fn link_log(config: &Config, disk: &OsDisk) -> Result<(), String> {
 pub fn claim(config: &Config, disk: &OsDisk) -> Result<(), String> {
     link_log(config, disk)?;
     links::PARTS.iter().try_for_each(|part| disk.hold(part)).map_err(|error| unusable(config, &error))?;
-    // Start scripts take a data directory without these for empty. A member must be able to start on a full disk.
-    for dir in [dirs::SNAPSHOTS, import::WAL] {
+    // The next steps may fail, because a member must be able to start on a full disk.
+    for dir in dirs::EXPECTED {
         if let Err(error) = OsDisk::new(&config.data_dir).and_then(|without_wal_dir| without_wal_dir.create_dir(dir)) {
             tracing::warn!(%error, "cannot create {dir}");
         }
     }
     for part in outside(config) {
-        // A member must be able to start on a full disk.
         if let Err(error) = links::record_owner(disk, part, &config.data_dir) {
             tracing::warn!(%error, "cannot record the owner of {part}; a copy of the data directory may not be refused");
         }

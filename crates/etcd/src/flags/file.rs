@@ -66,9 +66,6 @@ impl Settings {
         if let Some(line) = document.next {
             self.warn("only the part of the configuration file before the second --- is read", line, "---", "");
         }
-        if let Some(line) = document.unread {
-            self.warn("the configuration file is not read from this line on; check its indentation", line, "", "");
-        }
         match document.root.as_deref() {
             None => self.warn_empty(),
             Some(Node { value: Tree::Scalar { text, is_quoted: false }, .. }) if scalar::is_null(text) => {

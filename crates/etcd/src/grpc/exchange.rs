@@ -95,8 +95,7 @@ fn begin<S: Service>(
     if let Some(response) = reject_non_grpc(&head) {
         // curl 7.88 hangs if the response ends while it is still sending.
         return Box::pin(async move {
-            let mut body = body;
-            drain(&mut body, linger_timeout).await;
+            linger(body, linger_timeout).await;
             responder.begin(response, true);
         });
     }
@@ -123,15 +122,10 @@ fn begin<S: Service>(
     })
 }
 
-/// Waits for the end of a request after its response. Most clients send END_STREAM in a separate frame after the
+/// Waits for the end of a request that needs no further reading. Most clients send END_STREAM in a separate frame after the
 /// message. Dropping the stream earlier resets it, and late frames would count as protocol errors of the client. If the
 /// client sends too much or the timeout expires, the stream is dropped anyway.
 async fn linger(mut body: RecvStream, time_limit: Duration) {
-    drain(&mut body, time_limit).await;
-}
-
-/// Discards the rest of a request, within the limits of [`linger`].
-async fn drain(body: &mut RecvStream, time_limit: Duration) {
     if body.is_end_stream() {
         return;
     }
@@ -146,6 +140,7 @@ async fn drain(body: &mut RecvStream, time_limit: Duration) {
             }
         }
     });
+    // The stream is dropped in either case.
     let _ended = timeout(time_limit, ended).await;
 }
 

@@ -179,8 +179,8 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
             .and_then(|from| from.0)
             .map(|from| from.to_string())
             .unwrap_or_default();
-        // Bitnami's start script deletes the data of a member that logs `"error":"cluster ID mismatch"`. Here the sender
-        // may be the misconfigured side.
+        // Bitnami's start script deletes the data of a member that logs `"error":"cluster ID mismatch"`. Here the
+        // sender may be the misconfigured side.
         let error = if matches!(refusal, Refusal::Cluster) { "request cluster ID mismatch" } else { message };
         tracing::warn!(
             "local-member-id" = %hex(transport.identity.member_id),

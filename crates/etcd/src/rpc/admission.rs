@@ -1,8 +1,7 @@
 //! Admission checks for calls, equivalent to etcd's interceptors.
 //!
-//! A call is refused if the member is stopping, is a learner, or has no leader although the
-//! client requires one. The client's API version is counted. No check reads the request, except that a learner serves
-//! serializable ranges.
+//! A call is refused if the member is stopping, is a learner, or has no leader although the client requires one. The
+//! client's API version is counted. No check reads the request, except that a learner serves serializable ranges.
 
 use super::answer::{refused, status_of};
 use crate::grpc::{Code, Metadata, Status};

@@ -132,9 +132,9 @@ impl Reclaim {
         }
     }
 
-    /// Reports the end of the defragmentation, if there is one. The current sizes must be published.
+    /// Reports a defragmentation that has finished. The current sizes must be published.
     pub fn finish_defragmentation(&mut self, store: &Store<OsDisk>) {
-        let Some(task) = self.defragmentation.take() else { return };
+        let Some(task) = self.defragmentation.take_if(|_| !store.is_defragmenting()) else { return };
         let after = store.stats();
         let change = |size: fn(&Stats) -> u64| size(&after).cast_signed() - size(&task.before).cast_signed();
         tracing::info!(

@@ -191,9 +191,8 @@ impl Worker {
             crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
         }
         self.reclaim.finish_compactions(self.driver.store());
+        self.reclaim.finish_defragmentation(self.driver.store());
         if !self.driver.store().wants_sweep() {
-            self.driver.store_mut().end_defragmentation();
-            self.reclaim.finish_defragmentation(self.driver.store());
             self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
         }
     }

@@ -10,7 +10,8 @@ const TYPOGRAPHIC: &str = "typographic quotes are part of the word. To quote it,
 /// Splits a line into words. `"…"` is a Go literal, `'…'` is taken verbatim, and any other word ends at whitespace. An
 /// unmatched quote is skipped.
 ///
-/// Also returns a warning if the quotes are probably not read as they were meant. Returns `None` if a `"…"` contains an escape that is invalid in Go.
+/// Also returns a warning if the quotes are probably not read as they were meant. Returns `None` if a `"…"` contains
+/// an escape that is invalid in Go.
 pub fn split(line: &[u8]) -> Option<(Vec<Vec<u8>>, Option<&'static str>)> {
     let mut warning = None;
     let mut words = Vec::new();

@@ -6,3 +6,5 @@ pub const LOG: &str = "member/log";
 pub const STORE: &str = "member/store";
 /// Snapshots that have been received and not yet installed.
 pub const SNAPSHOTS: &str = "member/snap";
+/// Start scripts take a data directory without these for an empty one. The second is the place of etcd's log.
+pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];

@@ -81,10 +81,9 @@ fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<u64>, Faul
         Step::Sweep(budget) => store.sweep(*budget).map(|_| None),
         Step::Defragment => {
             store.begin_defragmentation();
-            while store.wants_sweep() {
+            while store.is_defragmenting() {
                 store.sweep(60_000)?;
             }
-            store.end_defragmentation();
             Ok(None)
         }
         Step::Install(image, index, term) => {

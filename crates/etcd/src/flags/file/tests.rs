@@ -522,10 +522,7 @@ fn spaces_that_gos_parser_does_not_need_may_be_missing() {
         ("peer-transport-security:\n  allowed-cn: [\n  a,\nb#c]", "peer-transport-security:\n  allowed-cn: [a, b#c]"),
         ("name: \"a\\\"\nb\\\nc\"# x", "name: a\" bc"),
         ("name: 'a''\nb'", "name: a' b"),
-        ("{\n\"name\": \"m1\"\n}\n{}", "name: m1"),
     ] {
         assert_eq!(config(text), config(same), "{text}");
     }
-    let (_, notes) = read("  name: m1\nEOF\n").unwrap();
-    assert!(notes.iter().any(|note| note.message.contains("is not read from this line on")), "{notes:?}");
 }

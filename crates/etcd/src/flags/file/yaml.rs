@@ -68,8 +68,6 @@ pub(super) struct Document {
     pub root: Option<Rc<Node>>,
     /// The line on which a second document begins. That document is not read.
     pub next: Option<usize>,
-    /// The line on which other text follows the root. As in etcd, it is not read.
-    pub unread: Option<usize>,
 }
 
 /// A line number and an error message.
@@ -86,15 +84,9 @@ pub(super) enum Error {
 /// Reads the first document of a text.
 pub(super) fn parse(text: &str) -> Result<Document, Error> {
     let mut events = Events { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), repeated_bytes: 0 };
-    let mut document = Document { root: None, next: None, unread: None };
+    let mut document = Document { root: None, next: None };
     loop {
-        let next = match events.next() {
-            Err(Error::Syntax(line, _)) if document.root.as_ref().is_some_and(|root| root.depth > 0) => {
-                return Ok(Document { unread: Some(line), ..document });
-            }
-            next => next?,
-        };
-        match next {
+        match events.next()? {
             (Event::StreamEnd, _) => return Ok(document),
             (Event::DocumentStart(_), span) if document.root.is_some() => {
                 document.next = Some(span.start.line());

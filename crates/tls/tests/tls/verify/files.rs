@@ -24,8 +24,11 @@ fn trusted_certificates_are_read_from_pem() {
     assert_eq!(refused(""), "there is no certificate in it");
     assert_eq!(refused(key), "there is no certificate in it");
     let cut = &two_pem[..two_pem.len() - 10];
-    assert_eq!(refused(cut), "certificate 1: its END line is missing");
-    let roots = Roots::from_pem(format!("{one_pem}{cut}").as_bytes()).unwrap();
+    assert_eq!(refused(&format!("{one_pem}{cut}")), "certificate 2: its END line is missing");
+    let roots = Roots::from_pem(
+        format!("{one_pem}{}", key.replace("PRIVATE KEY", "CERTIFICATE").replace("AQID", "...")).as_bytes(),
+    )
+    .unwrap();
     assert_eq!(format!("{roots:?}"), r#"["CN=one"]"#, "Go skips such a block too");
     let broken = key.replace("PRIVATE KEY", "CERTIFICATE");
     assert!(refused(&format!("{one_pem}{broken}")).starts_with("certificate 2: "));
