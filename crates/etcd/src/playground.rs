@@ -288,7 +288,7 @@ async fn wait_for_leader(
                         logs.join(", ")
                     ));
                 };
-                return Ok(names[leader].clone());
+                return Ok(leader.map_or("none of these members", |number| &names[number]).to_owned());
             }
         }
     }
@@ -341,18 +341,21 @@ fn is_error_line(line: &str) -> bool {
     }
 }
 
-/// Polls until every member is healthy and one is the leader.
-async fn first_leader(dialer: &Dialer, urls: &[String]) -> usize {
+/// Polls until every member is healthy. Returns `None` if the leader is a member that the user has added.
+async fn first_leader(dialer: &Dialer, urls: &[String]) -> Option<usize> {
+    let mut was_healthy = false;
     loop {
-        if let Some(leader) = leader(dialer, urls).await {
-            return leader;
+        match leader(dialer, urls).await {
+            // A single round can miss a leader that has just changed.
+            Some(leader) if leader.is_some() || was_healthy => return leader,
+            other => was_healthy = other.is_some(),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// The index of the leader, if every member is healthy.
-async fn leader(dialer: &Dialer, urls: &[String]) -> Option<usize> {
+/// If every member is healthy, the index of the leader among them.
+async fn leader(dialer: &Dialer, urls: &[String]) -> Option<Option<usize>> {
     let mut leader = None;
     for (number, url) in urls.iter().enumerate() {
         let healthy = ask::get_through(dialer, url, "/health", Duration::from_secs(1)).await.ok()?;
@@ -365,7 +368,7 @@ async fn leader(dialer: &Dialer, urls: &[String]) -> Option<usize> {
             leader = Some(number);
         }
     }
-    leader
+    Some(leader)
 }
 
 async fn stop(members: &mut [Member]) {

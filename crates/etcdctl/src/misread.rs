@@ -14,7 +14,10 @@ pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 /// The warnings for a command line. `matches` is the result of parsing `words` with these global flags.
 pub fn command(global: &[Flag], path: &[&'static Verb], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
     let mut warnings = Vec::new();
-    for pair in words.windows(2).take_while(|pair| pair[0] != b"--") {
+    let given = arguments(matches).len();
+    // In `get --prefix true`, the word is the key.
+    let is_key = given == 1 && path.last().is_some_and(|verb| ["get", "del", "watch"].contains(&verb.name()));
+    for pair in words.windows(2).take_while(|pair| pair[0] != b"--" && !is_key) {
         if is_switch(global, path, &pair[0]) && matches!(&pair[1][..], b"true" | b"false") {
             let [flag, value] = [&pair[0], &pair[1]].map(|word| String::from_utf8_lossy(word));
             warnings.push(format!(
@@ -23,7 +26,6 @@ pub fn command(global: &[Flag], path: &[&'static Verb], words: &[Vec<u8>], match
             ));
         }
     }
-    let given = arguments(matches).len();
     if let Some((count, advice)) = path.last().and_then(|verb| verb.reads)
         && given > count
     {
@@ -91,6 +93,7 @@ mod tests {
 
     #[test]
     fn the_value_of_a_switch_needs_an_equals_sign() {
+        assert_eq!(warnings("get --prefix true"), "");
         assert!(warnings("del a --prev-kv false").ends_with("write `--prev-kv=false`"));
         for line in ["del a --prev-kv=false", "put --prev-kv a true", "lock a -- program --debug true"] {
             assert_eq!(warnings(line), "", "{line}");

@@ -53,7 +53,11 @@ impl Source {
             return Ok(Source { state: State::Image(backup), entries });
         }
         if !skip_hash_check && !backup.check_hash(&database)? {
-            return Err(Error::Refused("snapshot missing hash but --skip-hash-check=false".to_owned()));
+            let mut text = "snapshot missing hash but --skip-hash-check=false".to_owned();
+            if snapshot::position(&backup).is_err_and(|fault| fault.to_string().contains("truncated")) {
+                text += &format!("\n{} is truncated: copy it again, or use another backup", path.display());
+            }
+            return Err(Error::Refused(text));
         }
         Ok(Source { state: State::Image(backup), entries: Vec::new() })
     }

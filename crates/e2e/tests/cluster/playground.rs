@@ -151,6 +151,12 @@ async fn the_playground_runs_until_its_last_member_exits() {
     };
     testkit::until("its etcdctl finds the other members", async || etcdctl(&["put", "name", "joe"])).await;
     etcdctl(&["snapshot", "save", "backup.db"]).expect("it chooses one member that is up");
+    let third = Member::new("m", testkit::our_program(), &directory, ports.port(0) + 20, ports.port(1) + 20);
+    let id = third.status().await.and_then(|status| status.header).expect("a header").member_id;
+    testkit::until("it skips the first member", async || {
+        etcdctl(&["--command-timeout=300ms", "move-leader", &format!("{id:x}")])
+    })
+    .await;
     kill(&directory, 3);
     playground.wait_for("err", "1 of 3 members still up, 2 needed: quorum lost").await;
     kill(&directory, 2);

@@ -21,15 +21,25 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let target = parse_uint(target, 16).map_err(Failure::arguments)?;
     let session = Session::open(matches).await?;
     let endpoints = session.client.endpoints();
+    let mut unanswered = None;
     for endpoint in endpoints {
         let client = session.timed().at(endpoint)?;
-        let status = client.status().await?;
+        let status = match client.status().await {
+            Ok(status) => status,
+            Err(error) => {
+                unanswered.get_or_insert(error);
+                continue;
+            }
+        };
         let member = status.header.unwrap_or_default().member_id;
         if member == status.leader {
             let response = client.move_leader(target).await?;
             let answer = Answer::MoveLeader(member, target, response);
             return session.style.show(&answer);
         }
+    }
+    if let Some(error) = unanswered {
+        return Err(error.into());
     }
     let endpoints = endpoints.join(" ");
     Err(Failure::arguments(format!("no leader endpoint given at [{endpoints}]")))

@@ -75,7 +75,11 @@ type Warn<'a> = &'a mut dyn FnMut(&str);
 fn read(input: impl Read, prompt: impl Fn(&str) -> Result<()>, warn: Warn<'_>) -> Result<TxnRequest> {
     let mut input = Input { reader: BufReader::new(input), lines: 0, paragraphs: 0 };
     prompt("compares:")?;
-    let compare = input.paragraph(compare, warn)?;
+    let compare = input.paragraph(compare, warn).inspect_err(|failure| {
+        if failure.text.as_ref().is_some_and(|text| text.starts_with("malformed comparison")) {
+            warn(&format!("write a condition as value(\"KEY\") = \"TEXT\", with these quotes and spaces. {LAYOUT}"));
+        }
+    })?;
     prompt("success requests (get, put, del):")?;
     let success = input.paragraph(operation, warn)?;
     prompt("failure requests (get, put, del):")?;
@@ -342,6 +346,7 @@ mod tests {
             assert!(warnings[0].contains(&format!("lacks {missing} line break")), "{warnings:?}");
             assert!(parsed((input.to_owned() + &"\n".repeat(missing)).as_bytes()).0.is_ok(), "{input:?}");
         }
+        assert!(parsed(b"create(\"a\") = 0\n").1[0].starts_with("write a condition as"));
         assert!(parsed(b"\xff\xfe\r\0\n\0").1[0].contains("UTF-16"));
     }
 

@@ -237,6 +237,7 @@ fn damaged_and_foreign_files_are_refused() {
     };
     refuses(flip, false, "expected sha256 [");
     refuses(|bytes| bytes.truncate(bytes.len() / 2), false, "missing hash");
+    refuses(|bytes| bytes.truncate(bytes.len() / 2), false, "is truncated: copy it again");
     refuses(|bytes| bytes.truncate(bytes.len() / 2), true, "the file is truncated");
     refuses(|bytes| *bytes = b"no database".repeat(1000), true, "not a bbolt database");
     refuses(|bytes| bytes.clear(), true, "not a bbolt database");

@@ -48,6 +48,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("snapshot save expects one argument <filename>"));
     };
     let shown = String::from_utf8_lossy(path).into_owned();
+    if path == b"-" {
+        out::warning("`-` is the name of a file here. The snapshot is not written to standard output");
+    }
     let session = Session::open(matches).await.map_err(|failure| match failure.exit {
         Exit::BadConnection => failure.exiting(Exit::Interrupted),
         _ => failure,
