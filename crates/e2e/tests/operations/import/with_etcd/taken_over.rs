@@ -1,11 +1,11 @@
 //! A member is stopped or killed as etcd, and restarted as Quorate.
 
 use proto::etcdserverpb::{
-    CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest,
+    CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest, RangeRequest,
 };
 use rustix::process::Signal;
 use std::path::PathBuf;
-use testkit::load::{Load, expect_all};
+use testkit::load::{Acknowledged, Load, expect_all};
 use testkit::{Cluster, Member, command};
 
 /// Makes the member run Quorate from its next start on.
@@ -73,6 +73,20 @@ async fn after_a_graceful_shutdown() {
     assert!(cluster.members[0].data.join("member/before-import/snap/db").is_file());
 }
 
+/// The writes that etcd recovers from a copy of its data. 3.5.1 can lose acknowledged ones, because its database may
+/// record an entry as applied before it has the entry's data.
+async fn recovered_by_etcd(cluster: &mut Cluster) -> Acknowledged {
+    let (data, copy) = (cluster.members[0].data.clone(), cluster.directory.join("copy"));
+    command::copy(&data, &copy);
+    cluster.start_all();
+    cluster.leader().await;
+    let all = RangeRequest { key: "load/".into(), range_end: "load0".into(), ..RangeRequest::default() };
+    let found = cluster.client().range(all).await.expect("a range").kvs;
+    cluster.kill_all();
+    std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(&copy, &data)).expect("the copy is put back");
+    found.into_iter().map(|kv| (String::from_utf8_lossy(&kv.key).into_owned(), kv.mod_revision)).collect()
+}
+
 async fn killed(title: &str, real: PathBuf) {
     for round in 0..3 {
         let mut cluster = Cluster::plan_of(&format!("{title}-{round}"), vec![real.clone()], &[]);
@@ -81,12 +95,13 @@ async fn killed(title: &str, real: PathBuf) {
         let load = Load::start(&cluster, "load", 8, &[0]);
         load.wait_for_writes(300 + 70 * round).await;
         cluster.members[0].kill();
-        let acknowledged = load.stop().await;
+        load.stop().await;
+        let recovered = recovered_by_etcd(&mut cluster).await;
         become_ours(&mut cluster.members[0]);
         cluster.start_all();
         cluster.leader().await;
         let client = cluster.members[0].client();
-        expect_all(&client, "load", &acknowledged).await;
+        expect_all(&client, "load", &recovered).await;
         // etcd 3.5 stores these outside its database.
         let member = client.member_list(MemberListRequest::default()).await.expect("a list").members.remove(0);
         assert_eq!((member.name, member.client_urls), ("m1".to_owned(), vec![cluster.members[0].client_url()]));
