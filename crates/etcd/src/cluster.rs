@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 /// How often the leader checks whether the cluster version can be raised (etcd: 4 s).
 const VERSION_INTERVAL: Duration = Duration::from_secs(4);
-/// The same interval while the cluster has no version, or for one `VERSION_INTERVAL` only the minimum version.
+/// The same interval while the cluster has no version. A new leader also uses it briefly for the minimum version.
 const INITIAL_VERSION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the first leader waits for members that are still starting, before it sets the minimum version.
 const INITIAL_VERSION_TIMEOUT: Duration = Duration::from_secs(1);

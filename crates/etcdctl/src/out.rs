@@ -4,8 +4,8 @@
 //! for SIGPIPE, like etcd's etcdctl. Any other write error, such as a full disk, fails the command; etcd's etcdctl
 //! exits with 0 and loses the output. Write errors on standard error are ignored.
 //!
-//! Names, URLs and error messages come from other people. On a terminal, their control characters are shown as escapes,
-//! so that the terminal does not execute them. Pipes and files receive the bytes unchanged.
+//! Names, URLs and error messages are untrusted text. On a terminal, their control characters are shown as escapes,
+//! so that the terminal does not interpret them. Pipes and files receive the bytes unchanged.
 
 use std::fmt::Arguments;
 use std::io::{IsTerminal, Write};

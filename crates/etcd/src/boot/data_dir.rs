@@ -46,7 +46,7 @@ fn link_log(config: &Config, disk: &OsDisk) -> Result<(), String> {
 pub fn claim(config: &Config, disk: &OsDisk) -> Result<(), String> {
     link_log(config, disk)?;
     links::PARTS.iter().try_for_each(|part| disk.hold(part)).map_err(|error| unusable(config, &error))?;
-    // The next steps may fail, because a member must be able to start on a full disk.
+    // Errors of the next steps are only logged, because a member must be able to start on a full disk.
     for dir in dirs::EXPECTED {
         if let Err(error) = OsDisk::new(&config.data_dir).and_then(|without_wal_dir| without_wal_dir.create_dir(dir)) {
             tracing::warn!(%error, "cannot create {dir}");

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::gates::HASH_CHECK;
 use super::{
     ClusterState, Config, DEFAULT_NAME, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, Gates, LEASE_CHECKPOINT_INTERVAL,
     QUOTA_BYTES_DEFAULT, Security, Url, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, gates, host, log, misread,
@@ -44,11 +45,7 @@ impl Config {
             listen_client_http_urls: values.urls("listen-client-http-urls"),
             listen_metrics_urls: values.urls("listen-metrics-urls"),
             metrics_extensive: values.text("metrics") == "extensive",
-            hash_check_log_interval: (feature_gates
-                .iter()
-                .any(|(name, _, is_on)| *name == "CompactHashCheck" && *is_on)
-                || values.boolean("experimental-compact-hash-check-enabled"))
-            .then(|| values.duration("compact-hash-check-time")),
+            hash_check_log_interval: hash_check_log_interval(values, &feature_gates)?,
             feature_gates,
             advertise_client_urls: host::advertised(values, "advertise-client-urls", "listen-client-urls", notes),
             initial_cluster: initial_cluster(values, &name, &initial_advertise_peer_urls),
@@ -264,11 +261,22 @@ fn progress_interval(values: &Values) -> Result<Duration, String> {
     Ok(interval.max(WATCH_PROGRESS_INTERVAL_MIN))
 }
 
+fn hash_check_log_interval(values: &Values, all: &[gates::GateStatus]) -> Result<Option<Duration>, String> {
+    let interval = values.get("compact-hash-check-time");
+    if matches!(interval, Value::Duration(..=0)) {
+        return Err(format!("--compact-hash-check-time must be >0 (set to {interval})"));
+    }
+    let is_on = all.iter().any(|(name, _, is_on)| *name == HASH_CHECK && *is_on);
+    Ok(is_on.then(|| values.duration("compact-hash-check-time")))
+}
+
 /// Reads the feature gates and the legacy flags that they replace.
 fn gates(values: &Values) -> Result<(Gates, Vec<gates::GateStatus>), String> {
     let legacy = |name| values.is_given(name).then(|| values.boolean(name));
     let checkpoint = legacy("experimental-enable-lease-checkpoint");
     let persist = legacy("experimental-enable-lease-checkpoint-persist");
-    let text = values.text("feature-gates");
+    // The last value of a gate wins, so a named gate overrides this legacy flag.
+    let hash_check = legacy("experimental-compact-hash-check-enabled").map(|is_on| format!("{HASH_CHECK}={is_on},"));
+    let text = hash_check.unwrap_or_default() + &values.text("feature-gates");
     Ok((Gates::read(&text, checkpoint, persist)?, gates::all(&text, checkpoint, persist)?))
 }

@@ -10,7 +10,7 @@ const GATES: [Gate; 9] = [
     alpha("StopGRPCServiceOnDefrag"),
     // The corruption check is always on. The second gate only adds a log line.
     alpha("InitialCorruptCheck"),
-    alpha("CompactHashCheck"),
+    alpha(HASH_CHECK),
     // No effect: reads never wait for writes.
     beta("TxnModeWriteWithSharedBuffer"),
     alpha(LEASE_CHECKPOINT),
@@ -22,6 +22,7 @@ const GATES: [Gate; 9] = [
     alpha("PriorityRequest"),
 ];
 
+pub(super) const HASH_CHECK: &str = "CompactHashCheck";
 const LEASE_CHECKPOINT: &str = "LeaseCheckpoint";
 const LEASE_CHECKPOINT_PERSIST: &str = "LeaseCheckpointPersist";
 const SET_MEMBER_LOCAL_ADDR: &str = "SetMemberLocalAddr";

@@ -262,3 +262,10 @@ fn values_that_are_probably_misread_cause_a_warning() {
     let retention = config("--auto-compaction-retention=1s --auto-compaction-mode=revision").retention;
     assert_eq!(retention, Some(Retention::Revisions(1_000_000_000)), "as in etcd");
 }
+
+#[test]
+fn the_gate_for_hash_checks_overrides_its_legacy_flag() {
+    let interval = |line: &str| config(line).hash_check_log_interval;
+    assert_eq!(interval("--experimental-compact-hash-check-enabled"), Some(Duration::from_secs(60)));
+    assert_eq!(interval("--experimental-compact-hash-check-enabled --feature-gates=CompactHashCheck=false"), None);
+}

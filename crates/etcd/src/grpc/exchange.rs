@@ -122,9 +122,9 @@ fn begin<S: Service>(
     })
 }
 
-/// Waits for the end of a request that needs no further reading. Most clients send END_STREAM in a separate frame after the
-/// message. Dropping the stream earlier resets it, and late frames would count as protocol errors of the client. If the
-/// client sends too much or the timeout expires, the stream is dropped anyway.
+/// Discards the rest of a request. Most clients send END_STREAM in a separate frame after the message. Dropping the
+/// stream earlier resets it, and late frames would count as protocol errors of the client. If the client sends too much
+/// or the timeout expires, the stream is dropped anyway.
 async fn linger(mut body: RecvStream, time_limit: Duration) {
     if body.is_end_stream() {
         return;

@@ -109,9 +109,9 @@ pub(super) async fn serve_connection<S>(
 {
     let inline_connection = InlineConnection::new(transport.runtimes.links.clone());
     let half_close = HalfClose::default();
-    let (stream, allowance) = (half_close.stream(stream), half_close.clone());
+    let (stream, for_requests) = (half_close.stream(stream), half_close.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
-        allowance.allow(matches!(request.uri().path(), "/version" | "/members" | "/raft/probing"));
+        for_requests.allow(matches!(request.uri().path(), "/version" | "/members" | "/raft/probing"));
         let transport = transport.clone();
         if let Some(slot) = slot
             && transport.is_same_cluster(request.headers()) == Some(true)
