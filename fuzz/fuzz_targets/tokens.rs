@@ -1,4 +1,4 @@
-//! See `crates/fuzz`.
+//! See `crates/testing/fuzz`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| (fuzz::target("tokens").run)(bytes));

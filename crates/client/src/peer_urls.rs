@@ -77,7 +77,7 @@ mod tests {
         }
     }
 
-    /// The messages of etcdctl 3.7.4; `crates/e2e/tests/tools/etcdctl/changes.rs` compares them.
+    /// The messages of etcdctl 3.7.4; `crates/testing/e2e/tests/tools/etcdctl/changes.rs` compares them.
     #[test]
     fn errors_match_etcds_client() {
         let refusal = |url: &str| check(&[url.to_owned()]).unwrap_err().to_string();

@@ -5,10 +5,10 @@ use crate::logging::Note;
 use std::time::Duration;
 
 const SAMPLES: [&str; 4] = [
-    include_str!("../../../../e2e/tests/server/start/files/every-key.yml"),
-    include_str!("../../../../e2e/tests/server/start/files/k3s.yml"),
-    include_str!("../../../../e2e/tests/server/start/files/role.yml"),
-    include_str!("../../../../e2e/tests/server/start/files/operator.json"),
+    include_str!("../../../../testing/e2e/tests/server/start/files/every-key.yml"),
+    include_str!("../../../../testing/e2e/tests/server/start/files/k3s.yml"),
+    include_str!("../../../../testing/e2e/tests/server/start/files/role.yml"),
+    include_str!("../../../../testing/e2e/tests/server/start/files/operator.json"),
 ];
 
 fn read(content: impl AsRef<[u8]>) -> Result<(Config, Vec<Note>), String> {

@@ -1,0 +1,112 @@
+//! Runs the tests of crate `e2e`. The name of a test's program or module decides which step runs it.
+
+use crate::{build, real_etcd, shell};
+use anyhow::{Context, Result, ensure};
+use std::process::Command;
+
+/// The modules whose tests need `--all`.
+const WITH_ETCD: &str = "with_etcd::";
+const WITH_TOOLS: &str = "with_tools::";
+const PRIVILEGED: &str = "privileged::";
+const TIMED: &str = "timed::";
+
+/// The programs whose tests all need `--all`.
+const TOOLS: &str = "tools";
+const SCALE: &str = "scale";
+
+/// The tests that need only Quorate's own programs.
+pub fn basic() -> Result<()> {
+    let skipped = [WITH_ETCD, WITH_TOOLS, PRIVILEGED, TIMED].map(|module| ["--skip", module]);
+    let mut command = command(&programs_except(&[TOOLS, SCALE])?, skipped.as_flattened())?;
+    // With this variable, testkit fails a test that belongs in one of these modules.
+    command.env("QUORATE_BASIC_TIER", "1");
+    run(command, concurrent_tests())
+}
+
+/// Comparisons and mixed clusters with the real etcd.
+pub fn with_etcd() -> Result<()> {
+    real_etcd::both()?;
+    module(WITH_ETCD)
+}
+
+/// The tests that use further programs.
+pub fn with_tools() -> Result<()> {
+    module(WITH_TOOLS)
+}
+
+/// The tests that need root, namespaces or raised limits.
+pub fn privileged() -> Result<()> {
+    module(PRIVILEGED)
+}
+
+/// Comparisons of `etcdctl`, `etcdutl` and database files with those of the real etcd.
+pub fn tools() -> Result<()> {
+    real_etcd::both()?;
+    run(command(&[TOOLS.to_owned()], &["--skip", TIMED])?, concurrent_tests())
+}
+
+/// The tests that bound wall-clock time, one after the other.
+pub fn timed() -> Result<()> {
+    real_etcd::both()?;
+    run(command(&programs_except(&[SCALE])?, &[TIMED])?, 1)
+}
+
+/// The tests that bound memory, one after the other.
+pub fn scale() -> Result<()> {
+    run(command(&[SCALE.to_owned()], &[])?, 1)
+}
+
+fn module(name: &str) -> Result<()> {
+    run(command(&programs_except(&[TOOLS, SCALE])?, &[name])?, concurrent_tests())
+}
+
+/// These tests mostly wait for other processes.
+fn concurrent_tests() -> usize {
+    2 * std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+fn programs_except(excluded: &[&str]) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(shell::root().join("crates/testing/e2e/tests"))? {
+        let entry = entry?;
+        if entry.path().join("main.rs").is_file() {
+            names.push(entry.file_name().to_string_lossy().into_owned());
+        }
+    }
+    names.retain(|name| !excluded.contains(&name.as_str()));
+    Ok(names)
+}
+
+fn command(programs: &[String], filter: &[&str]) -> Result<Command> {
+    let mut command = shell::cargo(&["test", "-q", "--no-fail-fast"]);
+    command.args(programs.iter().flat_map(|name| ["--test", name])).arg("--").args(filter);
+    command.env("QUORATE_BIN", build::programs(&["etcd", "etcdctl", "etcdutl"])?);
+    Ok(command)
+}
+
+fn run(mut command: Command, threads: usize) -> Result<()> {
+    command.arg(format!("--test-threads={threads}"));
+    let captured = shell::capture(command)?;
+    ensure!(captured.status.success(), "tests failed; cargo names their programs above");
+    let passed = passed(&captured.output).context("the step selects no test")?;
+    println!("{passed} passed, 0 failed");
+    Ok(())
+}
+
+/// The number of passed tests in the output of `cargo test`, unless it is zero.
+fn passed(output: &str) -> Option<usize> {
+    let count = |line: &str| line.strip_prefix("test result: ok. ")?.split(' ').next()?.parse::<usize>().ok();
+    Some(output.lines().filter_map(count).sum()).filter(|&sum| sum > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_without_tests_does_not_pass() {
+        let result = |count: usize| format!("running\ntest result: ok. {count} passed; 0 failed; 9 filtered out\n");
+        assert_eq!(passed(&[result(3), result(0), result(40)].concat()), Some(43));
+        assert_eq!(passed(&[result(0), result(0)].concat()), None);
+    }
+}
