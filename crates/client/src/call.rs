@@ -323,7 +323,7 @@ pub(crate) fn is_temporary(error: &Error) -> bool {
 }
 
 pub(crate) fn refused_by_learner(error: &Error) -> bool {
-    error.says("etcdserver: rpc not supported for learner")
+    error.has_message("etcdserver: rpc not supported for learner")
         && matches!(error.code(), Some(Code::Unavailable | Code::FailedPrecondition))
 }
 

@@ -85,8 +85,14 @@ impl Error {
     }
 
     /// Whether the error is a status with exactly this message.
-    pub fn says(&self, message: &str) -> bool {
+    pub fn has_message(&self, message: &str) -> bool {
         matches!(self, Error::Status(status) if status.message == message)
+    }
+
+    /// An alias of [`Error::has_message`].
+    #[deprecated(note = "use `has_message`")]
+    pub fn says(&self, message: &str) -> bool {
+        self.has_message(message)
     }
 
     /// A timeout without details about endpoints.

@@ -50,7 +50,7 @@ impl Client {
                 Credentials::Token(token) => Token::new(Some(token))?,
                 Credentials::User { name, password } => match self.send_login(name, password, pending).await {
                     Ok(response) => Token::new(Some(&response.token))?,
-                    Err(error) if error.says("etcdserver: authentication is not enabled") => Token::new(None)?,
+                    Err(error) if error.has_message("etcdserver: authentication is not enabled") => Token::new(None)?,
                     Err(error) => return Err(error),
                 },
             };

@@ -190,7 +190,7 @@ impl Watcher {
     }
 
     fn is_final(&self, error: &Error) -> bool {
-        self.ends_without_leader && error.says(NO_LEADER)
+        self.ends_without_leader && error.has_message(NO_LEADER)
     }
 
     /// Drops the stream. The first reconnect is immediate; further ones back off.

@@ -9,7 +9,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 
 use crate::flag::{Flag, Kind};
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// A titled group of commands in the help.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct Group {
     /// The title.
     pub title: &'static str,
     /// The commands.
-    pub verbs: &'static [Verb],
+    pub commands: &'static [CommandSpec],
 }
 
 /// The description of a program: etcdctl or etcdutl.
@@ -38,12 +38,12 @@ pub struct Program {
 }
 
 /// The command that shows help.
-pub const HELP: Verb = Verb {
+pub const HELP: CommandSpec = CommandSpec {
     long: "\
 Help provides help for any command in the application.
 Simply type etcdctl help [path to command] for full details.
 ",
-    ..Verb::new("help [command]", "Help about any command")
+    ..CommandSpec::new("help [command]", "Help about any command")
 };
 
 /// The flag every command has.
@@ -53,45 +53,45 @@ pub const HELP_FLAG: Flag = Flag::switch("help", "").short('h');
 #[derive(Debug)]
 pub enum Parsed {
     /// Run this command.
-    Run(Vec<&'static Verb>, ArgMatches),
+    Run(Vec<&'static CommandSpec>, ArgMatches),
     /// Show help for this command; the root when empty.
-    Help(Vec<&'static Verb>),
+    Help(Vec<&'static CommandSpec>),
     /// `help` was given an unknown topic.
     UnknownTopic(Vec<Vec<u8>>),
     /// This group has no such command. As in etcd, its help is shown and the exit code is 0.
-    UnknownSubcommand(Vec<&'static Verb>, Vec<u8>),
+    UnknownSubcommand(Vec<&'static CommandSpec>, Vec<u8>),
     /// No such command.
     UnknownCommand(String),
     /// A usage error of this command, with its message.
-    UsageError(Vec<&'static Verb>, String),
+    UsageError(Vec<&'static CommandSpec>, String),
 }
 
 impl Program {
     /// The whole command tree, for shell completion.
     pub fn tree(&self) -> Command {
-        parser(self, &[]).subcommands(self.all().map(Verb::tree))
+        parser(self, &[]).subcommands(self.all().map(CommandSpec::tree))
     }
 
-    fn all(&self) -> impl Iterator<Item = &'static Verb> + use<> {
-        self.groups.iter().flat_map(|group| group.verbs)
+    fn all(&self) -> impl Iterator<Item = &'static CommandSpec> + use<> {
+        self.groups.iter().flat_map(|group| group.commands)
     }
 
     /// The direct subcommands of a path.
-    pub fn below(&self, path: &[&'static Verb]) -> Box<dyn Iterator<Item = &'static Verb>> {
+    pub fn below(&self, path: &[&'static CommandSpec]) -> Box<dyn Iterator<Item = &'static CommandSpec>> {
         match path.last() {
             None => Box::new(self.all()),
-            Some(verb) => Box::new(verb.verbs.iter()),
+            Some(spec) => Box::new(spec.subcommands.iter()),
         }
     }
 }
 
 /// The parser for a command's flags and arguments, after the command names are removed.
-fn parser(program: &Program, path: &[&'static Verb]) -> Command {
+fn parser(program: &Program, path: &[&'static CommandSpec]) -> Command {
     let (command, above) = match path.split_last() {
         Some((last, above)) => (last.command(), above),
-        None => (Verb::new(program.name, "").command(), path),
+        None => (CommandSpec::new(program.name, "").command(), path),
     };
-    let above = above.iter().flat_map(|verb| verb.shared);
+    let above = above.iter().flat_map(|spec| spec.shared);
     let flags = program.global.iter().chain(above).chain([&HELP_FLAG]);
     command.no_binary_name(true).args(flags.map(|flag| flag.arg().global(true)))
 }
@@ -112,7 +112,7 @@ pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
     match path.as_slice() {
         _ if HELP_FLAG.is_on(&matches) => Parsed::Help(path),
         [only] if only.name() == HELP.name() => topic(program, &arguments(&matches)),
-        [.., last] if last.verbs.is_empty() => Parsed::Run(path, matches),
+        [.., last] if last.subcommands.is_empty() => Parsed::Run(path, matches),
         [_, ..] if !arguments(&matches).is_empty() => Parsed::UnknownSubcommand(path, arguments(&matches).remove(0)),
         _ => Parsed::Help(path),
     }
@@ -122,12 +122,12 @@ pub fn parse(program: &Program, line: &[OsString]) -> Parsed {
 ///
 /// As in cobra, a flag may precede its command. Only the flags of the commands found so far are known at that point. An
 /// unknown flag without `=` consumes the next word as its value.
-fn find(program: &Program, line: &[OsString]) -> (Vec<&'static Verb>, Vec<OsString>) {
+fn find(program: &Program, line: &[OsString]) -> (Vec<&'static CommandSpec>, Vec<OsString>) {
     let (mut path, mut rest) = (Vec::new(), line.to_vec());
     while let Some(at) = first_below(program, &path, &rest) {
-        let Some(verb) = named(program, &path, &rest[at]) else { break };
+        let Some(spec) = named(program, &path, &rest[at]) else { break };
         rest.remove(at);
-        path.push(verb);
+        path.push(spec);
     }
     (path, rest)
 }
@@ -153,14 +153,14 @@ pub fn first_word<'a>(words: impl Iterator<Item = &'a [u8]>, is_switch: impl Fn(
 }
 
 /// Like [`first_word`], with the flags known at `path`.
-fn first_below(program: &Program, path: &[&'static Verb], words: &[OsString]) -> Option<usize> {
+fn first_below(program: &Program, path: &[&'static CommandSpec], words: &[OsString]) -> Option<usize> {
     first_word(words.iter().map(|word| word.as_encoded_bytes()), |word| is_switch(program.global, path, word))
 }
 
 /// Whether the word is a boolean flag known at `path`.
-pub fn is_switch(global: &[Flag], path: &[&'static Verb], word: &[u8]) -> bool {
-    let own = path.last().into_iter().flat_map(|verb| verb.flags);
-    let shared = path.iter().flat_map(|verb| verb.shared);
+pub fn is_switch(global: &[Flag], path: &[&'static CommandSpec], word: &[u8]) -> bool {
+    let own = path.last().into_iter().flat_map(|spec| spec.flags);
+    let shared = path.iter().flat_map(|spec| spec.shared);
     let help = path.is_empty().then_some(&HELP_FLAG);
     let mut switches = global.iter().chain(own).chain(shared).chain(help).filter(|flag| flag.kind == Kind::Bool);
     match word {
@@ -171,12 +171,12 @@ pub fn is_switch(global: &[Flag], path: &[&'static Verb], word: &[u8]) -> bool {
 }
 
 /// The subcommand of `path` with this name or unique prefix.
-fn named(program: &Program, path: &[&'static Verb], word: &OsStr) -> Option<&'static Verb> {
+fn named(program: &Program, path: &[&'static CommandSpec], word: &OsStr) -> Option<&'static CommandSpec> {
     let word = word.to_str()?;
-    if let Some(verb) = program.below(path).find(|verb| verb.name() == word) {
-        return Some(verb);
+    if let Some(spec) = program.below(path).find(|spec| spec.name() == word) {
+        return Some(spec);
     }
-    let mut candidates = program.below(path).filter(|verb| verb.name().starts_with(word));
+    let mut candidates = program.below(path).filter(|spec| spec.name().starts_with(word));
     candidates.next().filter(|_| candidates.next().is_none())
 }
 
@@ -186,7 +186,7 @@ fn topic(program: &Program, words: &[Vec<u8>]) -> Parsed {
     for word in words {
         let word = String::from_utf8_lossy(word);
         match named(program, &path, OsStr::new(&*word)) {
-            Some(verb) => path.push(verb),
+            Some(spec) => path.push(spec),
             None => break,
         }
     }
@@ -197,7 +197,7 @@ fn topic(program: &Program, words: &[Vec<u8>]) -> Parsed {
 }
 
 /// Translates a clap error to pflag's message.
-fn error_message(global: &[Flag], path: &[&Verb], line: &[OsString], error: &clap::Error) -> String {
+fn error_message(global: &[Flag], path: &[&CommandSpec], line: &[OsString], error: &clap::Error) -> String {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.clone(),
         _ => String::new(),
@@ -259,9 +259,9 @@ fn needs_argument(line: &[OsString], argument: &str) -> String {
 }
 
 /// A flag's name preceded by its short name, as pflag prints it.
-fn full_name(global: &[Flag], path: &[&Verb], argument: &str) -> String {
+fn full_name(global: &[Flag], path: &[&CommandSpec], argument: &str) -> String {
     let long = argument.split([' ', '=', '[']).next().unwrap_or_default();
-    let of_path = path.iter().flat_map(|verb| verb.flags.iter().chain(verb.shared));
+    let of_path = path.iter().flat_map(|spec| spec.flags.iter().chain(spec.shared));
     let flag = global.iter().chain(of_path).find(|flag| long.strip_prefix("--") == Some(flag.name));
     match flag.and_then(|flag| flag.short) {
         Some(short) => format!("-{short}, {long}"),
@@ -270,11 +270,11 @@ fn full_name(global: &[Flag], path: &[&Verb], argument: &str) -> String {
 }
 
 /// Parses the arguments of one command without global flags, as in a line of `txn`.
-pub fn parse_alone(verb: &Verb, words: &[Vec<u8>]) -> Result<ArgMatches, String> {
+pub fn parse_alone(spec: &CommandSpec, words: &[Vec<u8>]) -> Result<ArgMatches, String> {
     use std::os::unix::ffi::OsStringExt;
     let words: Vec<OsString> = words.iter().cloned().map(OsString::from_vec).collect();
-    let command = verb.command().no_binary_name(true);
-    command.try_get_matches_from(&words).map_err(|error| error_message(&[], &[verb], &words, &error))
+    let command = spec.command().no_binary_name(true);
+    command.try_get_matches_from(&words).map_err(|error| error_message(&[], &[spec], &words, &error))
 }
 
 #[cfg(test)]
@@ -287,8 +287,8 @@ mod tests {
         parse(&ETCDCTL, &words)
     }
 
-    fn names(path: &[&Verb]) -> String {
-        let names: Vec<&str> = path.iter().map(|verb| verb.name()).collect();
+    fn names(path: &[&CommandSpec]) -> String {
+        let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
         names.join(" ")
     }
 
@@ -296,9 +296,9 @@ mod tests {
     fn the_command_tree_is_valid() {
         for program in [&ETCDCTL, &crate::utl::ETCDUTL] {
             program.tree().debug_assert();
-            for verb in program.all() {
-                parser(program, &[verb]).debug_assert();
-                verb.verbs.iter().for_each(|below| parser(program, &[verb, below]).debug_assert());
+            for spec in program.all() {
+                parser(program, &[spec]).debug_assert();
+                spec.subcommands.iter().for_each(|below| parser(program, &[spec, below]).debug_assert());
             }
         }
     }
@@ -450,6 +450,6 @@ mod tests {
             panic!("parsing failed");
         };
         assert_eq!(arguments(&matches), [b"a"]);
-        assert_eq!(crate::verb::program(&matches).len(), 3);
+        assert_eq!(crate::spec::program(&matches).len(), 3);
     }
 }

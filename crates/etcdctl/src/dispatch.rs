@@ -7,7 +7,7 @@ use clap::ArgMatches;
 
 use crate::cli::{self, Parsed, Program};
 use crate::fail::{Exit, Failure, Result};
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 use crate::{help, log, misread, out};
 
 /// Whether this process was started under the given name.
@@ -31,7 +31,7 @@ pub fn report(result: Result<()>) -> ExitCode {
 }
 
 /// Parses the command line of this process, then prints help or runs the command.
-pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static Verb], &ArgMatches) -> Result<()>) -> Result<()> {
+pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &ArgMatches) -> Result<()>) -> Result<()> {
     let line: Vec<OsString> = std::env::args_os().skip(1).collect();
     match cli::parse(program, &line) {
         Parsed::Help(path) => out::write(help::help(program, &path).as_bytes()),

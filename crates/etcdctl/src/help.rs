@@ -5,7 +5,7 @@ use std::fmt::Write;
 use crate::cli::{HELP_FLAG, Program};
 use crate::flag::{Flag, Kind};
 use crate::go;
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// The minimum width of the column of command names.
 const NAME_WIDTH_MIN: usize = 11;
@@ -14,12 +14,12 @@ const NAME_WIDTH_MIN: usize = 11;
 const COMPLETION: &str = "completion";
 
 /// The output of `--help`.
-pub fn help(program: &Program, path: &[&'static Verb]) -> String {
+pub fn help(program: &Program, path: &[&'static CommandSpec]) -> String {
     let Some(lists_global) = program.lists_global else { return usage(program, path) };
     let about = match path.last() {
         None => program.about,
-        Some(verb) if verb.long.is_empty() => verb.short,
-        Some(verb) => verb.long.trim_end(),
+        Some(spec) if spec.long.is_empty() => spec.short,
+        Some(spec) => spec.long.trim_end(),
     };
     format!(
         "{about}\n\n{}Use \"{} {lists_global}\" for a list of global command-line options (applies \
@@ -30,28 +30,28 @@ pub fn help(program: &Program, path: &[&'static Verb]) -> String {
 }
 
 /// The usage text, which also follows usage errors.
-pub fn usage(program: &Program, path: &[&'static Verb]) -> String {
+pub fn usage(program: &Program, path: &[&'static CommandSpec]) -> String {
     let mut out = String::from("Usage:\n");
     let mut names = vec![program.name];
-    names.extend(path.iter().map(|verb| verb.name()));
+    names.extend(path.iter().map(|spec| spec.name()));
     let full_name = names.join(" ");
     let is_group = program.below(path).next().is_some();
     match path.last() {
-        Some(verb) if !is_group => {
+        Some(spec) if !is_group => {
             let parents = names[..names.len() - 1].join(" ");
-            let flags = if verb.name() == COMPLETION { "" } else { " [flags]" };
-            line(&mut out, format_args!("  {parents} {}{flags}", verb.usage));
+            let flags = if spec.name() == COMPLETION { "" } else { " [flags]" };
+            line(&mut out, format_args!("  {parents} {}{flags}", spec.usage));
         }
         _ => line(&mut out, format_args!("  {full_name} [command]")),
     }
     if path.is_empty() && program.lists_global.is_some() {
         for group in program.groups {
             line(&mut out, format_args!("\n{}", group.title));
-            verbs(&mut out, program, group.verbs.iter());
+            list_commands(&mut out, program, group.commands.iter());
         }
     } else if is_group {
         out.push_str("\nAvailable Commands:\n");
-        verbs(&mut out, program, program.below(path));
+        list_commands(&mut out, program, program.below(path));
     }
     // Global flags are listed here unless a separate command lists them.
     let global: &[Flag] = if program.lists_global.is_some() { &[] } else { program.global };
@@ -62,14 +62,14 @@ pub fn usage(program: &Program, path: &[&'static Verb]) -> String {
         out.push_str("\nFlags:\n");
         flags(&mut out, own);
     }
-    if let Some(verb) = path.last() {
-        let help = format!("help for {}", verb.name());
+    if let Some(spec) = path.last() {
+        let help = format!("help for {}", spec.name());
         let mut own: Vec<(Flag, &str)> = vec![(HELP_FLAG, &help)];
-        own.extend(verb.flags.iter().map(|flag| (*flag, flag.help)));
-        own.extend(verb.shared.iter().map(|flag| (*flag, flag.help)));
+        own.extend(spec.flags.iter().map(|flag| (*flag, flag.help)));
+        own.extend(spec.shared.iter().map(|flag| (*flag, flag.help)));
         out.push_str("\nFlags:\n");
         flags(&mut out, own);
-        let above = path[..path.len() - 1].iter().flat_map(|verb| verb.shared);
+        let above = path[..path.len() - 1].iter().flat_map(|spec| spec.shared);
         let above: Vec<(Flag, &str)> = above.chain(global).map(|flag| (*flag, flag.help)).collect();
         if !above.is_empty() {
             out.push_str("\nGlobal Flags:\n");
@@ -110,22 +110,22 @@ fn name(flag: &Flag) -> String {
     format!("{short}--{}{kind}", flag.name)
 }
 
-fn verbs(out: &mut String, program: &Program, verbs: impl Iterator<Item = &'static Verb>) {
-    let mut sorted: Vec<&Verb> = verbs.collect();
-    sorted.sort_by_key(|verb| verb.name());
-    let longest = sorted.iter().map(|verb| verb.name().len()).max();
+fn list_commands(out: &mut String, program: &Program, commands: impl Iterator<Item = &'static CommandSpec>) {
+    let mut sorted: Vec<&CommandSpec> = commands.collect();
+    sorted.sort_by_key(|spec| spec.name());
+    let longest = sorted.iter().map(|spec| spec.name().len()).max();
     let width = longest.unwrap_or(0).max(NAME_WIDTH_MIN);
-    for verb in sorted {
-        line(out, format_args!("  {:width$} {}", verb.name(), summary(program, verb)));
+    for spec in sorted {
+        line(out, format_args!("  {:width$} {}", spec.name(), summary(program, spec)));
     }
 }
 
 /// The one-line description of a command.
-fn summary(program: &Program, verb: &Verb) -> String {
-    if verb.verbs.is_empty() || program.lists_global.is_none() {
-        return verb.short.to_owned();
+fn summary(program: &Program, spec: &CommandSpec) -> String {
+    if spec.subcommands.is_empty() || program.lists_global.is_none() {
+        return spec.short.to_owned();
     }
-    format!("{}. Use `{} {} --help` to see subcommands", verb.short, program.name, verb.name())
+    format!("{}. Use `{} {} --help` to see subcommands", spec.short, program.name, spec.name())
 }
 
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
@@ -137,8 +137,8 @@ pub fn unknown_command(program: &Program, word: &str) -> String {
     let quoted = go::quote(word.as_bytes());
     let near: String = program
         .below(&[])
-        .filter(|verb| is_near(word, verb.name()))
-        .map(|verb| format!("\t{}\n", verb.name()))
+        .filter(|spec| is_near(word, spec.name()))
+        .map(|spec| format!("\t{}\n", spec.name()))
         .collect();
     let suggestion = match near.as_str() {
         "" => String::new(),
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn help_of_a_command() {
-        let text = help(&ETCDCTL, &[&cmd::put::VERB]);
+        let text = help(&ETCDCTL, &[&cmd::put::COMMAND]);
         let expected = "\
 Puts the given key into the store
 
@@ -202,7 +202,7 @@ Inserts value into the store.
 
     #[test]
     fn help_of_a_group() {
-        let text = help(&ETCDCTL, &[&cmd::lease::VERB]);
+        let text = help(&ETCDCTL, &[&cmd::lease::COMMAND]);
         assert!(text.starts_with(
             "Lease related commands\n\nUsage:\n  etcdctl lease [command]\n\nAvailable Commands:\n  \
              grant       Creates leases\n"

@@ -23,9 +23,9 @@ mod out;
 mod password;
 mod print;
 mod secure;
+mod spec;
 mod text;
 pub mod utl;
-mod verb;
 mod version;
 
 use std::process::ExitCode;

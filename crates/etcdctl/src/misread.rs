@@ -6,17 +6,17 @@ use clap::ArgMatches;
 
 use crate::cli::is_switch;
 use crate::flag::Flag;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The byte order mark with which some editors begin a file in UTF-8.
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// The warnings for a command line. `matches` is the result of parsing `words` with these global flags.
-pub fn command(global: &[Flag], path: &[&'static Verb], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
+pub fn command(global: &[Flag], path: &[&'static CommandSpec], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
     let mut warnings = Vec::new();
     let given = arguments(matches).len();
     // In `get --prefix true`, the word is the key.
-    let is_key = given == 1 && path.last().is_some_and(|verb| ["get", "del", "watch"].contains(&verb.name()));
+    let is_key = given == 1 && path.last().is_some_and(|spec| ["get", "del", "watch"].contains(&spec.name()));
     for pair in words.windows(2).take_while(|pair| pair[0] != b"--" && !is_key) {
         if is_switch(global, path, &pair[0]) && matches!(&pair[1][..], b"true" | b"false") {
             let [flag, value] = [&pair[0], &pair[1]].map(|word| String::from_utf8_lossy(word));
@@ -26,10 +26,10 @@ pub fn command(global: &[Flag], path: &[&'static Verb], words: &[Vec<u8>], match
             ));
         }
     }
-    if let Some((count, advice)) = path.last().and_then(|verb| verb.reads)
+    if let Some((count, advice)) = path.last().and_then(|spec| spec.reads)
         && given > count
     {
-        let name = path.iter().map(|verb| verb.name()).collect::<Vec<_>>().join(" ");
+        let name = path.iter().map(|spec| spec.name()).collect::<Vec<_>>().join(" ");
         warnings.push(match count {
             0 => format!("`{name}` ignores all arguments. {advice}"),
             _ => format!("`{name}` has {given} arguments, and ignores those after the first {count}. {advice}"),

@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 
 use crate::fail::{Exit, Failure, Result};
-use crate::verb::arguments;
+use crate::spec::arguments;
 
 /// Refuses invalid UTF-8 with etcdctl's message. Replacing the bytes would make different passwords equal.
 pub fn utf8(bytes: Vec<u8>) -> Result<String> {

@@ -21,7 +21,7 @@ use self::args::{TIMEOUT, WRITE_OUT};
 use crate::cli::{Group, HELP, Program};
 use crate::dispatch::{dispatch, is_called_as, report};
 use crate::fail::{Exit, Failure, Result};
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// `etcdutl`
 pub(crate) static ETCDUTL: Program = Program {
@@ -29,14 +29,14 @@ pub(crate) static ETCDUTL: Program = Program {
     about: "",
     groups: &[Group {
         title: "",
-        verbs: &[
-            defrag::VERB,
-            snapshot::VERB,
-            hash_kv::VERB,
-            version::VERB,
-            completion::VERB,
-            migrate::VERB,
-            compare::VERB,
+        commands: &[
+            defrag::COMMAND,
+            snapshot::COMMAND,
+            hash_kv::COMMAND,
+            version::COMMAND,
+            completion::COMMAND,
+            migrate::COMMAND,
+            compare::COMMAND,
             HELP,
         ],
     }],
@@ -55,8 +55,8 @@ pub fn main() -> ExitCode {
     report(dispatch(&ETCDUTL, run))
 }
 
-fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
-    let names: Vec<&str> = path.iter().map(|verb| verb.name()).collect();
+fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
+    let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
     match names.as_slice() {
         ["defrag"] => defrag::run(&ETCDUTL, path, matches),
         ["snapshot", "status"] => snapshot::status(matches),

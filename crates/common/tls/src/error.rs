@@ -10,7 +10,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The remote certificate was rejected.
-    #[error("{words}{0}", words = go_words(.0))]
+    #[error("{words}{0}", words = etcd_log_text(.0))]
     Refused(Refusal),
     /// The remote side does not use TLS, or rejected the handshake.
     #[error("{0}")]
@@ -62,7 +62,7 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
 }
 
 /// What etcd logs for a refusal, with a separator.
-fn go_words(refusal: &Refusal) -> String {
+fn etcd_log_text(refusal: &Refusal) -> String {
     let words = match refusal {
         Refusal::CommonName { .. } | Refusal::Hostname { .. } => {
             return "client certificate authentication failed: ".to_owned();

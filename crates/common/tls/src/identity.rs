@@ -50,11 +50,11 @@ fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
     let Some(first) = chain.first() else {
         return Err(Fault::Certificate("it holds no certificate (no \"-----BEGIN CERTIFICATE-----\")".to_owned()));
     };
-    let facts = CertificateInfo::of(first).map_err(|error| Fault::Certificate(error.to_string()))?;
+    let info = CertificateInfo::of(first).map_err(|error| Fault::Certificate(error.to_string()))?;
     let key = private_key(key).map_err(Fault::Key)?;
     let key = aws_lc_rs::sign::any_supported_type(&key)
         .map_err(|error| Fault::Key(format!("the private key has an unsupported type: {error}")))?;
-    if key.public_key().is_some_and(|public| public[..] != facts.public_key[..]) {
+    if key.public_key().is_some_and(|public| public[..] != info.public_key[..]) {
         return Err(Fault::Pair("the key does not belong to the certificate".to_owned()));
     }
     Ok(CertifiedKey::new(chain, key))
@@ -88,8 +88,8 @@ pub struct Expiry {
 impl Expiry {
     /// Returns `None` if the certificate cannot be parsed.
     pub(crate) fn of(file: &Path, certificate: &CertificateDer<'_>) -> Option<Expiry> {
-        let facts = CertificateInfo::of(certificate).ok()?;
-        Some(Expiry { file: file.to_owned(), subject: facts.subject, not_after: facts.not_after })
+        let info = CertificateInfo::of(certificate).ok()?;
+        Some(Expiry { file: file.to_owned(), subject: info.subject, not_after: info.not_after })
     }
 }
 

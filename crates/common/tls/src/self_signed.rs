@@ -41,8 +41,8 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pai
 fn is_usable(pair: &Pair) -> bool {
     let Ok(identity) = identity(pair) else { return false };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let facts = identity.get().cert.first().map(|certificate| CertificateInfo::of(certificate));
-    matches!(facts, Some(Ok(facts)) if facts.not_after > now.cast_signed())
+    let info = identity.get().cert.first().map(|certificate| CertificateInfo::of(certificate));
+    matches!(info, Some(Ok(info)) if info.not_after > now.cast_signed())
 }
 
 /// Converts hosts to subject alternative names.

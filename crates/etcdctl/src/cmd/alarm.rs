@@ -7,11 +7,11 @@ use proto::etcdserverpb::{AlarmRequest, AlarmResponse};
 use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The commands.
-pub const VERB: Verb = Verb::new("alarm <subcommand>", "Alarm related commands")
-    .verbs(&[Verb::new("disarm", "Disarms all alarms"), Verb::new("list", "Lists all alarms")]);
+pub const COMMAND: CommandSpec = CommandSpec::new("alarm <subcommand>", "Alarm related commands")
+    .subcommands(&[CommandSpec::new("disarm", "Disarms all alarms"), CommandSpec::new("list", "Lists all alarms")]);
 
 /// `alarm list`
 pub async fn list(matches: &ArgMatches) -> Result<()> {
@@ -36,9 +36,9 @@ pub async fn disarm(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::Alarms(disarmed))
 }
 
-fn no_arguments(matches: &ArgMatches, verb: &str) -> Result<()> {
+fn no_arguments(matches: &ArgMatches, spec: &str) -> Result<()> {
     match arguments(matches).is_empty() {
         true => Ok(()),
-        false => Err(Failure::arguments(format!("alarm {verb} command accepts no arguments"))),
+        false => Err(Failure::arguments(format!("alarm {spec} command accepts no arguments"))),
     }
 }

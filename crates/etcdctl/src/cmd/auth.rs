@@ -6,20 +6,21 @@ use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::out;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The commands.
-pub const VERB: Verb = Verb::new("auth <enable or disable>", "Enable or disable authentication").verbs(&[
-    Verb::new("enable", "Enables authentication"),
-    Verb::new("disable", "Disables authentication"),
-    Verb::new("status", "Returns authentication status"),
-]);
+pub const COMMAND: CommandSpec = CommandSpec::new("auth <enable or disable>", "Enable or disable authentication")
+    .subcommands(&[
+        CommandSpec::new("enable", "Enables authentication"),
+        CommandSpec::new("disable", "Disables authentication"),
+        CommandSpec::new("status", "Returns authentication status"),
+    ]);
 
 /// `auth enable`: creates and grants the role `root` if the user `root` lacks it.
 pub async fn enable(matches: &ArgMatches) -> Result<()> {
     let client = open(matches, "enable").await?.timed();
     match client.auth_enable().await {
-        Err(error) if error.says("etcdserver: root user does not have root role") => {
+        Err(error) if error.has_message("etcdserver: root user does not have root role") => {
             client.role_add("root").await?;
             client.user_grant_role("root", "root").await?;
             client.auth_enable().await?
@@ -42,9 +43,9 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::Auth(response))
 }
 
-async fn open(matches: &ArgMatches, verb: &str) -> Result<Session> {
+async fn open(matches: &ArgMatches, spec: &str) -> Result<Session> {
     if !arguments(matches).is_empty() {
-        return Err(Failure::arguments(format!("auth {verb} command does not accept any arguments")));
+        return Err(Failure::arguments(format!("auth {spec} command does not accept any arguments")));
     }
     Session::open(matches).await
 }

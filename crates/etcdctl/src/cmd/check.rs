@@ -6,8 +6,9 @@ pub mod perf;
 mod progress;
 mod steps;
 
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// The commands.
-pub const VERB: Verb = Verb::new("check <subcommand>", "commands for checking properties of the etcd cluster")
-    .verbs(&[datascale::VERB, perf::VERB]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("check <subcommand>", "commands for checking properties of the etcd cluster")
+        .subcommands(&[datascale::COMMAND, perf::COMMAND]);

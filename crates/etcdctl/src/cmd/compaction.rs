@@ -8,13 +8,13 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::go::number::parse_int;
 use crate::out;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const PHYSICAL: Flag = Flag::switch("physical", "'true' to wait for compaction to physically remove all old revisions");
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("compaction [options] <revision>", "Compacts the event history in etcd").flags(&[PHYSICAL]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("compaction [options] <revision>", "Compacts the event history in etcd").flags(&[PHYSICAL]);
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

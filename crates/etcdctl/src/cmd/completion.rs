@@ -6,10 +6,10 @@ use clap_complete::Shell;
 use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 To load completions for one session:
 
@@ -24,7 +24,7 @@ To load completions for each session, write the script to a file that the shell 
   zsh         etcdctl completion zsh > \"${fpath[1]}/_etcdctl\"
   fish        etcdctl completion fish > ~/.config/fish/completions/etcdctl.fish
 ",
-    ..Verb::new("completion [bash|zsh|fish|powershell]", "Generate completion script")
+    ..CommandSpec::new("completion [bash|zsh|fish|powershell]", "Generate completion script")
 };
 
 /// Runs the command.

@@ -11,17 +11,18 @@ use crate::flag::Flag;
 use crate::go;
 use crate::log;
 use crate::out;
+use crate::spec::CommandSpec;
 use crate::utl;
-use crate::verb::Verb;
 
 /// A flag of etcdctl 3.5, kept for maintenance scripts.
 const DATA_DIR: Flag =
     Flag::text("data-dir", "", "[deprecated] Defragments a data directory not in use by etcd, and no endpoints");
 
 /// The command.
-pub const VERB: Verb = Verb::new("defrag", "Defragments the storage of the etcd members with given endpoints")
-    .flags(&[CLUSTER, DATA_DIR])
-    .reading(0, USE_ENDPOINTS);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("defrag", "Defragments the storage of the etcd members with given endpoints")
+        .flags(&[CLUSTER, DATA_DIR])
+        .reading(0, USE_ENDPOINTS);
 
 /// Defragments one member at a time, because a member may not serve requests meanwhile.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

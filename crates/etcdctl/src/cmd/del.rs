@@ -12,7 +12,7 @@ use crate::global::Session;
 use crate::go::quote;
 use crate::out;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const PREFIX: Flag = Flag::switch("prefix", "delete keys with matching prefix");
 const PREV_KV: Flag = Flag::switch("prev-kv", "return deleted key-value pairs");
@@ -21,8 +21,8 @@ const FROM: Flag =
 const RANGE: Flag = Flag::switch("range", "delete range of keys without delay");
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("del [options] <key> [range_end]", "Removes the specified key or range of keys [key, range_end)")
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("del [options] <key> [range_end]", "Removes the specified key or range of keys [key, range_end)")
         .flags(&[PREFIX, PREV_KV, FROM, RANGE]);
 
 /// How long the user has to cancel a range deletion that may be unintended.
@@ -86,7 +86,7 @@ mod tests {
             [("a", false), ("a b", true), ("a b --range", false), ("a --prefix", false), ("a --from-key", false)]
         {
             let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();
-            let matches = parse_alone(&VERB, &words).unwrap();
+            let matches = parse_alone(&COMMAND, &words).unwrap();
             let request = request(&matches).unwrap();
             assert_eq!(needs_delay(&matches, &request), waits, "{line}");
         }

@@ -5,14 +5,15 @@ use clap::ArgMatches;
 use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The commands.
-pub const VERB: Verb = Verb::new("downgrade <TARGET_VERSION>", "Downgrade related commands").verbs(&[
-    Verb::new("validate <TARGET_VERSION>", "Validate downgrade capability before starting downgrade"),
-    Verb::new("enable <TARGET_VERSION>", "Start a downgrade action to cluster"),
-    Verb::new("cancel", "Cancel the ongoing downgrade action to cluster").without_arguments(),
-]);
+pub const COMMAND: CommandSpec = CommandSpec::new("downgrade <TARGET_VERSION>", "Downgrade related commands")
+    .subcommands(&[
+        CommandSpec::new("validate <TARGET_VERSION>", "Validate downgrade capability before starting downgrade"),
+        CommandSpec::new("enable <TARGET_VERSION>", "Start a downgrade action to cluster"),
+        CommandSpec::new("cancel", "Cancel the ongoing downgrade action to cluster").without_arguments(),
+    ]);
 
 /// `downgrade validate`
 pub async fn validate(matches: &ArgMatches) -> Result<()> {

@@ -12,15 +12,16 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::log;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const LISTEN: Flag = Flag::switch("listen", "observation mode").short('l');
 /// The TTL of a candidate's lease, in seconds.
 const TTL: i64 = 60;
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("elect <election-name> [proposal]", "Observes and participates in leader election").flags(&[LISTEN]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("elect <election-name> [proposal]", "Observes and participates in leader election")
+        .flags(&[LISTEN]);
 
 /// Runs the command until it receives a signal.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

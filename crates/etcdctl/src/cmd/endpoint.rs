@@ -16,7 +16,7 @@ use crate::go;
 use crate::log;
 use crate::out;
 use crate::print::{Answer, Health};
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// Also a flag of `defrag`.
 pub const CLUSTER: Flag = Flag::switch("cluster", "use all endpoints from the cluster member list");
@@ -26,26 +26,26 @@ const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest re
 pub const USE_ENDPOINTS: &str = "Select members with --endpoints";
 
 /// The commands.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     shared: &[CLUSTER],
-    ..Verb::new("endpoint <subcommand>", "Endpoint related commands").verbs(&[
-        Verb::new(
+    ..CommandSpec::new("endpoint <subcommand>", "Endpoint related commands").subcommands(&[
+        CommandSpec::new(
             "health",
             "Checks the healthiness of endpoints specified in `--endpoints` flag",
         )
         .reading(0, USE_ENDPOINTS),
-        Verb {
+        CommandSpec {
             long: "\
 When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.
 The items in the lists are endpoint, ID, version, storage version, db size, in use, percentage not in use, quota, is leader, is learner, raft term, raft index, raft applied index, errors, downgrade target version, downgrade enabled.
 ",
-            ..Verb::new(
+            ..CommandSpec::new(
                 "status",
                 "Prints out the status of endpoints specified in `--endpoints` flag",
             )
             .reading(0, USE_ENDPOINTS)
         },
-        Verb::new(
+        CommandSpec::new(
             "hashkv",
             "Prints the KV history hash for each endpoint in --endpoints",
         )
@@ -91,7 +91,7 @@ async fn check(session: &Session, endpoint: String) -> Health {
     let started = Instant::now();
     let read = client.range(RangeRequest { key: "health".into(), ..RangeRequest::default() });
     let error = match read.await {
-        Err(error) if !error.says("etcdserver: permission denied") => {
+        Err(error) if !error.has_message("etcdserver: permission denied") => {
             log::troubles(troubles(&error));
             error.to_string()
         }

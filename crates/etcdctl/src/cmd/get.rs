@@ -10,7 +10,7 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::go::quote;
 use crate::print::{Answer, Format};
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const ORDER: Flag = Flag::text("order", "", "Order of results; ASCEND or DESCEND (ASCEND by default)");
@@ -33,7 +33,7 @@ const MAX_MOD_REV: Flag = Flag::int("max-mod-rev", "Maximum modification revisio
 const STREAM: Flag = Flag::switch("stream", "Get the results in pieces, as a stream");
 
 /// The command.
-pub const VERB: Verb = Verb::new("get [options] <key> [range_end]", "Gets the key or a range of keys")
+pub const COMMAND: CommandSpec = CommandSpec::new("get [options] <key> [range_end]", "Gets the key or a range of keys")
     .flags(&[
         CONSISTENCY,
         ORDER,
@@ -177,7 +177,7 @@ mod tests {
 
     fn of(line: &str) -> Result<RangeRequest> {
         let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();
-        request(&parse_alone(&VERB, &words).unwrap())
+        request(&parse_alone(&COMMAND, &words).unwrap())
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(range("a --prefix"), (b"a".to_vec(), b"b".to_vec()));
         assert_eq!(range("a --from-key"), (b"a".to_vec(), b"\0".to_vec()));
         // An empty word is an empty key.
-        let none = parse_alone(&VERB, &[b"".to_vec(), b"--prefix".to_vec()]).unwrap();
+        let none = parse_alone(&COMMAND, &[b"".to_vec(), b"--prefix".to_vec()]).unwrap();
         let request = request(&none).unwrap();
         assert_eq!((request.key, request.range_end), (FROM_KEY, FROM_KEY));
     }

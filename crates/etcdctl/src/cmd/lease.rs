@@ -9,18 +9,18 @@ use crate::global::Session;
 use crate::go::number::parse_int;
 use crate::out;
 use crate::print::{Answer, Format};
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const KEYS: Flag = Flag::switch("keys", "Get keys attached to this lease");
 const ONCE: Flag = Flag::switch("once", "Resets the keep-alive time to its original value and exits immediately");
 
 /// The commands.
-pub const VERB: Verb = Verb::new("lease <subcommand>", "Lease related commands").verbs(&[
-    Verb::new("grant <ttl>", "Creates leases"),
-    Verb::new("revoke <leaseID>", "Revokes leases"),
-    Verb::new("timetolive <leaseID> [options]", "Get lease information").flags(&[KEYS]),
-    Verb::new("list", "List all active leases").without_arguments(),
-    Verb::new("keep-alive [options] <leaseID>", "Keeps leases alive (renew)").flags(&[ONCE]),
+pub const COMMAND: CommandSpec = CommandSpec::new("lease <subcommand>", "Lease related commands").subcommands(&[
+    CommandSpec::new("grant <ttl>", "Creates leases"),
+    CommandSpec::new("revoke <leaseID>", "Revokes leases"),
+    CommandSpec::new("timetolive <leaseID> [options]", "Get lease information").flags(&[KEYS]),
+    CommandSpec::new("list", "List all active leases").without_arguments(),
+    CommandSpec::new("keep-alive [options] <leaseID>", "Keeps leases alive (renew)").flags(&[ONCE]),
 ]);
 
 /// `lease grant`

@@ -14,14 +14,15 @@ use crate::global::Session;
 use crate::go::process::{ended, not_started};
 use crate::log;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const TTL: Flag = Flag::new("ttl", Kind::Int, "10", "timeout for session");
 /// Replaces a TTL that is not positive. This is the default of Go's sessions, not of the flag.
 const DEFAULT_SESSION_TTL: i64 = 60;
 
 /// The command.
-pub const VERB: Verb = Verb::new("lock <lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock").flags(&[TTL]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("lock <lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock").flags(&[TTL]);
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

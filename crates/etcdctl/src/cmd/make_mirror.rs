@@ -21,7 +21,7 @@ use crate::global::Session;
 use crate::out;
 use crate::password;
 use crate::secure::TlsFlags;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const PREFIX: Flag = Flag::text("prefix", "", "Key-value prefix to mirror");
 const REV: Flag = Flag::int("rev", "Specify the kv revision to start to mirror");
@@ -56,8 +56,8 @@ const DEST_PASSWORD: Flag = Flag::text(
 );
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("make-mirror [options] <destination>", "Makes a mirror at the destination etcd cluster").flags(&[
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("make-mirror [options] <destination>", "Makes a mirror at the destination etcd cluster").flags(&[
         PREFIX,
         REV,
         MAX_TXN_OPS,
@@ -259,7 +259,7 @@ mod tests {
 
     fn keys(line: &str) -> Result<Keys> {
         let words: Vec<Vec<u8>> = line.split_whitespace().map(Into::into).collect();
-        Keys::of(&parse_alone(&VERB, &words).expect("valid arguments"))
+        Keys::of(&parse_alone(&COMMAND, &words).expect("valid arguments"))
     }
 
     #[test]

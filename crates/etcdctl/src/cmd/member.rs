@@ -14,27 +14,27 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::go::number::parse_uint;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.");
 
 /// The commands.
-pub const VERB: Verb = Verb::new("member <subcommand>", "Membership related commands").verbs(&[
-    add::VERB,
-    Verb::new("remove <memberID>", "Removes a member from the cluster"),
-    Verb::new("update <memberID> [options]", "Updates a member in the cluster").flags(&[PEER_URLS]),
-    Verb {
+pub const COMMAND: CommandSpec = CommandSpec::new("member <subcommand>", "Membership related commands").subcommands(&[
+    add::COMMAND,
+    CommandSpec::new("remove <memberID>", "Removes a member from the cluster"),
+    CommandSpec::new("update <memberID> [options]", "Updates a member in the cluster").flags(&[PEER_URLS]),
+    CommandSpec {
         long: "Promotes a non-voting learner member to a voting one in the cluster.\n",
-        ..Verb::new("promote <memberID>", "Promotes a non-voting member in the cluster")
+        ..CommandSpec::new("promote <memberID>", "Promotes a non-voting member in the cluster")
     },
-    replace::VERB,
-    Verb {
+    replace::COMMAND,
+    CommandSpec {
         long: "\
 When --write-out is set to simple, this command prints out comma-separated member lists for each endpoint.
 The items in the lists are ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.
 ",
-        ..Verb::new("list", "Lists all members in the cluster").flags(&[CONSISTENCY]).without_arguments()
+        ..CommandSpec::new("list", "Lists all members in the cluster").flags(&[CONSISTENCY]).without_arguments()
     },
 ]);
 

@@ -1,6 +1,6 @@
 //! The commands, one file each.
 //!
-//! Each file declares a command ([`Verb`]), checks its arguments, calls the cluster and prints the result. Arguments
+//! Each file declares a command ([`CommandSpec`]), checks its arguments, calls the cluster and prints the result. Arguments
 //! are checked before any request, in the same order as in etcd's etcdctl.
 
 pub mod alarm;
@@ -36,7 +36,7 @@ use clap::ArgMatches;
 use crate::cli::{Group, HELP, Program};
 use crate::fail::Result;
 use crate::global::GLOBAL;
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// `etcdctl`
 pub static ETCDCTL: Program = Program {
@@ -52,31 +52,46 @@ pub static ETCDCTL: Program = Program {
 const GROUPS: &[Group] = &[
     Group {
         title: "Key-value commands",
-        verbs: &[get::VERB, put::VERB, del::VERB, txn::VERB, compaction::VERB, watch::VERB, lease::VERB],
+        commands: &[
+            get::COMMAND,
+            put::COMMAND,
+            del::COMMAND,
+            txn::COMMAND,
+            compaction::COMMAND,
+            watch::COMMAND,
+            lease::COMMAND,
+        ],
     },
     Group {
         title: "Cluster maintenance commands",
-        verbs: &[
-            member::VERB,
-            endpoint::VERB,
-            alarm::VERB,
-            move_leader::VERB,
-            defrag::VERB,
-            snapshot::VERB,
-            downgrade::VERB,
+        commands: &[
+            member::COMMAND,
+            endpoint::COMMAND,
+            alarm::COMMAND,
+            move_leader::COMMAND,
+            defrag::COMMAND,
+            snapshot::COMMAND,
+            downgrade::COMMAND,
         ],
     },
-    Group { title: "Concurrency commands", verbs: &[lock::VERB, elect::VERB] },
-    Group { title: "Authentication commands", verbs: &[auth::VERB, user::VERB, role::VERB] },
+    Group { title: "Concurrency commands", commands: &[lock::COMMAND, elect::COMMAND] },
+    Group { title: "Authentication commands", commands: &[auth::COMMAND, user::COMMAND, role::COMMAND] },
     Group {
         title: "Utility commands",
-        verbs: &[make_mirror::VERB, check::VERB, completion::VERB, version::VERB, options::VERB, HELP],
+        commands: &[
+            make_mirror::COMMAND,
+            check::COMMAND,
+            completion::COMMAND,
+            version::COMMAND,
+            options::COMMAND,
+            HELP,
+        ],
     },
 ];
 
 /// Runs the command at the end of this path.
-pub async fn run(path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
-    let names: Vec<&str> = path.iter().map(|verb| verb.name()).collect();
+pub async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
+    let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
     match names.as_slice() {
         ["get"] => get::run(matches).await,
         ["put"] => put::run(matches).await,

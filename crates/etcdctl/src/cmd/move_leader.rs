@@ -6,11 +6,11 @@ use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::go::number::parse_uint;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("move-leader <transferee-member-id>", "Transfers leadership to another etcd cluster member.");
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("move-leader <transferee-member-id>", "Transfers leadership to another etcd cluster member.");
 
 /// Finds the leader among the endpoints and sends it the request.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

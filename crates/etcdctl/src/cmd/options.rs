@@ -5,10 +5,10 @@ use crate::flag::Flag;
 use crate::global::GLOBAL;
 use crate::help;
 use crate::out;
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// The command.
-pub const VERB: Verb = Verb::new("options", "Show the global command-line flags");
+pub const COMMAND: CommandSpec = CommandSpec::new("options", "Show the global command-line flags");
 
 /// Runs the command.
 pub fn run() -> Result<()> {

@@ -10,7 +10,7 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::go::number::parse_int;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const LEASE: Flag = Flag::text("lease", "0", "lease ID (in hexadecimal) to attach to the key");
 const PREV_KV: Flag = Flag::switch("prev-kv", "return the previous key-value pair before modification");
@@ -18,7 +18,7 @@ const IGNORE_VALUE: Flag = Flag::switch("ignore-value", "updates the key using i
 const IGNORE_LEASE: Flag = Flag::switch("ignore-lease", "updates the key using its current lease");
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Puts the given key into the store.
 
@@ -38,7 +38,7 @@ For example,
 $ cat file | put <key>
 will store the content of the file to <key>.
 ",
-    ..Verb::new(
+    ..CommandSpec::new(
         "put [options] <key> <value> (<value> can also be given from stdin)",
         "Puts the given key into the store",
     )
@@ -98,7 +98,7 @@ mod tests {
 
     fn of(line: &str, input: &str) -> Result<PutRequest> {
         let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();
-        request(&parse_alone(&VERB, &words).unwrap(), || input.into())
+        request(&parse_alone(&COMMAND, &words).unwrap(), || input.into())
     }
 
     #[test]

@@ -10,8 +10,8 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
 use crate::print::{Answer, AuthChange};
+use crate::spec::{CommandSpec, arguments};
 use crate::text::{names, utf8};
-use crate::verb::{Verb, arguments};
 
 const PREFIX: Flag = Flag::switch("prefix", "grant a prefix permission");
 const FROM_KEY: Flag = Flag::switch(
@@ -22,15 +22,18 @@ const FROM_KEY: Flag = Flag::switch(
 const ONE_RANGE: &str = "Two keys are the start and the end of a range; use one command for each key";
 
 /// The commands.
-pub const VERB: Verb = Verb::new("role <subcommand>", "Role related commands").verbs(&[
-    Verb::new("add <role name>", "Adds a new role"),
-    Verb::new("delete <role name>", "Deletes a role"),
-    Verb::new("get <role name>", "Gets detailed information of a role"),
-    Verb::new("list", "Lists all roles"),
-    Verb::new("grant-permission [options] <role name> <permission type> <key> [endkey]", "Grants a key to a role")
-        .flags(&[PREFIX, FROM_KEY])
-        .reading(4, ONE_RANGE),
-    Verb::new("revoke-permission <role name> <key> [endkey]", "Revokes a key from a role")
+pub const COMMAND: CommandSpec = CommandSpec::new("role <subcommand>", "Role related commands").subcommands(&[
+    CommandSpec::new("add <role name>", "Adds a new role"),
+    CommandSpec::new("delete <role name>", "Deletes a role"),
+    CommandSpec::new("get <role name>", "Gets detailed information of a role"),
+    CommandSpec::new("list", "Lists all roles"),
+    CommandSpec::new(
+        "grant-permission [options] <role name> <permission type> <key> [endkey]",
+        "Grants a key to a role",
+    )
+    .flags(&[PREFIX, FROM_KEY])
+    .reading(4, ONE_RANGE),
+    CommandSpec::new("revoke-permission <role name> <key> [endkey]", "Revokes a key from a role")
         .flags(&[
             Flag { help: "revoke a prefix permission", ..PREFIX },
             Flag {

@@ -4,11 +4,8 @@ mod checksum;
 pub mod legacy;
 pub mod save;
 
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 /// The commands.
-pub const VERB: Verb = Verb::new("snapshot <subcommand>", "Manages etcd node snapshots").verbs(&[
-    save::VERB,
-    legacy::STATUS,
-    legacy::RESTORE,
-]);
+pub const COMMAND: CommandSpec = CommandSpec::new("snapshot <subcommand>", "Manages etcd node snapshots")
+    .subcommands(&[save::COMMAND, legacy::STATUS, legacy::RESTORE]);

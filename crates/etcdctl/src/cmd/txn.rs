@@ -21,12 +21,12 @@ use crate::go::words;
 use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::out;
 use crate::print::Answer;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const INTERACTIVE: Flag = Flag::switch("interactive", "Input transaction in interactive mode").short('i');
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: r#"Reads requests from standard input and processes them in one transaction.
 
 The input has three parts, each ended by an empty line:
@@ -45,7 +45,7 @@ put key2 "some extra key"
 
 The left side of a condition is ver, mod, create, val or lease of a key, and the comparison is <, =, != or >.
 "#,
-    ..Verb::new("txn [options]", "Txn processes all the requests in one transaction").flags(&[INTERACTIVE])
+    ..CommandSpec::new("txn [options]", "Txn processes all the requests in one transaction").flags(&[INTERACTIVE])
 };
 
 /// The advice for misplaced empty lines.
@@ -233,11 +233,11 @@ fn operation(line: &[u8], warn: Warn<'_>) -> Result<RequestOp> {
     let at = first_word(words.iter().map(Vec::as_slice), |_| false).ok_or_else(refused)?;
     let name = words.remove(at);
     // Command names may be abbreviated.
-    let verbs: [&'static Verb; 3] = [&put::VERB, &get::VERB, &del::VERB];
-    let verb = verbs.into_iter().find(|verb| verb.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
-    let matches = parse_alone(verb, &words).map_err(|_| refused())?;
-    misread::command(&[], &[verb], &words, &matches).iter().for_each(|text| warn(text));
-    let request = match verb.name() {
+    let subcommands: [&'static CommandSpec; 3] = [&put::COMMAND, &get::COMMAND, &del::COMMAND];
+    let spec = subcommands.into_iter().find(|spec| spec.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
+    let matches = parse_alone(spec, &words).map_err(|_| refused())?;
+    misread::command(&[], &[spec], &words, &matches).iter().for_each(|text| warn(text));
+    let request = match spec.name() {
         "put" => Request::RequestPut(put::request(&matches, Vec::new)?),
         "get" => Request::RequestRange(get::request(&matches)?),
         _ => Request::RequestDeleteRange(del::request(&matches)?),

@@ -6,8 +6,8 @@ use crate::fail::{Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::print::{Answer, AuthChange};
+use crate::spec::CommandSpec;
 use crate::text::names;
-use crate::verb::Verb;
 use crate::{out, password};
 
 const INTERACTIVE: Flag =
@@ -17,19 +17,19 @@ const NO_PASSWORD: Flag = Flag::switch("no-password", "Create a user without pas
 const DETAIL: Flag = Flag::switch("detail", "Show permissions of roles granted to the user");
 
 /// The commands.
-pub const VERB: Verb = Verb::new("user <subcommand>", "User related commands").verbs(&[
-    Verb::new("add <user name or user:password> [options]", "Adds a new user").flags(&[
+pub const COMMAND: CommandSpec = CommandSpec::new("user <subcommand>", "User related commands").subcommands(&[
+    CommandSpec::new("add <user name or user:password> [options]", "Adds a new user").flags(&[
         INTERACTIVE,
         NEW_USER_PASSWORD,
         NO_PASSWORD,
     ]),
-    Verb::new("delete <user name>", "Deletes a user"),
-    Verb::new("get <user name> [options]", "Gets detailed information of a user").flags(&[DETAIL]),
-    Verb::new("list", "Lists all users"),
-    Verb::new("passwd <user name> [options]", "Changes password of user")
+    CommandSpec::new("delete <user name>", "Deletes a user"),
+    CommandSpec::new("get <user name> [options]", "Gets detailed information of a user").flags(&[DETAIL]),
+    CommandSpec::new("list", "Lists all users"),
+    CommandSpec::new("passwd <user name> [options]", "Changes password of user")
         .flags(&[Flag { help: "If true, read password from stdin instead of interactive terminal", ..INTERACTIVE }]),
-    Verb::new("grant-role <user name> <role name>", "Grants a role to a user"),
-    Verb::new("revoke-role <user name> <role name>", "Revokes a role from a user"),
+    CommandSpec::new("grant-role <user name> <role name>", "Grants a role to a user"),
+    CommandSpec::new("revoke-role <user name> <role name>", "Revokes a role from a user"),
 ]);
 
 /// `user add`. A colon separates name and password only if no flag determines the password.

@@ -2,11 +2,11 @@
 
 use crate::fail::Result;
 use crate::out;
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 use crate::version::VERSION;
 
 /// The command.
-pub const VERB: Verb = Verb::new("version", "Prints the version of etcdctl").without_arguments();
+pub const COMMAND: CommandSpec = CommandSpec::new("version", "Prints the version of etcdctl").without_arguments();
 
 /// Runs the command. Environment variables are ignored.
 pub fn run() -> Result<()> {

@@ -21,7 +21,7 @@ use crate::go::{process, quote, words};
 use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::out;
 use crate::print::{Answer, Style};
-use crate::verb::{Rest, Verb, arguments, program};
+use crate::spec::{CommandSpec, Rest, arguments, program};
 
 const INTERACTIVE: Flag = Flag::switch("interactive", "Interactive mode").short('i');
 const PREFIX: Flag = Flag::switch("prefix", "Watch on a prefix if prefix is set");
@@ -30,9 +30,9 @@ const PREV_KV: Flag = Flag::switch("prev-kv", "get the previous key-value pair b
 const PROGRESS_NOTIFY: Flag = Flag::switch("progress-notify", "get periodic watch progress notification from server");
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     rest: Rest::Program,
-    ..Verb::new(
+    ..CommandSpec::new(
         "watch [options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
         "Watches events stream on keys or prefixes",
     )
@@ -282,8 +282,8 @@ fn parse_line(words: &[Vec<u8>], bounds: &[Vec<u8>]) -> Result<Job> {
     if bare_dashes {
         return Err(Failure::arguments(NO_PROGRAM));
     }
-    let matches = parse_alone(&VERB, words).map_err(Failure::arguments)?;
-    misread::command(&[], &[&VERB], words, &matches).iter().for_each(|text| out::warning(text));
+    let matches = parse_alone(&COMMAND, words).map_err(Failure::arguments)?;
+    misread::command(&[], &[&COMMAND], words, &matches).iter().for_each(|text| out::warning(text));
     Job::of(&matches, bounds, false)
 }
 
@@ -341,7 +341,7 @@ mod tests {
     fn job(line: &[&str], bounds: &[&str], bare_dashes: bool) -> Result<Job> {
         let words: Vec<Vec<u8>> = line.iter().map(|word| (*word).into()).collect();
         let bounds: Vec<Vec<u8>> = bounds.iter().map(|end| (*end).into()).collect();
-        Job::of(&parse_alone(&VERB, &words).unwrap(), &bounds, bare_dashes)
+        Job::of(&parse_alone(&COMMAND, &words).unwrap(), &bounds, bare_dashes)
     }
 
     #[test]

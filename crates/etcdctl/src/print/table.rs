@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn without_rows_the_box_is_closed() {
+    fn a_table_without_rows_has_a_bottom_border() {
         let expected = "\
 ┌──────────┬──────┬───────────────┐
 │ ENDPOINT │ HASH │ HASH REVISION │

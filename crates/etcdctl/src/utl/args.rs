@@ -8,7 +8,7 @@ use clap::ArgMatches;
 use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 use crate::{help, out};
 
 pub const TIMEOUT: Flag = Flag::new(
@@ -32,13 +32,13 @@ pub fn paths(matches: &ArgMatches) -> Vec<PathBuf> {
 }
 
 /// Prints an error with the usage, and returns the failure.
-pub fn usage_error(program: &Program, path: &[&'static Verb], text: &str) -> Failure {
+pub fn usage_error(program: &Program, path: &[&'static CommandSpec], text: &str) -> Failure {
     out::error_line(format_args!("Error: {text}\n{}", help::usage(program, path)));
     Failure::new(Exit::Error, text)
 }
 
 /// Fails if a required flag is missing.
-pub fn require(program: &Program, path: &[&'static Verb], matches: &ArgMatches, flags: &[Flag]) -> Result<()> {
+pub fn require(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches, flags: &[Flag]) -> Result<()> {
     let missing = flags.iter().filter(|flag| !flag.is_given(matches)).map(|flag| format!("{:?}", flag.name));
     let missing: Vec<String> = missing.collect();
     match missing.as_slice() {

@@ -10,21 +10,21 @@ use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 use crate::print::Format;
+use crate::spec::CommandSpec;
 use crate::utl::args::{WRITE_OUT, lock_timeout, paths, usage_error};
 use crate::utl::show::{format, table};
-use crate::verb::Verb;
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: "Compares the surviving data directories of a cluster and lists the one with the newest state first. Use \
            that directory to restore a cluster that has lost its quorum.\n",
-    ..Verb::new("compare <data-dir> [data-dir]...", "Finds the data directory with the newest state")
+    ..CommandSpec::new("compare <data-dir> [data-dir]...", "Finds the data directory with the newest state")
 };
 
 const TITLES: [&str; 7] = ["data dir", "member", "last term", "last index", "applied index", "revision", "newest"];
 
 /// Runs the command. The default output format is a table.
-pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let dirs: Vec<PathBuf> = paths(matches);
     if dirs.is_empty() {
         return Err(usage_error(program, path, "requires at least 1 arg(s), only received 0"));

@@ -7,14 +7,15 @@ use crate::cli::Program;
 use crate::fail::Result;
 use crate::go::quote;
 use crate::out;
+use crate::spec::{CommandSpec, arguments};
 use crate::utl::args::usage_error;
-use crate::verb::{Verb, arguments};
 
 /// The command.
-pub const VERB: Verb = Verb::new("completion [bash|zsh|fish|powershell]", "Generate completion script");
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("completion [bash|zsh|fish|powershell]", "Generate completion script");
 
 /// Runs the command.
-pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let arguments = arguments(matches);
     let [shell] = arguments.as_slice() else {
         return Err(usage_error(program, path, &format!("accepts 1 arg(s), received {}", arguments.len())));

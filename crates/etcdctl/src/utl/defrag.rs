@@ -12,17 +12,17 @@ use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::go::{self, size::si};
 use crate::log;
+use crate::spec::CommandSpec;
 use crate::utl::args::{lock_timeout, require};
-use crate::verb::Verb;
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. Defragments a data directory not in use by etcd.");
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("defrag", "Defragments the storage of the etcd").flags(&[DATA_DIR]).without_arguments();
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("defrag", "Defragments the storage of the etcd").flags(&[DATA_DIR]).without_arguments();
 
 /// Runs the command.
-pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     require(program, path, matches, &[DATA_DIR])?;
     defragment(&DATA_DIR.value(matches), lock_timeout(matches))
 }

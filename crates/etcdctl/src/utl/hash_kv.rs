@@ -5,17 +5,18 @@ use clap::ArgMatches;
 use crate::cli::Program;
 use crate::fail::Result;
 use crate::flag::Flag;
+use crate::spec::CommandSpec;
 use crate::utl::args::{lock_timeout, paths, usage_error};
 use crate::utl::show::{Report, format, show};
-use crate::verb::Verb;
 
 const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest revision)");
 
 /// The command.
-pub const VERB: Verb = Verb::new("hashkv <filename>", "Prints the KV history hash of a given file").flags(&[REV]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("hashkv <filename>", "Prints the KV history hash of a given file").flags(&[REV]);
 
 /// Runs the command.
-pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let files = paths(matches);
     let [file] = files.as_slice() else {
         return Err(usage_error(program, path, &format!("accepts 1 arg(s), received {}", files.len())));

@@ -12,8 +12,8 @@ use offline::Location;
 use crate::cli::Program;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
+use crate::spec::CommandSpec;
 use crate::utl::args::require;
-use crate::verb::Verb;
 use crate::{log, out};
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Path to the etcd data dir");
@@ -26,16 +26,18 @@ const FORCE: Flag =
     Flag::switch("force", "Ignore migration failure and forcefully override storage version. Not recommended.");
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("migrate", "Migrates schema of etcd data dir files to make them compatible with different etcd version")
-        .flags(&[DATA_DIR, TARGET_VERSION, FORCE])
-        .without_arguments();
+pub const COMMAND: CommandSpec = CommandSpec::new(
+    "migrate",
+    "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+)
+.flags(&[DATA_DIR, TARGET_VERSION, FORCE])
+.without_arguments();
 
 /// The newest storage version.
 const CURRENT: (i64, i64) = (3, 7);
 
 /// Runs the command.
-pub fn run(program: &Program, path: &[&'static Verb], matches: &ArgMatches) -> Result<()> {
+pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     require(program, path, matches, &[DATA_DIR, TARGET_VERSION])?;
     let target = TARGET_VERSION.value(matches);
     let version = check_version(&target).map_err(Failure::arguments)?;

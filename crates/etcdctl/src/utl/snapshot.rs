@@ -9,9 +9,9 @@ use serde_json::Value;
 use crate::fail::{Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::log;
+use crate::spec::CommandSpec;
 use crate::utl::args::{lock_timeout, paths};
 use crate::utl::show::{Report, format, show};
-use crate::verb::Verb;
 
 /// `etcdctl` uses this flag with a different help text.
 pub const DATA_DIR: Flag = Flag::text("data-dir", "", "Path to the output data directory");
@@ -48,12 +48,12 @@ const MARK_COMPACTED: Flag = Flag::switch(
      disallowed otherwise)",
 );
 
-const STATUS: Verb = Verb {
+const STATUS: CommandSpec = CommandSpec {
     long: "When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.\n\
            The items in the lists are hash, revision, total keys, total size.\n",
-    ..Verb::new("status <filename>", "Gets backend snapshot status of a given file")
+    ..CommandSpec::new("status <filename>", "Gets backend snapshot status of a given file")
 };
-const RESTORE: Verb = Verb::new(
+const RESTORE: CommandSpec = CommandSpec::new(
     "restore <filename> --data-dir {output dir} [options]",
     "Restores an etcd member snapshot to an etcd directory",
 )
@@ -71,7 +71,8 @@ const RESTORE: Verb = Verb::new(
 ]);
 
 /// The commands.
-pub const VERB: Verb = Verb::new("snapshot <subcommand>", "Manages etcd node snapshots").verbs(&[RESTORE, STATUS]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("snapshot <subcommand>", "Manages etcd node snapshots").subcommands(&[RESTORE, STATUS]);
 
 /// Runs `snapshot status`.
 pub fn status(matches: &ArgMatches) -> Result<()> {

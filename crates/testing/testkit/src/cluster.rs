@@ -137,8 +137,8 @@ impl Cluster {
                 && let Err(error) = client.move_leader(id).await
             {
                 let is_interrupted = matches!(error, client::Error::Deadline { .. })
-                    || error.says("etcdserver: not leader")
-                    || error.says("etcdserver: request timed out, leader transfer took too long");
+                    || error.has_message("etcdserver: not leader")
+                    || error.has_message("etcdserver: request timed out, leader transfer took too long");
                 assert!(is_interrupted, "leadership moves: {error:?}");
             }
             (leader == number).then_some(())

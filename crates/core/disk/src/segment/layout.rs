@@ -55,8 +55,8 @@ impl SegmentHeader {
         bytes[10] = self.kind.0;
         bytes[12..16].copy_from_slice(&self.chain_seed.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.sequence.to_le_bytes());
-        let check = crc32c::crc32c(&bytes[..28]);
-        bytes[28..32].copy_from_slice(&check.to_le_bytes());
+        let checksum = crc32c::crc32c(&bytes[..28]);
+        bytes[28..32].copy_from_slice(&checksum.to_le_bytes());
         bytes
     }
 
@@ -99,7 +99,7 @@ pub(super) struct FrameHeader {
     pub body_bytes: u32,
     /// Bytes of the segment known durable when the frame was written.
     pub synced: u32,
-    pub body_check: u32,
+    pub body_checksum: u32,
     /// The chain value of the previous frame.
     pub previous: u32,
 }
@@ -112,9 +112,9 @@ impl FrameHeader {
         out[2..4].copy_from_slice(&self.zero_sectors.to_le_bytes());
         out[4..8].copy_from_slice(&self.body_bytes.to_le_bytes());
         out[8..12].copy_from_slice(&self.synced.to_le_bytes());
-        out[12..16].copy_from_slice(&self.body_check.to_le_bytes());
+        out[12..16].copy_from_slice(&self.body_checksum.to_le_bytes());
         out[16..20].copy_from_slice(&self.previous.to_le_bytes());
-        let chain = frame_check(salt, offset, &out[..20]);
+        let chain = frame_checksum(salt, offset, &out[..20]);
         out[20..24].copy_from_slice(&chain.to_le_bytes());
         chain
     }
@@ -122,7 +122,7 @@ impl FrameHeader {
     /// The header and its chain value, if these bytes verify as a frame at `offset` of the segment with this salt.
     pub(super) fn decode(salt: u32, offset: u32, bytes: &[u8]) -> Option<(FrameHeader, u32)> {
         let chain = u32_at(bytes, 20);
-        if bytes[0] != FRAME_MARK || chain != frame_check(salt, offset, &bytes[..20]) {
+        if bytes[0] != FRAME_MARK || chain != frame_checksum(salt, offset, &bytes[..20]) {
             return None;
         }
         let header = FrameHeader {
@@ -130,7 +130,7 @@ impl FrameHeader {
             zero_sectors: u16::from_le_bytes([bytes[2], bytes[3]]),
             body_bytes: u32_at(bytes, 4),
             synced: u32_at(bytes, 8),
-            body_check: u32_at(bytes, 12),
+            body_checksum: u32_at(bytes, 12),
             previous: u32_at(bytes, 16),
         };
         // Values that no writer produces are invalid even if the checksum matches.
@@ -148,7 +148,7 @@ pub fn body_bytes_of_frame(salt: u32, offset: u64, bytes: &[u8]) -> Option<u32> 
 
 /// The checksum of a frame header. It covers the segment's salt, the offset and the fields, which include the body's
 /// checksum and the previous frame's chain value.
-fn frame_check(salt: u32, offset: u32, fields: &[u8]) -> u32 {
+fn frame_checksum(salt: u32, offset: u32, fields: &[u8]) -> u32 {
     let mut bytes = [0; 28];
     bytes[0..4].copy_from_slice(&salt.to_le_bytes());
     bytes[4..8].copy_from_slice(&offset.to_le_bytes());

@@ -215,7 +215,7 @@ impl<F: DiskFile> SegmentReader<F> {
             return Err(self.corrupt(at, "the file became shorter while it was read"));
         }
         let body = &self.ahead[header_bytes..frame_bytes];
-        if crc32c::crc32c(body) != header.body_check {
+        if crc32c::crc32c(body) != header.body_checksum {
             let torn = lost_a_sector(at, &self.ahead[..frame_bytes], &header);
             return self.end_at(at, torn, "a frame body does not match its checksum");
         }

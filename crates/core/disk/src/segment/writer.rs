@@ -254,9 +254,9 @@ impl<F: DiskFile> SegmentWriter<F> {
         let start = buffer.len();
         let body_start = start + FRAME_HEADER_BYTES as usize;
         buffer.resize(body_start, 0);
-        let mut body_check = 0;
+        let mut body_checksum = 0;
         for part in parts {
-            body_check = crc32c::crc32c_append(body_check, part);
+            body_checksum = crc32c::crc32c_append(body_checksum, part);
             buffer.extend_from_slice(part);
         }
         let body_bytes = (buffer.len() - body_start) as u64;
@@ -268,7 +268,7 @@ impl<F: DiskFile> SegmentWriter<F> {
             zero_sectors: 0,
             body_bytes: body_bytes as u32,
             synced: self.synced as u32,
-            body_check,
+            body_checksum,
             previous,
         };
         // If a sector ends inside the header, the count of zero sectors depends on the header, which itself contains

@@ -342,7 +342,7 @@ fn resume_makes_the_data_of_a_failed_sync_durable() {
 }
 
 #[test]
-fn one_damaged_sector_never_invents_a_frame_and_never_hides_more_than_the_last_batch() {
+fn one_damaged_sector_yields_no_false_frame_and_loses_at_most_the_last_batch() {
     let mut state = 11u64;
     let mut draw = |bound: u64| {
         state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);

@@ -120,7 +120,7 @@ fn the_newest_proposals_beyond_the_byte_limit_are_rejected() {
 }
 
 #[test]
-fn proposals_travel_in_messages_of_bounded_size() {
+fn proposals_are_sent_in_messages_of_bounded_size() {
     let mut cluster = Cluster::with_leader(3);
     let most = config(2).raft.message_bytes_max;
     for (id, bytes) in [(1, most / 2), (2, most / 2), (3, most / 2), (4, 3 * most), (5, 1), (6, 1)] {

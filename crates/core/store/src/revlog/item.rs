@@ -6,10 +6,10 @@
 //!   body     ┌──────┬─────────┬──────┬──────────┬───────────┬──────┬──────┬─ ─
 //!            │ size │ applied │ term │ revision │ compacted │ item │ item │ …   u32 LE, four u64 LE, then items to the end;
 //!            └──────┴─────────┴──────┴──────────┴───────────┴──────┴──────┴─ ─  size is of the whole body
-//!   item     ┌───────┬──────────────────┬──────┐
-//!            │ check │ size ·16 + kind  │ body │                            u32 LE, u32 LE; size is of the whole item,
-//!            └───────┴──────────────────┴──────┘                            check is CRC-32C of all that follows it, bound
-//!                                                                           to the item's location
+//!   item     ┌──────────┬──────────────────┬──────┐
+//!            │ checksum │ size ·16 + kind  │ body │                         u32 LE, u32 LE; size is of the whole item,
+//!            └──────────┴──────────────────┴──────┘                         checksum is CRC-32C of all that follows it,
+//!                                                                           bound to the item's location
 //!   change   ┌─────┬──────────┬────────────────┬───────────────────────┐
 //!   of a key │ sub │ previous │ [previous sub] │ encoded KeyValue      │    varints; previous is 0, or 1 + how far back
 //!            └─────┴──────────┴────────────────┴───────────────────────┘    the main revision of the previous change is

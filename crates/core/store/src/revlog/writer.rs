@@ -220,12 +220,12 @@ impl<D: Disk> Writer<D> {
     /// Whether the next batch begins another segment. The users and roles in its checkpoint must not fill a segment.
     pub(crate) fn wants_rotation(&self, state: &State) -> bool {
         self.segment.len() >= self.layout.segment_bytes.max(2 * state.auth.size_bytes() as u64)
-            || self.has_much_old_auth(state)
+            || self.exceeds_auth_limit(state)
     }
 
     /// Whether the active segment has many replaced versions of users and roles. Each change writes a whole user or
     /// role, and only sealing the segment makes the old versions reclaimable.
-    fn has_much_old_auth(&self, state: &State) -> bool {
+    fn exceeds_auth_limit(&self, state: &State) -> bool {
         self.auth_bytes >= AUTH_BYTES_MAX
             && self.auth_bytes >= 2 * (state.auth.size_bytes() + state.leases.len() * LEASE_BYTES) as u64
     }
@@ -259,7 +259,7 @@ impl<D: Disk> Writer<D> {
             }
         };
         self.next_id += 1;
-        if self.has_much_old_auth(state) {
+        if self.exceeds_auth_limit(state) {
             // Nothing reads those versions, but they share their buffers with records. All records are on disk now.
             self.log.resident = Resident::new();
         }

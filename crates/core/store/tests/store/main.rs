@@ -12,5 +12,5 @@ mod long_range;
 mod misplaced;
 mod model;
 mod paging;
-mod stories;
+mod scenarios;
 mod support;

@@ -12,7 +12,7 @@ use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 const LOAD: Flag = Flag::text(
     "load",
@@ -23,10 +23,10 @@ const PREFIX: Flag =
     Flag::text("prefix", "/etcdctl-check-datascale/", "The prefix for writing the datascale check's keys.");
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: "If no endpoint is provided, localhost will be used. If multiple endpoints are provided, first endpoint will be \
            used.\n",
-    ..Verb::new(
+    ..CommandSpec::new(
         "datascale [options]",
         "Check the memory usage of holding data for different workloads on a given server endpoint.",
     )

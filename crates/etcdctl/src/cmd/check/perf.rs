@@ -16,7 +16,7 @@ use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
-use crate::verb::Verb;
+use crate::spec::CommandSpec;
 
 const LOAD: Flag = Flag::text(
     "load",
@@ -28,7 +28,7 @@ const PREFIX: Flag =
     Flag::text("prefix", "/etcdctl-check-perf/", "The prefix for writing the performance check's keys.");
 
 /// The command.
-pub const VERB: Verb = Verb::new("perf [options]", "Check the performance of the etcd cluster")
+pub const COMMAND: CommandSpec = CommandSpec::new("perf [options]", "Check the performance of the etcd cluster")
     .flags(&[LOAD, PREFIX, AUTO_COMPACT, AUTO_DEFRAG])
     .without_arguments();
 

@@ -9,14 +9,14 @@ use crate::global::Session;
 use crate::out;
 use crate::print::Answer;
 use crate::print::joining::JoinSettings;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the new member.");
 const LEARNER: Flag = Flag::switch("learner", "indicates if the new member is raft learner");
 
 /// The command.
-pub const VERB: Verb =
-    Verb::new("add <memberName> [options]", "Adds a member into the cluster").flags(&[PEER_URLS, LEARNER]);
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("add <memberName> [options]", "Adds a member into the cluster").flags(&[PEER_URLS, LEARNER]);
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

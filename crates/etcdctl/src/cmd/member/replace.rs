@@ -31,14 +31,14 @@ use crate::go;
 use crate::out;
 use crate::print::joining::JoinSettings;
 use crate::print::{Answer, Format};
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 const NAME: Flag = Flag::text("name", "", "name of the new member (default: the old member's name, made unique)");
 const TIMEOUT: Flag =
     Flag::new("timeout", Kind::Duration, "0s", "how long to wait for the new member (if 0, until interrupted)");
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Replaces a member with a new one, at the same or different peer URLs
 
@@ -48,7 +48,7 @@ unless it does not respond or the new member needs its URLs. In those cases it i
 
 The command can be interrupted at any point. Run it again within 30 days: it resumes, or prints the remaining steps.
 ",
-    ..Verb::new("replace <memberID or name> <peerURLs> [options]", "Replaces a member with a new one")
+    ..CommandSpec::new("replace <memberID or name> <peerURLs> [options]", "Replaces a member with a new one")
         .flags(&[NAME, TIMEOUT])
 };
 
@@ -288,7 +288,7 @@ impl Replacement {
         const TOO_MANY: &str = "etcdserver: too many learner members in cluster";
         let learner = members.iter().find(|member| member.is_learner);
         let response = match (self.client.member_add_as_learner(self.urls.clone()).await, learner) {
-            (Err(error), Some(learner)) if error.says(TOO_MANY) => {
+            (Err(error), Some(learner)) if error.has_message(TOO_MANY) => {
                 return Err(Failure::new(Exit::Error, learner_limit(learner)).into());
             }
             (response, _) => response?,
@@ -323,7 +323,7 @@ impl Replacement {
     async fn promote(&mut self, new: &Member, members: &[Member]) -> std::result::Result<(), StepError> {
         const BEHIND: &str = "etcdserver: can only promote a learner member which is in sync with leader";
         let response = match self.client.member_promote(new.id).await {
-            Err(error) if error.says(BEHIND) => return Err(self.lag_reason(new, members).await.into()),
+            Err(error) if error.has_message(BEHIND) => return Err(self.lag_reason(new, members).await.into()),
             other => other?,
         };
         self.has_promoted = true;

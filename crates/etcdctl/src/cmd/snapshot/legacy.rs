@@ -6,37 +6,40 @@ use clap::ArgMatches;
 use crate::cmd::deprecated::{LOCK_TIMEOUT, print_deprecation};
 use crate::fail::Result;
 use crate::flag::Flag;
+use crate::spec::CommandSpec;
 use crate::utl::show::Report;
 use crate::utl::snapshot::{
     DATA_DIR, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, PEER_URLS, SKIP_HASH_CHECK, WAL_DIR, restore_with,
     status_as,
 };
-use crate::verb::Verb;
 
 /// `snapshot status`
-pub const STATUS: Verb = Verb {
+pub const STATUS: CommandSpec = CommandSpec {
     long: "\
 When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.
 The items in the lists are hash, revision, total keys, total size.
 
 Moved to `etcdutl snapshot status ...`
 ",
-    ..Verb::new("status <filename>", "[deprecated] Gets backend snapshot status of a given file")
+    ..CommandSpec::new("status <filename>", "[deprecated] Gets backend snapshot status of a given file")
 };
 
 /// `snapshot restore`
-pub const RESTORE: Verb = Verb {
+pub const RESTORE: CommandSpec = CommandSpec {
     long: "Moved to `etcdutl snapshot restore ...`\n",
-    ..Verb::new("restore <filename> [options]", "[deprecated] Restores an etcd member snapshot to an etcd directory")
-        .flags(&[
-            Flag { help: "Path to the data directory", ..DATA_DIR },
-            WAL_DIR,
-            INITIAL_CLUSTER,
-            INITIAL_CLUSTER_TOKEN,
-            PEER_URLS,
-            NAME,
-            SKIP_HASH_CHECK,
-        ])
+    ..CommandSpec::new(
+        "restore <filename> [options]",
+        "[deprecated] Restores an etcd member snapshot to an etcd directory",
+    )
+    .flags(&[
+        Flag { help: "Path to the data directory", ..DATA_DIR },
+        WAL_DIR,
+        INITIAL_CLUSTER,
+        INITIAL_CLUSTER_TOKEN,
+        PEER_URLS,
+        NAME,
+        SKIP_HASH_CHECK,
+    ])
 };
 
 /// Runs `snapshot status`.

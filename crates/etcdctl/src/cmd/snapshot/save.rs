@@ -22,10 +22,10 @@ use crate::global::Session;
 use crate::go::{self, size::si};
 use crate::log;
 use crate::out;
-use crate::verb::{Verb, arguments};
+use crate::spec::{CommandSpec, arguments};
 
 /// The command.
-pub const VERB: Verb = Verb {
+pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Stores an etcd node backend snapshot to a given file
 
@@ -38,7 +38,7 @@ Examples:
   # Save the data of another member, in a file named by date and time
   etcdctl --endpoints=10.0.0.2:2379 snapshot save /backup/etcd-$(date +%Y%m%d-%H%M%S).db
 ",
-    ..Verb::new("save <filename>", "Stores an etcd node backend snapshot to a given file")
+    ..CommandSpec::new("save <filename>", "Stores an etcd node backend snapshot to a given file")
 };
 
 /// Runs the command. There is no timeout by default.

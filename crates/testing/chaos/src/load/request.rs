@@ -30,7 +30,7 @@ fn error_outcome(error: &Error) -> Outcome {
         "etcdserver: mvcc: required revision is a future revision",
         "etcdserver: lease already exists",
     ];
-    let refused = WITHOUT_EFFECT.iter().any(|message| error.says(message));
+    let refused = WITHOUT_EFFECT.iter().any(|message| error.has_message(message));
     match error.code() {
         _ if refused => Outcome::Refused(error.to_string()),
         Some(Code::InvalidArgument) | None => Outcome::Refused(error.to_string()),

@@ -22,8 +22,8 @@ fn put(key: &str) -> PutRequest {
 async fn until_refused(client: &Client) {
     let client = client.clone().with_timeout(Some(Duration::from_secs(2)));
     testkit::until("writes are refused for lack of space", async || match client.put(put("filling")).await {
-        Err(error) if error.says(FULL) => Some(()),
-        Err(error) if error.says("etcdserver: mvcc: database space exceeded") => {
+        Err(error) if error.has_message(FULL) => Some(()),
+        Err(error) if error.has_message("etcdserver: mvcc: database space exceeded") => {
             panic!("clients do not retry the quota error, although other members may have space")
         }
         _ => None,

@@ -86,7 +86,7 @@ async fn the_alarm_stays_without_auto_disarm() {
     fill(&client).await;
     empty(&client).await;
     let refused = put(&client, "refused").await.expect_err("the alarm is active");
-    assert!(refused.says("etcdserver: mvcc: database space exceeded"), "{refused}");
+    assert!(refused.has_message("etcdserver: mvcc: database space exceeded"), "{refused}");
     let alarm = client.alarm_list().await.expect("a list").alarms.remove(0);
     let disarm = AlarmRequest { action: 2, member_id: alarm.member_id, alarm: alarm.alarm };
     client.alarm(disarm).await.expect("disarming passes");

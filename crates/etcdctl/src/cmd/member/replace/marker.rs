@@ -42,14 +42,14 @@ pub async fn write_pair(client: &Client, old: u64, new: u64) -> client::Result<b
 
 async fn exists(client: &Client, id: i64) -> client::Result<bool> {
     match client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await {
-        Err(error) if error.says(CORRUPT) => Ok(false),
+        Err(error) if error.has_message(CORRUPT) => Ok(false),
         answer => Ok(answer?.ttl > 0),
     }
 }
 
 async fn grant(client: &Client, id: i64) -> client::Result<bool> {
     match client.lease_grant(LeaseGrantRequest { id, ttl: TTL }).await {
-        Err(error) if error.says("etcdserver: lease already exists") => Ok(true),
+        Err(error) if error.has_message("etcdserver: lease already exists") => Ok(true),
         Err(error) if is_alarm(&error) => Ok(false),
         answer => answer.map(|_| true),
     }
@@ -58,7 +58,7 @@ async fn grant(client: &Client, id: i64) -> client::Result<bool> {
 /// Whether an alarm refused the lease. Replacing a member must still work, because it may be the remedy for the alarm.
 /// An interrupted replacement then cannot be resumed, and the error explains how to complete it.
 fn is_alarm(error: &Error) -> bool {
-    error.says("etcdserver: mvcc: database space exceeded") || error.says(CORRUPT)
+    error.has_message("etcdserver: mvcc: database space exceeded") || error.has_message(CORRUPT)
 }
 
 fn begun(old: &str, urls: &[String]) -> i64 {

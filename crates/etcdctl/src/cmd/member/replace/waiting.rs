@@ -65,9 +65,9 @@ impl Waiting {
             "etcdserver: Peer URLs already exists",
         ];
         match error {
-            error if error.says(TOO_FEW) => Some(Waiting::TooFewVoters),
-            error if error.says("etcdserver: unhealthy cluster") => Some(Waiting::Unhealthy),
-            error if OUTDATED.iter().any(|text| error.says(text)) => Some(Waiting::Cluster(error.to_string())),
+            error if error.has_message(TOO_FEW) => Some(Waiting::TooFewVoters),
+            error if error.has_message("etcdserver: unhealthy cluster") => Some(Waiting::Unhealthy),
+            error if OUTDATED.iter().any(|text| error.has_message(text)) => Some(Waiting::Cluster(error.to_string())),
             error => match error.code() {
                 Some(Code::Unavailable | Code::DeadlineExceeded) => Some(Waiting::Cluster(error.to_string())),
                 _ => None,

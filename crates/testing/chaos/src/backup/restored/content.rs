@@ -54,7 +54,7 @@ pub async fn check(member: &Client, image: &Image, bump: i64, model: &Model) -> 
     }
     if bump > 0 {
         match member.range(all_at(revision - 1)).await {
-            Err(error) if error.says("etcdserver: mvcc: required revision has been compacted") => {}
+            Err(error) if error.has_message("etcdserver: mvcc: required revision has been compacted") => {}
             other => checked.violations.push(format!("revision {} should be compacted: {other:?}", revision - 1)),
         }
     }
@@ -65,7 +65,7 @@ pub async fn check(member: &Client, image: &Image, bump: i64, model: &Model) -> 
     let (leased, others): (Vec<_>, Vec<_>) = expected.kvs.into_iter().partition(|kv| kv.lease != 0);
     for lease in leased.iter().map(|kv| kv.lease).collect::<BTreeSet<_>>() {
         match member.lease_revoke(lease).await {
-            Err(error) if !error.says("etcdserver: requested lease not found") => return Err(error),
+            Err(error) if !error.has_message("etcdserver: requested lease not found") => return Err(error),
             // The lease may have expired.
             _ => {}
         }

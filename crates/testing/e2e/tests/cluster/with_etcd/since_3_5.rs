@@ -102,7 +102,7 @@ async fn hash_at_compacted() {
         assert_eq!(*after, results[0].1.1, "{side:?}");
         if *side == V3_5 {
             let refused = at_compacted.as_ref().expect_err("refused by 3.5");
-            assert!(refused.says("etcdserver: mvcc: required revision has been compacted"), "{refused}");
+            assert!(refused.has_message("etcdserver: mvcc: required revision has been compacted"), "{refused}");
         } else {
             let hash = at_compacted.as_ref().expect("a hash");
             assert_eq!((hash.hash_revision, hash.compact_revision), (4, -1), "{side:?}: from before the compaction");
@@ -268,7 +268,7 @@ async fn txn_range_refused() {
         let ops = vec![op(Request::RequestRange(future)), op(Request::RequestPut(write))];
         let refused = clients[0].txn(TxnRequest { success: ops, ..TxnRequest::default() }).await;
         let refused = refused.expect_err("a range in the future");
-        assert!(refused.says("etcdserver: mvcc: required revision is a future revision"), "{refused}");
+        assert!(refused.has_message("etcdserver: mvcc: required revision is a future revision"), "{refused}");
         put(&clients[0], "after", 0).await;
         let mut present = Vec::new();
         for client in &clients {
@@ -466,7 +466,7 @@ async fn txn_nested_no_space() {
             Ok(answer) => assert!(side == V3_5 && answer.succeeded, "{side:?}"),
             Err(refused) => {
                 assert_ne!(side, V3_5, "{refused}");
-                assert!(refused.says("etcdserver: mvcc: database space exceeded"), "{side:?}: {refused}");
+                assert!(refused.has_message("etcdserver: mvcc: database space exceeded"), "{side:?}: {refused}");
             }
         }
     }

@@ -118,7 +118,7 @@ async fn a_store_over_its_quota_accepts_writes_again() {
     let big =
         |key: &'static str| PutRequest { key: key.into(), value: vec![7; 500_000].into(), ..PutRequest::default() };
     let refusal = testkit::until("the quota is exceeded", async || client.put(big("big")).await.err()).await;
-    assert!(refusal.says("etcdserver: mvcc: database space exceeded"), "{refusal:?}");
+    assert!(refusal.has_message("etcdserver: mvcc: database space exceeded"), "{refusal:?}");
     let [compact] = &page.commands("Over the quota")[..] else { panic!("one block of commands") };
     page.run("etcdctl --endpoints 10.0.0.1:2379 del big").await;
     page.run(&compact.replace("etcdctl ", "etcdctl --endpoints 10.0.0.1:2379 ")).await;

@@ -59,7 +59,7 @@ async fn load(client: &Client) {
     client.lease_keep_alive_once(granted.id).await.expect("a renewal");
     client.lease_revoke(granted.id).await.expect("it is revoked");
     let refused = client.put(put("none", "x", 8)).await.expect_err("there is no such lease");
-    assert!(refused.says("etcdserver: requested lease not found"), "{refused}");
+    assert!(refused.has_message("etcdserver: requested lease not found"), "{refused}");
     client.compact(CompactionRequest { revision: 8, physical: true }).await.expect("a compaction");
     client.hash_kv(0).await.expect("a hash");
 }

@@ -1,6 +1,6 @@
 //! The declaration of a command: name, flags and help.
 //!
-//! Each file in `cmd/` declares its [`Verb`]s. Both the parser and the help are derived from the resulting tree.
+//! Each file in `cmd/` declares its [`CommandSpec`]s. Both the parser and the help are derived from the resulting tree.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -11,7 +11,7 @@ use crate::flag::Flag;
 
 /// A command, or a group of commands.
 #[derive(Clone, Copy, Debug)]
-pub struct Verb {
+pub struct CommandSpec {
     /// The usage line. Its first word is the name.
     pub usage: &'static str,
     /// One sentence, without a full stop.
@@ -23,7 +23,7 @@ pub struct Verb {
     /// Flags that subcommands inherit.
     pub shared: &'static [Flag],
     /// Subcommands.
-    pub verbs: &'static [Verb],
+    pub subcommands: &'static [CommandSpec],
     /// What may follow the flags.
     pub rest: Rest,
     /// How many arguments are read, and advice for a caller who gives more. `None` if no argument is ignored.
@@ -42,10 +42,10 @@ pub enum Rest {
 const ARGUMENTS: &str = "args";
 const PROGRAM: &str = "program";
 
-impl Verb {
+impl CommandSpec {
     /// A command without flags.
     pub const fn new(usage: &'static str, short: &'static str) -> Self {
-        Self { usage, short, long: "", flags: &[], shared: &[], verbs: &[], rest: Rest::Arguments, reads: None }
+        Self { usage, short, long: "", flags: &[], shared: &[], subcommands: &[], rest: Rest::Arguments, reads: None }
     }
 
     /// Sets the flags.
@@ -66,8 +66,8 @@ impl Verb {
     }
 
     /// Sets the subcommands.
-    pub const fn verbs(mut self, verbs: &'static [Verb]) -> Self {
-        self.verbs = verbs;
+    pub const fn subcommands(mut self, subcommands: &'static [CommandSpec]) -> Self {
+        self.subcommands = subcommands;
         self
     }
 
@@ -79,7 +79,7 @@ impl Verb {
 
     /// The clap command with its subcommands, for shell completion.
     pub fn tree(&self) -> Command {
-        self.command().subcommands(self.verbs.iter().map(Verb::tree))
+        self.command().subcommands(self.subcommands.iter().map(CommandSpec::tree))
     }
 
     /// The clap command without subcommands.
@@ -107,7 +107,7 @@ pub fn arguments(matches: &ArgMatches) -> Vec<Vec<u8>> {
     bytes(matches, ARGUMENTS)
 }
 
-/// The arguments after `--`, for a verb with [`Rest::Program`].
+/// The arguments after `--`, for a command with [`Rest::Program`].
 pub fn program(matches: &ArgMatches) -> Vec<Vec<u8>> {
     bytes(matches, PROGRAM)
 }
