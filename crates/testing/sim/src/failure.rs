@@ -15,7 +15,7 @@ const SOURCES: [(&str, Cause); 9] = [
     ("testing/sim/src/check.rs", Cause::Checker),
     ("testing/sim/src/record.rs", Cause::Checker),
     ("testing/sim/src/world/watch_client.rs", Cause::Checker),
-    ("core/disk/src/sim", Cause::Accident),
+    ("core/disk/src/sim", Cause::Unrelated),
     ("core/disk/src", Cause::Invariant),
     ("core/member/src", Cause::Invariant),
     ("core/raft/src", Cause::Invariant),
@@ -33,7 +33,7 @@ pub enum Cause {
     /// An assertion of the product has failed.
     Invariant,
     /// Anything else, such as an `unwrap` or a scenario whose intended situation did not occur.
-    Accident,
+    Unrelated,
 }
 
 /// The panic of a run.
@@ -78,7 +78,7 @@ pub fn catch<T>(run: impl FnOnce() -> T + UnwindSafe) -> Result<T, Failure> {
 
 fn failure_of(info: &PanicHookInfo) -> Failure {
     Failure {
-        cause: info.location().and_then(cause_at).unwrap_or(Cause::Accident),
+        cause: info.location().and_then(cause_at).unwrap_or(Cause::Unrelated),
         location: info.location().map(Location::to_string).unwrap_or_default(),
         message: info.payload_as_str().unwrap_or_default().to_owned(),
     }

@@ -68,7 +68,7 @@ pub enum Fault {
     /// All links add up to half a second of delay for this time.
     SlowNetwork(Micros),
     /// A member's responses to clients are lost for this time.
-    AnswersLost(usize, Micros),
+    ResponsesLost(usize, Micros),
     /// A process crashes this many more times, each soon after its start.
     CrashLoop(usize, u32),
     /// All members but one are suspended for this time.
@@ -86,15 +86,15 @@ pub enum Fault {
     /// One direction between two members delivers one message at a time for this time.
     SlowDrain(usize, usize, Micros),
     /// For this time, some messages are delivered again seconds later.
-    Echoes(Micros),
+    LateDuplicates(Micros),
     /// 30 % of messages are lost for this time.
     LossyNetwork(Micros),
     /// All links of one member are slow for this time, without loss.
     SlowMember(usize, Micros),
     /// The leader receives messages but cannot send any.
-    LeaderMuted,
+    LeaderCannotSend,
     /// The leader sends messages but cannot receive any.
-    LeaderDeaf,
+    LeaderCannotReceive,
     /// The leader is suspended for this time.
     LeaderPaused(Micros),
     /// The machines of all but the leader lose power at once.
@@ -142,7 +142,7 @@ pub const NAMES: [&str; KINDS] = [
     "Alarm",
     "PowerLossAtVote",
     "SlowNetwork",
-    "AnswersLost",
+    "ResponsesLost",
     "CrashLoop",
     "PauseOthers",
     "LeaderPowerLoss",
@@ -151,11 +151,11 @@ pub const NAMES: [&str; KINDS] = [
     "Ring",
     "Bridge",
     "SlowDrain",
-    "Echoes",
+    "LateDuplicates",
     "LossyNetwork",
     "SlowMember",
-    "LeaderMuted",
-    "LeaderDeaf",
+    "LeaderCannotSend",
+    "LeaderCannotReceive",
     "LeaderPaused",
     "FollowersPowerLoss",
     "StopAll",
@@ -181,13 +181,13 @@ impl Fault {
     }
 }
 
-/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `beyond` corrupt more than one
+/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `unlimited_faults` corrupt more than one
 /// disk at a time.
-pub fn can_overlap(one: usize, other: usize, beyond: bool) -> bool {
+pub fn can_overlap(one: usize, other: usize, unlimited_faults: bool) -> bool {
     one != other
         && one != HEAL
         && other != HEAL
-        && (beyond || !(CORRUPTIONS.contains(&one) && CORRUPTIONS.contains(&other)))
+        && (unlimited_faults || !(CORRUPTIONS.contains(&one) && CORRUPTIONS.contains(&other)))
 }
 
 /// The kinds that corrupt or lose a disk.
@@ -217,16 +217,16 @@ impl Plan {
         Plan::draw_for(rng, false)
     }
 
-    fn draw_for(rng: &mut Rng, beyond: bool) -> Plan {
+    fn draw_for(rng: &mut Rng, unlimited_faults: bool) -> Plan {
         let mut weights = std::array::from_fn(|_| if rng.bool() { rng.u32(1..10) } else { 0 });
         let pair = (rng.usize(..KINDS), rng.usize(..KINDS));
         (weights[pair.0], weights[pair.1]) = (40, 40);
-        let pair = can_overlap(pair.0, pair.1, beyond).then_some(pair);
+        let pair = can_overlap(pair.0, pair.1, unlimited_faults).then_some(pair);
         Plan { every: rng.u64(300_000..4_000_000), weights, pair }
     }
 
     /// Draws the mix of a run that corrupts any number of disks. It includes every kind of corruption.
-    pub fn draw_beyond(rng: &mut Rng) -> Plan {
+    pub fn draw_unlimited(rng: &mut Rng) -> Plan {
         let mut plan = Plan::draw_for(rng, true);
         plan.every = rng.u64(200_000..1_500_000);
         CORRUPTIONS.into_iter().for_each(|kind| plan.weights[kind] = rng.u32(2..6));
@@ -316,7 +316,7 @@ impl Fault {
             27 => Fault::Alarm(one, rng.u8(..3) == 0),
             28 => Fault::PowerLossAtVote(one),
             29 => Fault::SlowNetwork(rng.u64(200_000..6_000_000)),
-            30 => Fault::AnswersLost(one, rng.u64(50_000..4_000_000)),
+            30 => Fault::ResponsesLost(one, rng.u64(50_000..4_000_000)),
             31 => Fault::CrashLoop(one, rng.u32(2..6)),
             32 => Fault::PauseOthers(one, rng.u64(100_000..3_000_000)),
             33 => Fault::LeaderPowerLoss,
@@ -325,11 +325,11 @@ impl Fault {
             36 => Fault::Ring,
             37 => Fault::Bridge(one),
             38 => Fault::SlowDrain(one, other(rng), rng.u64(200_000..5_000_000)),
-            39 => Fault::Echoes(rng.u64(200_000..4_000_000)),
+            39 => Fault::LateDuplicates(rng.u64(200_000..4_000_000)),
             40 => Fault::LossyNetwork(rng.u64(200_000..4_000_000)),
             41 => Fault::SlowMember(one, rng.u64(200_000..6_000_000)),
-            42 => Fault::LeaderMuted,
-            43 => Fault::LeaderDeaf,
+            42 => Fault::LeaderCannotSend,
+            43 => Fault::LeaderCannotReceive,
             44 => Fault::LeaderPaused(rng.u64(200_000..5_000_000)),
             45 => Fault::FollowersPowerLoss,
             46 => Fault::StopAll,

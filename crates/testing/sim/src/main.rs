@@ -1,4 +1,4 @@
-//! `sim replay SEED`, `sim seeds N`, `sim minutes N`, `sim beyond N`, `sim mutants N`, `sim matrix N`; see `usage`.
+//! The command line of the simulator. `usage` lists the commands.
 
 use sim::check::auth::Decisions;
 use sim::faults::{HEAL, KINDS, NAMES, can_overlap};
@@ -45,8 +45,12 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
         ["replay", seed] => replay(world(seed.parse().ok()?)),
         ["seeds", count] => run_many(world, from..from.saturating_add(count.parse().ok()?), None),
         ["minutes", minutes] => run_many(world, from..u64::MAX, Some(minutes.parse().ok()?)),
-        ["beyond", count] => beyond(world, from..from.saturating_add(count.parse().ok()?)),
-        ["beyond", "replay", seed] => replay(Settings { beyond: true, ..world(seed.parse().ok()?) }),
+        ["unlimited-faults" | "beyond", count] => {
+            run_unlimited_faults(world, from..from.saturating_add(count.parse().ok()?))
+        }
+        ["unlimited-faults" | "beyond", "replay", seed] => {
+            replay(Settings { unlimited_faults: true, ..world(seed.parse().ok()?) })
+        }
         ["scenario", name, seed] => run_scenario(name, seed.parse().ok()?, None),
         ["scenario", name, seed, mutant] => run_scenario(name, seed.parse().ok()?, Some(mutant)),
         ["mutants", seeds] => mutants(seeds.parse().ok()?, None),
@@ -61,8 +65,8 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
 fn usage() -> ExitCode {
     eprintln!(
         "usage: sim replay SEED | sim seeds N [--from SEED] [--members 1..7] | sim minutes N [--from SEED] | \
-         sim beyond N [--from SEED] | sim beyond replay SEED | sim scenario NAME SEED [MUTANT] | sim mutants N [NAME] | \
-         sim matrix N [NAME] | sim history N"
+         sim unlimited-faults N [--from SEED] | sim unlimited-faults replay SEED | sim scenario NAME SEED [MUTANT] | \
+         sim mutants N [NAME] | sim matrix N [NAME] | sim history N"
     );
     ExitCode::from(2)
 }
@@ -168,8 +172,8 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
 }
 
 /// Runs seeds that corrupt the disks of any number of members.
-fn beyond(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>) -> ExitCode {
-    let (total, failed) = run_all(|seed| Settings { beyond: true, ..world(seed) }, seeds, || false);
+fn run_unlimited_faults(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>) -> ExitCode {
+    let (total, failed) = run_all(|seed| Settings { unlimited_faults: true, ..world(seed) }, seeds, || false);
     let counts = total.counts;
     println!(
         "{} seeds with corrupt disks on any number of members: {} halted, {} could continue; {} requests, {} answered, \
@@ -186,7 +190,7 @@ fn beyond(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>) -> ExitCode
     );
     print_decisions(&counts);
     print_fault_stats(&total.kinds, true);
-    report_failures(&failed, " --beyond")
+    report_failures(&failed, " --unlimited-faults")
 }
 
 fn print_decisions(counts: &Counts) {
@@ -199,7 +203,7 @@ fn print_decisions(counts: &Counts) {
 }
 
 /// Prints the fault kinds that had no effect and the pairs that never overlapped.
-fn print_fault_stats(kinds: &FaultStats, beyond: bool) {
+fn print_fault_stats(kinds: &FaultStats, unlimited_faults: bool) {
     let named = |wanted: &dyn Fn(usize) -> bool| {
         // Healing is not a fault.
         let names: Vec<&str> =
@@ -221,7 +225,8 @@ fn print_fault_stats(kinds: &FaultStats, beyond: bool) {
         .collect();
     println!("  fewest: {}", rarest.join(", "));
     let pairs = (0..KINDS).flat_map(|one| (0..one).map(move |other| (other, one)));
-    let possible: Vec<(usize, usize)> = pairs.filter(|&(one, other)| can_overlap(one, other, beyond)).collect();
+    let possible: Vec<(usize, usize)> =
+        pairs.filter(|&(one, other)| can_overlap(one, other, unlimited_faults)).collect();
     let missing: Vec<String> = possible
         .iter()
         .filter(|&&(one, other)| !kinds.have_overlapped(one, other))

@@ -138,7 +138,7 @@ impl Member {
         tuning: Tuning,
     ) -> Result<Member, Fault> {
         let Startup { now, mut id_seed } = startup;
-        if tuning.mutant == Some(Mutant::WallStandsStill) {
+        if tuning.mutant == Some(Mutant::ReusesIncarnation) {
             id_seed = 1;
         }
         let mut core = Config::new(identity.member_id, seed, id_seed, TIMING, tuning.catch_up_entries);
@@ -152,7 +152,7 @@ impl Member {
             _ => tuning.core.retained_bytes,
         };
         core.raft.retain_ticks = match tuning.mutant {
-            Some(Mutant::RetainsForEver) => u32::MAX,
+            Some(Mutant::RetainsWithoutProgress) => u32::MAX,
             _ => tuning.retain_ticks.unwrap_or(core.raft.retain_ticks),
         };
         core.checks_changes = false;
@@ -335,7 +335,7 @@ impl Member {
         }
         match written {
             Ok(mark) => mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark))),
-            Err(fault) if fault.is_full() && self.has_mutant(Mutant::FullMeansDone) => {
+            Err(fault) if fault.is_full() && self.has_mutant(Mutant::IgnoresFullDisk) => {
                 batch.last().into_iter().for_each(|last| self.core.step(Input::Appended(last.mark)));
             }
             Err(fault) if fault.is_full() => {
@@ -395,14 +395,14 @@ impl Member {
         })
         .map_err(|error| Fault::Mismatch(format!("writing to memory failed: {error}")))?;
         let conf_state = boot::raft_conf_state(&view.conf_state());
-        let index = view.applied() - u64::from(self.has_mutant(Mutant::SnapshotMisplaced));
+        let index = view.applied() - u64::from(self.has_mutant(Mutant::SnapshotIndexTooLow));
         let meta = raft::SnapshotMeta { index, term: view.term(), conf_state };
         Ok((meta, Content { bytes: image, sidecar: plan.snapshot_data() }))
     }
 
     /// Starts a read round for a renewal.
     pub fn confirm_leadership(&mut self, id: u64) {
-        let waits_on = self.has_mutant(Mutant::WaitsForItsDisk);
+        let waits_on = self.has_mutant(Mutant::RenewalWaitsForDisk);
         self.core.step(if waits_on { Input::Read(id) } else { Input::ReadAsLeader(id) });
     }
 

@@ -16,9 +16,9 @@ pub enum Mutant {
     /// The log writes and never syncs.
     SkipsSync,
     /// The log writes entries but omits terms and votes.
-    ForgetsVotes,
+    OmitsVotes,
     /// Entries are reported to Core as durable in Store when they are only applied.
-    LogForgetsEarly,
+    ReportsDurableEarly,
     /// Clients read the View of the previous batch.
     PublishesLate,
     /// A linearizable read skips its read round.
@@ -26,19 +26,19 @@ pub enum Mutant {
     /// Hub misses the events of one revision in twenty.
     DropsEvents,
     /// Hub is not notified that a snapshot has replaced Store.
-    SnapshotUnheard,
+    SkipsRestoreNotification,
     /// A watch resumes one revision late.
     ResumesLate,
     /// Leases expire three seconds early.
     ExpiresEarly,
     /// A renewal is confirmed but does not extend the deadline.
-    RenewalsUnheard,
+    RenewalKeepsDeadline,
     /// One member skips one put in fifty.
     SkipsEntry,
     /// A snapshot gets its final name before it is synced.
     SnapshotUnsynced,
     /// A watch receives some events twice (etcd #15248).
-    DoublesEvents,
+    DuplicatesEvents,
     /// Hub receives the events of a batch in reverse order.
     SwapsEvents,
     /// A progress notification overtakes the events that it covers (etcd #15220).
@@ -50,13 +50,13 @@ pub enum Mutant {
     /// One member applies an entry again in place of the next (etcd #14685).
     RepeatsEntry,
     /// A renewal of an expired or revoked lease is confirmed (etcd #20615).
-    RenewsTheDead,
+    RenewsEndedLease,
     /// Every start uses the same incarnation number, so ids repeat.
-    WallStandsStill,
+    ReusesIncarnation,
     /// One member does not pass configuration changes to raft.
-    ForgetsChanges,
+    SkipsConfChanges,
     /// A snapshot's index is one lower than that of its contents (etcd #13922).
-    SnapshotMisplaced,
+    SnapshotIndexTooLow,
     /// One member skips compactions (etcd #17780).
     SkipsCompaction,
     /// One member skips one lease grant in five (etcd #13932).
@@ -68,91 +68,91 @@ pub enum Mutant {
     /// Hub misses one deletion in four (etcd #18089).
     DropsDeletions,
     /// A write to a full disk counts as successful (etcd #4744).
-    FullMeansDone,
+    IgnoresFullDisk,
     /// One member skips leases with negative ids (etcd #14239).
     DropsNegativeLeases,
     /// One member skips the ranges in transactions (etcd #18667).
     StripsReads,
     /// A deposed leader keeps revoking leases (etcd #12528).
-    DeposedExpires,
+    DeposedLeaderRevokes,
     /// A new leader gives every lease one second (etcd #13508).
-    ForgetsTtls,
+    ShortensTtls,
     /// A watch is not notified that a compaction has ended it (etcd #17529).
-    CompactedUntold,
+    OmitsCompactedResponse,
     /// Keeper loses track of the revocations that it has proposed.
-    EndsTwice,
+    RevokesTwice,
     /// A renewal is confirmed although a checkpoint with less time remains.
-    RenewsOverCheckpoints,
+    RenewalKeepsCheckpoint,
     /// Every checkpoint records one remaining second.
-    CheckpointsTooLittle,
+    ShortensCheckpoints,
     /// One member lists an alarm twice if it is raised again (etcd #13475).
-    AlarmsTwice,
+    DuplicatesAlarms,
     /// One member ignores alarms for member 0 (etcd #14530).
-    DropsAlarmsOfNobody,
+    DropsMemberZeroAlarms,
     /// A client retries after a timeout and attributes the response to its first attempt (etcd #14890).
-    RetriesBlindly,
+    RetriesAfterTimeout,
     /// A message that a connection reset has truncated is accepted as complete.
-    TornMessages,
+    AcceptsTruncatedMessages,
     /// A member that lost its disk restarts empty under its old id.
-    ComesBackEmpty,
+    RestartsEmpty,
     /// A member restarts on a corrupt disk (etcd #14102).
-    ComesBackRotten,
+    RestartsCorrupt,
     /// The directory of the write-ahead log is not synced (etcd #6368).
-    NamesUnsynced,
+    LogDirectoryUnsynced,
     /// The directory is not synced after a sweep creates or removes files (etcd #11613).
     SweepsUnsynced,
     /// A snapshot has the current position but the contents of the previous snapshot (etcd #20271).
-    SnapshotOfBefore,
+    StaleSnapshot,
     /// A leader with a stalled disk does not transfer leadership (etcd #15247).
-    KeepsOffice,
+    StalledLeaderStays,
     /// Unread watch responses return credit (etcd #16839).
     UnboundedWatch,
     /// A watch from revision −1 starts at the first revision (etcd #20707).
-    MinusOneIsFirst,
+    AcceptsNegativeStart,
     /// The revocation of one lease in five is never proposed.
-    ForgetsEnds,
+    SkipsRevocations,
     /// A successful revocation reports that the lease was not found.
-    DeniesEnds,
+    RevokeReportsNotFound,
     /// Store's backlog has no limit.
     StoreUnbounded,
     /// A sync of the revision log is skipped but reported as complete.
-    SyncsUnwritten,
+    SkipsStoreSync,
     /// A late heartbeat response counts for the newest heartbeat (etcd #20418).
-    LateAnswersCount,
+    CountsStaleHeartbeats,
     /// A lease expires at the start of its last millisecond.
-    EndsWithinItsLast,
+    RoundsDeadlineDown,
     /// A renewal is confirmed regardless of the age of its read round.
-    OldProofs,
+    AcceptsOldReadRounds,
     /// A renewal waits for the disk of a deposed leader.
-    WaitsForItsDisk,
+    RenewalWaitsForDisk,
     /// Watch filters are ignored.
     IgnoresFilters,
     /// A watch from a future revision starts now.
-    FutureIsNow,
+    IgnoresFutureStart,
     /// A watch from "now" starts one revision early.
-    NowIsBefore,
+    WatchStartsEarly,
     /// A progress response reports the revision of the View instead of the sent revision.
-    ProgressOfTheView,
+    ReportsUnsentProgress,
     /// Previous values are omitted in one revision in ten.
-    ForgetsPrevious,
+    OmitsPrevKv,
     /// Fragments are sent to watches that did not request them.
     FragmentsAll,
     /// The leader drops every second concurrent membership change without a response.
     DropsChanges,
     /// A forwarded proposal is not bound to its term, so a later leader may append it.
-    OutlivesItsTerm,
+    ProposalIgnoresTerm,
     /// A forwarded proposal is retried as soon as another entry of the same term is applied.
-    AnewTooSoon,
+    ReproposesEarly,
     /// A View is published before Hub receives it.
-    HubHearsLate,
+    NotifiesHubLate,
     /// The lease driver receives each batch of changes only with the next one, after the responses.
-    LeasesHeardLate,
+    NotifiesLeasesLate,
     /// Swaps two effects: responses are sent before the View is published.
-    AnswersBeforePublish,
+    RespondsBeforePublish,
     /// Swaps two effects: responses are sent before the lease driver receives the changes.
-    AnswersBeforeLeases,
+    RespondsBeforeLeases,
     /// Swaps two effects: Core receives the applied index before the responses are sent.
-    AppliedBeforeAnswers,
+    AppliedBeforeResponses,
     /// Swaps two effects: the View is published before tokens are issued and revoked.
     PublishesBeforeTokens,
     /// A write with an old auth revision is applied.
@@ -166,11 +166,11 @@ pub enum Mutant {
     /// Open watches are not checked again when permissions change.
     WatchOutlivesPermission,
     /// The revocation of an expired lease is proposed without a caller.
-    ExpiresAsNobody,
+    ExpiresWithoutCaller,
     /// A leader releases its log without regard to members that receive or install a snapshot.
     RetainsNothing,
     /// The log that a leader retains for other members has no size limit.
     RetainsWithoutLimit,
     /// A leader retains its log for a member that makes no progress.
-    RetainsForEver,
+    RetainsWithoutProgress,
 }

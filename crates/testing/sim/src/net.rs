@@ -53,7 +53,7 @@ pub struct Net {
     /// Members whose messages, in both directions, take up to [`SLOW`] more.
     slow_members: BTreeMap<usize, Condition>,
     /// While active, messages may be delivered again later.
-    echoes: Condition,
+    late_duplicates: Condition,
     /// While active, 30 % of messages are lost.
     lossy: Condition,
 }
@@ -63,7 +63,7 @@ const THROTTLE_MAX: Micros = 60_000;
 /// The loss probability of a lossy network.
 const LOSSY: f64 = 0.3;
 /// The probability and the maximum delay of a late duplicate.
-const ECHO: (f64, Micros) = (0.1, 6_000_000);
+const LATE_DUPLICATE: (f64, Micros) = (0.1, 6_000_000);
 
 /// The maximum delay that a slow network adds.
 const SLOW: Micros = 500_000;
@@ -78,7 +78,7 @@ impl Net {
             throttled: BTreeMap::new(),
             slow: Condition::default(),
             slow_members: BTreeMap::new(),
-            echoes: Condition::default(),
+            late_duplicates: Condition::default(),
             lossy: Condition::default(),
         }
     }
@@ -115,9 +115,9 @@ impl Net {
             let behind = *through - now;
             arrivals.iter_mut().for_each(|wait| *wait += behind);
         }
-        let (probability, later) = ECHO;
-        if self.echoes.is_active(now) && happens(rng, probability) {
-            self.echoes.record_effect(ledger, now);
+        let (probability, later) = LATE_DUPLICATE;
+        if self.late_duplicates.is_active(now) && happens(rng, probability) {
+            self.late_duplicates.record_effect(ledger, now);
             arrivals.push(rng.u64(SLOW..later));
         }
         arrivals
@@ -130,7 +130,7 @@ impl Net {
 
     /// Whether there are no faults for [`Net::heal`] to end.
     pub fn is_healthy(&self) -> bool {
-        let for_now = [self.slow, self.echoes, self.lossy].iter().all(|condition| condition.until == 0);
+        let for_now = [self.slow, self.late_duplicates, self.lossy].iter().all(|condition| condition.until == 0);
         for_now
             && self.cut.is_empty()
             && self.clogged.is_empty()
@@ -168,8 +168,8 @@ impl Net {
     }
 
     /// Delivers some messages again later.
-    pub fn echo(&mut self, echoes: Condition) {
-        self.echoes = echoes;
+    pub fn duplicate_late(&mut self, late_duplicates: Condition) {
+        self.late_duplicates = late_duplicates;
     }
 
     /// Drops many messages.

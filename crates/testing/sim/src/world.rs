@@ -2,7 +2,6 @@
 
 mod auth;
 mod backups;
-mod beyond;
 mod catch_up;
 mod chain_check;
 mod changes;
@@ -22,6 +21,7 @@ mod retained;
 mod scripted;
 mod sending;
 mod slot;
+mod unlimited_faults;
 mod watch_client;
 mod watchers;
 
@@ -70,7 +70,7 @@ pub struct Settings {
     /// Overrides the cluster size that the seed chooses.
     pub members: Option<usize>,
     /// Go beyond the fault model: corrupt the disks of any number of members.
-    pub beyond: bool,
+    pub unlimited_faults: bool,
     /// Add users, roles and permissions to the load.
     pub auth: bool,
     /// Give some members links of limited bandwidth. Runs beyond the fault model ignore this.
@@ -88,7 +88,7 @@ impl Settings {
             verbose: false,
             mutant: None,
             members: None,
-            beyond: false,
+            unlimited_faults: false,
             auth,
             slow_links,
         }
@@ -125,8 +125,8 @@ pub struct Outcome {
 pub fn run(settings: Settings) -> Outcome {
     let mut world = World::new(settings);
     world.run_load();
-    if settings.beyond {
-        return world.end_beyond();
+    if settings.unlimited_faults {
+        return world.end_unlimited_faults();
     }
     if !world.retains_too_little() {
         world.catch_up();
@@ -172,7 +172,7 @@ pub struct World {
     /// The load has ended too.
     quiescing: bool,
     /// Any number of disks may be corrupted, and a member that exits on one stays down.
-    beyond: bool,
+    unlimited_faults: bool,
     /// Members restart after 50 ms.
     quick_restarts: bool,
     /// Disables the chain checker, so that the members must detect divergence themselves.
@@ -200,7 +200,7 @@ pub struct World {
     /// The period in which the last requested leadership transfer can have an effect.
     transfer: Condition,
     /// Proposed alarms: the request, its time and the fault.
-    alarms_asked: Vec<(u64, Micros, FaultId)>,
+    alarms_requested: Vec<(u64, Micros, FaultId)>,
 }
 
 impl World {
@@ -210,12 +210,12 @@ impl World {
         let drawn = [3, 3, 3, 5, 5, 1, 2, 4, 6, 7][rngs.faults.usize(..10)];
         let count = settings.members.unwrap_or(drawn);
         let profile = NetProfile::draw(&mut rngs.net);
-        let plan = match settings.beyond {
-            true => Plan::draw_beyond(&mut rngs.faults),
+        let plan = match settings.unlimited_faults {
+            true => Plan::draw_unlimited(&mut rngs.faults),
             false => Plan::draw(&mut rngs.faults),
         };
         let mut world = World::with(settings, rngs, count, profile, plan);
-        if settings.slow_links && !settings.beyond {
+        if settings.slow_links && !settings.unlimited_faults {
             world.draw_speeds();
         }
         world
@@ -255,7 +255,7 @@ impl World {
             load_ends: settings.duration,
             faults_ended: None,
             quiescing: false,
-            beyond: settings.beyond,
+            unlimited_faults: settings.unlimited_faults,
             quick_restarts: false,
             chain_checker_off: false,
             images: Vec::new(),
@@ -270,7 +270,7 @@ impl World {
             ledger: Ledger::default(),
             next_follow_up: 0,
             transfer: Condition::default(),
-            alarms_asked: Vec::new(),
+            alarms_requested: Vec::new(),
             rngs,
         };
         check::raft::begins(&mut world.record.raft, world.first_changes.len());

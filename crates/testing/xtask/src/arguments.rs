@@ -39,8 +39,8 @@ pub enum Task {
         #[arg(long, requires = "seeds")]
         members: Option<u64>,
         /// Corrupt or lose the disks of any number of members; requires correct responses or a safe halt
-        #[arg(long, conflicts_with_all = ["minutes", "members"])]
-        beyond: bool,
+        #[arg(long, alias = "beyond", conflicts_with_all = ["minutes", "members"])]
+        unlimited_faults: bool,
     },
     /// Runs the same load against Quorate and the real etcd, alternately
     Bench {

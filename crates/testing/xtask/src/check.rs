@@ -9,7 +9,7 @@ use std::time::Instant;
 const CHECK_SEEDS: u64 = 2_000;
 
 /// Additional seeds with disk corruption on any number of members.
-const CHECK_SEEDS_BEYOND: u64 = 500;
+const CHECK_SEEDS_UNLIMITED_FAULTS: u64 = 500;
 
 /// The fault injection rounds of each check.
 const CHAOS: [chaos::Options; 2] = [faults(1940, 3), faults(4234, 5)];
@@ -127,12 +127,12 @@ pub fn sim(seed: Option<u64>, seeds: Option<u64>, minutes: Option<u64>, members:
 }
 
 /// Like `sim`, with disk corruption on any number of members.
-pub fn sim_beyond(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
+pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
     let mut command = Command::new(build::programs(&["sim"])?.join("sim"));
-    command.current_dir(shell::root()).arg("beyond");
+    command.current_dir(shell::root()).arg("unlimited-faults");
     match seed {
         Some(seed) => command.arg("replay").arg(seed.to_string()),
-        None => command.arg(seeds.unwrap_or(CHECK_SEEDS_BEYOND).to_string()),
+        None => command.arg(seeds.unwrap_or(CHECK_SEEDS_UNLIMITED_FAULTS).to_string()),
     };
     shell::run(command)
 }
@@ -153,7 +153,7 @@ pub fn bench(rest: &[String]) -> Result<()> {
 /// Runs the simulator on many seeds. Scenarios and mutants run with the tests instead.
 fn simulate() -> Result<()> {
     sim(None, Some(CHECK_SEEDS), None, None)?;
-    sim_beyond(None, Some(CHECK_SEEDS_BEYOND))
+    sim_unlimited_faults(None, Some(CHECK_SEEDS_UNLIMITED_FAULTS))
 }
 
 /// The schedule is fixed, like the simulator's seeds. `cargo x chaos` generates other schedules.

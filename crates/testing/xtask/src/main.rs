@@ -30,8 +30,10 @@ fn main() -> Result<()> {
         Task::Check { all, only } => check::check(all, only.as_deref()),
         Task::Fix => check::fix(),
         Task::Tidy => tidy::tidy(),
-        Task::Sim { seed, seeds, beyond: true, .. } => check::sim_beyond(seed, seeds),
-        Task::Sim { seed, seeds, minutes, members, beyond: false } => check::sim(seed, seeds, minutes, members),
+        Task::Sim { seed, seeds, unlimited_faults: true, .. } => check::sim_unlimited_faults(seed, seeds),
+        Task::Sim { seed, seeds, minutes, members, unlimited_faults: false } => {
+            check::sim(seed, seeds, minutes, members)
+        }
         Task::Bench { rest } => check::bench(&rest),
         Task::Compat { clients: Some(name), .. } => clients::run(Some(&name)),
         Task::Compat { seed, minutes, release, clients: None } => {

@@ -41,8 +41,8 @@ impl Leases {
     /// Sets the term in which this member is the leader, or `None` if it is not.
     pub fn leads(&mut self, term: Option<Term>, view: &View<SimDisk>, now: Micros) {
         match self.mutant {
-            Some(Mutant::DeposedExpires) if term.is_none() => return,
-            Some(Mutant::ForgetsTtls) if term.is_some() => {
+            Some(Mutant::DeposedLeaderRevokes) if term.is_none() => return,
+            Some(Mutant::ShortensTtls) if term.is_some() => {
                 let forgotten = leases_of(view).map(|lease| Granted { remaining_seconds: 1, ..lease });
                 self.driver.reset(forgotten, now / 1_000);
             }
@@ -59,13 +59,13 @@ impl Leases {
     /// Handles a client's renewal request.
     pub fn keep_alive(&mut self, request: u64, lease: LeaseId, now: Micros) {
         let now_ms = now / 1_000;
-        if self.mutant == Some(Mutant::RenewalsUnheard) {
+        if self.mutant == Some(Mutant::RenewalKeepsDeadline) {
             let remaining = self.driver.remaining(lease, now_ms).ok().flatten();
             self.renewed.push((request, lease, remaining.map(|left| left.granted_seconds)));
             return;
         }
         self.driver.keep_alive(lease, (request, lease), now_ms);
-        if self.mutant == Some(Mutant::RenewsOverCheckpoints) {
+        if self.mutant == Some(Mutant::RenewalKeepsCheckpoint) {
             // Pretend that the clearing checkpoint is already applied.
             self.driver.changed(LeaseChange::Checkpointed { id: lease, remaining_seconds: 0 }, now_ms);
         }
@@ -75,7 +75,7 @@ impl Leases {
     pub fn poll(&mut self, now: Micros) {
         let early = match self.mutant {
             Some(Mutant::ExpiresEarly) => 3_000,
-            Some(Mutant::EndsWithinItsLast) => 1,
+            Some(Mutant::RoundsDeadlineDown) => 1,
             _ => 0,
         };
         self.driver.poll(now / 1_000 + early);
@@ -96,7 +96,7 @@ impl Leases {
     pub fn next_proposal(&mut self) -> Option<LeaseProposal> {
         while let Some(effect) = self.driver.next_effect() {
             match effect {
-                Effect::Answer((request, lease), Ok(None)) if self.mutant == Some(Mutant::RenewsTheDead) => {
+                Effect::Answer((request, lease), Ok(None)) if self.mutant == Some(Mutant::RenewsEndedLease) => {
                     self.renewed.push((request, lease, Some(5)));
                 }
                 Effect::Answer((request, lease), Ok(seconds)) => self.renewed.push((request, lease, seconds)),
@@ -113,10 +113,10 @@ impl Leases {
     /// Mutates or drops a proposal.
     fn mutate(&self, what: &Proposed, mut request: InternalRaftRequest) -> Option<InternalRaftRequest> {
         match (self.mutant, what) {
-            (Some(Mutant::ForgetsEnds), Proposed::Revocation(lease)) if lease % 5 == 0 => return None,
-            (Some(Mutant::ExpiresAsNobody), Proposed::Revocation(_)) => request.header = None,
-            (Some(Mutant::RenewsOverCheckpoints), Proposed::Clearing(_)) => return None,
-            (Some(Mutant::CheckpointsTooLittle), Proposed::Checkpoints(_)) => {
+            (Some(Mutant::SkipsRevocations), Proposed::Revocation(lease)) if lease % 5 == 0 => return None,
+            (Some(Mutant::ExpiresWithoutCaller), Proposed::Revocation(_)) => request.header = None,
+            (Some(Mutant::RenewalKeepsCheckpoint), Proposed::Clearing(_)) => return None,
+            (Some(Mutant::ShortensCheckpoints), Proposed::Checkpoints(_)) => {
                 let checkpoints = request.lease_checkpoint.iter_mut().flat_map(|all| &mut all.checkpoints);
                 checkpoints.for_each(|checkpoint| checkpoint.remaining_ttl = 1);
             }
@@ -129,7 +129,7 @@ impl Leases {
     pub fn proposed(&mut self, request: u64, what: Proposed, now: Micros) {
         let is_end = matches!(what, Proposed::Revocation(_));
         self.driver.proposed(request, what, now / 1_000);
-        if is_end && self.mutant == Some(Mutant::EndsTwice) {
+        if is_end && self.mutant == Some(Mutant::RevokesTwice) {
             // The driver immediately loses track of the proposal.
             self.driver.rejected(request);
         }

@@ -24,7 +24,7 @@ impl Member {
         let appends = batch.iter().cloned();
         match self.tuning.mutant? {
             Mutant::SkipsSync => Some(appends.map(|append| Append { must_sync: false, ..append }).collect()),
-            Mutant::ForgetsVotes => Some(appends.map(|append| Append { hard_state: None, ..append }).collect()),
+            Mutant::OmitsVotes => Some(appends.map(|append| Append { hard_state: None, ..append }).collect()),
             _ => None,
         }
     }
@@ -54,12 +54,12 @@ impl Member {
                     }
                 }
                 Some(Mutant::SkipsAlarm) if request.alarm.is_some() => entry.data.clear(),
-                Some(Mutant::DropsAlarmsOfNobody)
+                Some(Mutant::DropsMemberZeroAlarms)
                     if request.alarm.as_ref().is_some_and(|alarm| alarm.member_id == 0) =>
                 {
                     entry.data.clear();
                 }
-                Some(Mutant::AlarmsTwice) => {
+                Some(Mutant::DuplicatesAlarms) => {
                     let is_active = |id: u64| self.published.alarms().iter().any(|active| active.member == id);
                     if let Some(alarm) =
                         request.alarm.as_mut().filter(|alarm| alarm.action == 1 && is_active(alarm.member_id))
@@ -100,7 +100,7 @@ impl Member {
 
     /// Records forwarded proposals for a mutant that retries them.
     pub fn forwards(&mut self, message: &raft::Message) {
-        if message.kind != MessageKind::Prop || !self.has_mutant(Mutant::AnewTooSoon) {
+        if message.kind != MessageKind::Prop || !self.has_mutant(Mutant::ReproposesEarly) {
             return;
         }
         let (term, own) = (self.core.status().term, self.log.identity().member_id & 0xffff);
@@ -127,8 +127,8 @@ impl Member {
     pub fn mutate_watch(&self, request: &mut WatchCreateRequest, current: i64, resumes: bool) {
         match self.tuning.mutant {
             Some(Mutant::IgnoresFilters) => request.filters.clear(),
-            Some(Mutant::FutureIsNow) if request.start_revision > current + 1 => request.start_revision = 0,
-            Some(Mutant::NowIsBefore) if request.start_revision == 0 => request.start_revision = current.max(1),
+            Some(Mutant::IgnoresFutureStart) if request.start_revision > current + 1 => request.start_revision = 0,
+            Some(Mutant::WatchStartsEarly) if request.start_revision == 0 => request.start_revision = current.max(1),
             Some(Mutant::ResumesLate) if resumes => request.start_revision += 1,
             Some(Mutant::FragmentsAll) => request.fragment = true,
             _ => {}
@@ -150,12 +150,12 @@ impl Member {
 
     /// Mutates Hub's responses.
     pub(super) fn mutate_responses(&mut self, mut out: Vec<(u64, Response)>) -> Vec<(u64, Response)> {
-        if self.has_mutant(Mutant::ProgressOfTheView) {
+        if self.has_mutant(Mutant::ReportsUnsentProgress) {
             let revision = self.published.revision();
             let answers = out.iter_mut().filter(|(_, response)| response.watch_id == -1 && !response.created);
             answers.for_each(|(_, response)| response.revision = revision);
         }
-        if self.has_mutant(Mutant::ForgetsPrevious) {
+        if self.has_mutant(Mutant::OmitsPrevKv) {
             let is_affected = |revision: i64| revision % 10 == 0;
             let responses = out.iter_mut().filter(|(_, response)| is_affected(response.revision));
             responses.for_each(|(_, response)| response.events.iter_mut().for_each(|event| event.previous = None));
@@ -163,7 +163,7 @@ impl Member {
         if self.has_mutant(Mutant::ProgressOvertakes) {
             out = self.delay_events(out);
         }
-        if self.has_mutant(Mutant::DoublesEvents) {
+        if self.has_mutant(Mutant::DuplicatesEvents) {
             let is_duplicated =
                 |response: &&(u64, Response)| !response.1.events.is_empty() && response.1.revision % 7 == 0;
             out = out
@@ -172,7 +172,7 @@ impl Member {
                 .cloned()
                 .collect();
         }
-        if self.has_mutant(Mutant::CompactedUntold) {
+        if self.has_mutant(Mutant::OmitsCompactedResponse) {
             out.retain(|(_, response)| !response.canceled);
         }
         if self.has_mutant(Mutant::LosesFragments) {

@@ -23,7 +23,7 @@ impl Member {
     /// Performs the oldest pending sync and queues its completion for Store.
     pub fn work_sync(&mut self) -> Result<(), Fault> {
         let Some(sync) = self.syncs.pop_front() else { return Ok(()) };
-        if !self.has_mutant(Mutant::SyncsUnwritten) {
+        if !self.has_mutant(Mutant::SkipsStoreSync) {
             sync.0.sync().map_err(|source| store::Fault::disk(boot::dirs::STORE, source))?;
         }
         self.store_jobs.push_back(Job::Synced(sync));
@@ -74,17 +74,17 @@ impl Member {
         let Some(mut effect) = self.next_reordered()? else { return Ok(None) };
         match &mut effect {
             Effect::Publish(_, events) => self.mutate_events(events),
-            Effect::Answer(outcomes) if self.has_mutant(Mutant::DeniesEnds) => {
+            Effect::Answer(outcomes) if self.has_mutant(Mutant::RevokeReportsNotFound) => {
                 let ended = |reply: &Reply| matches!(reply, Reply::LeaseRevoke(_));
                 outcomes
                     .iter_mut()
                     .filter(|(_, outcome)| outcome.as_ref().is_ok_and(ended))
                     .for_each(|(_, outcome)| *outcome = Err(Refusal::LeaseNotFound));
             }
-            Effect::Applied(applied) if self.has_mutant(Mutant::ForgetsChanges) && self.is_even() => {
+            Effect::Applied(applied) if self.has_mutant(Mutant::SkipsConfChanges) && self.is_even() => {
                 applied.changes.clear();
             }
-            Effect::Sync(sync) if self.has_mutant(Mutant::LogForgetsEarly) => effect = Effect::Durable(sync.1),
+            Effect::Sync(sync) if self.has_mutant(Mutant::ReportsDurableEarly) => effect = Effect::Durable(sync.1),
             _ => {}
         }
         Ok(Some(effect))
@@ -97,10 +97,10 @@ impl Member {
         }
         let effect = self.store.next_effect()?;
         match (self.tuning.mutant, &effect) {
-            (Some(Mutant::AnswersBeforePublish), Some(Effect::Publish(..)))
+            (Some(Mutant::RespondsBeforePublish), Some(Effect::Publish(..)))
             | (Some(Mutant::PublishesBeforeTokens), Some(Effect::Auth(_)))
-            | (Some(Mutant::AnswersBeforeLeases), Some(Effect::Leases(_)))
-            | (Some(Mutant::AppliedBeforeAnswers), Some(Effect::Answer(_))) => {
+            | (Some(Mutant::RespondsBeforeLeases), Some(Effect::Leases(_)))
+            | (Some(Mutant::AppliedBeforeResponses), Some(Effect::Answer(_))) => {
                 self.swapped = effect;
                 self.store.next_effect()
             }
@@ -114,7 +114,7 @@ impl Member {
             Effect::Publish(view, events) => publish(self, view, Some(events))?,
             Effect::Replace(view) if self.has_mutant(Mutant::RestoreUnpublished) => self.notify_hub(&view, None)?,
             Effect::Replace(view) => publish(self, view, None)?,
-            Effect::Leases(changes) if self.has_mutant(Mutant::LeasesHeardLate) => {
+            Effect::Leases(changes) if self.has_mutant(Mutant::NotifiesLeasesLate) => {
                 let before = std::mem::replace(&mut self.withheld_leases, changes);
                 before.into_iter().for_each(|change| self.leases.changed(change, now));
             }
@@ -182,13 +182,13 @@ impl Publisher<SimDisk> for Member {
     fn notify_hub(&mut self, view: &View<SimDisk>, events: Option<AppliedEvents>) -> Result<(), Fault> {
         self.hub_notified = view.applied();
         match events {
-            Some(events) if self.has_mutant(Mutant::HubHearsLate) => {
+            Some(events) if self.has_mutant(Mutant::NotifiesHubLate) => {
                 if let Some((view, events)) = self.withheld_view.replace((view.clone(), events)) {
                     self.send_events(view, &events)?;
                 }
             }
             Some(events) => self.send_events(view.clone(), &events)?,
-            None if self.has_mutant(Mutant::SnapshotUnheard) => self.hub.publish(view.clone(), &[])?,
+            None if self.has_mutant(Mutant::SkipsRestoreNotification) => self.hub.publish(view.clone(), &[])?,
             None => self.hub.replaced(view.clone()),
         }
         Ok(())

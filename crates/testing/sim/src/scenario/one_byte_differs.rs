@@ -9,7 +9,7 @@ use crate::time::SECOND;
 use crate::world::World;
 
 /// Returns the microseconds from the corruption of one byte until all members have the alarm.
-pub fn noticed_after(seed: u64, members: usize) -> u64 {
+pub fn detection_time(seed: u64, members: usize) -> u64 {
     // Avoid snapshots, because one from a corrupt leader would spread the corruption.
     let (mut world, leader) = busy_with_catch_up(1_000_000, Variant::of(seed), members, |_| {});
     let mix = Mix { deletes: 0, txns: 0, compactions: 0, grants: 0, keep_alives: 0, revocations: 0, ..Mix::default() };

@@ -11,24 +11,24 @@ use proto::raftpb::{ConfChange, ConfChangeType};
 
 impl World {
     /// Requests a new peer URL for the member in slot `target`, through the member in slot `asked`.
-    pub fn ask_for_update(&mut self, asked: usize, target: usize) {
+    pub fn request_update(&mut self, asked: usize, target: usize) {
         let id = self.slots[target].id;
         let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:{}"]}}"#, self.now);
-        self.ask_for(asked, ConfChangeType::ConfChangeUpdateNode, id, context);
+        self.request_change(asked, ConfChangeType::ConfChangeUpdateNode, id, context);
     }
 
     /// An operator asks a member to add a learner that never starts, or to remove it.
-    pub fn ask_for_learner(&mut self, asked: usize, id: u64, is_present: bool) {
+    pub fn request_learner(&mut self, asked: usize, id: u64, is_present: bool) {
         match is_present {
-            true => self.ask_for(asked, ConfChangeType::ConfChangeRemoveNode, id, String::new()),
+            true => self.request_change(asked, ConfChangeType::ConfChangeRemoveNode, id, String::new()),
             false => {
                 let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":true}}"#);
-                self.ask_for(asked, ConfChangeType::ConfChangeAddLearnerNode, id, context);
+                self.request_change(asked, ConfChangeType::ConfChangeAddLearnerNode, id, context);
             }
         }
     }
 
-    fn ask_for(&mut self, asked: usize, kind: ConfChangeType, id: u64, context: String) {
+    fn request_change(&mut self, asked: usize, kind: ConfChangeType, id: u64, context: String) {
         let member = self.slots[asked].alive.as_mut().expect("the member is running");
         let request = member.ids.next_id();
         let change = ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
@@ -40,12 +40,12 @@ impl World {
     }
 
     /// Returns the numbers of pending, accepted and rejected changes.
-    pub fn changes_asked(&self) -> (usize, u64, u64) {
+    pub fn change_counts(&self) -> (usize, u64, u64) {
         (self.changes.open.len(), self.changes.accepted, self.changes.refused)
     }
 
     /// Whether all committed entries are durable in a member's log.
-    pub fn holds_all(&self, slot: usize) -> bool {
+    pub fn has_all_committed(&self, slot: usize) -> bool {
         let member = self.slots[slot].alive.as_ref();
         member.is_some_and(|member| member.core.raft_status().durable >= self.committed())
     }

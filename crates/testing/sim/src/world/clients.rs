@@ -98,7 +98,7 @@ impl World {
         }
         let open = self.clients[client].open.take();
         self.pending.retain(|_, waiting| *waiting != client);
-        let retries = self.tuning.mutant == Some(Mutant::RetriesBlindly) && !self.quiescing;
+        let retries = self.tuning.mutant == Some(Mutant::RetriesAfterTimeout) && !self.quiescing;
         if let Some(open) = open.filter(|open| open.write.is_some() && retries) {
             return self.retry(client, open);
         }
@@ -215,7 +215,7 @@ impl World {
         let client = self.pending.get(&(slot, id)).copied()?;
         let machine = &self.slots[slot];
         if machine.clients_cut.record_effect(&mut self.ledger, self.now)
-            | machine.answers_lost.record_effect(&mut self.ledger, self.now)
+            | machine.responses_lost.record_effect(&mut self.ledger, self.now)
         {
             // The response is lost, and the client will time out. The member must not retry the write.
             if let Some(open) = &mut self.clients[client].open {

@@ -110,7 +110,7 @@ impl World {
                 Effect::Answer(outcomes) => {
                     check::order::responds(member, &outcomes);
                     for (id, outcome) in outcomes {
-                        if self.dies_at_output(slot) {
+                        if self.is_killed_at_output(slot) {
                             return;
                         }
                         self.answered_write(slot, id, outcome);
@@ -173,7 +173,7 @@ impl World {
             machine.install_time = machine.speed.map_or(0, |speed| time_of(image.content.size(), speed.install));
             self.at(reply_at, Event::SnapshotSent(sender, incarnation, message.to, Some(image.clone())));
         }
-        if self.tuning.mutant == Some(Mutant::LateAnswersCount)
+        if self.tuning.mutant == Some(Mutant::CountsStaleHeartbeats)
             && message.kind == MessageKind::HeartbeatResp
             && !message.context.is_empty()
             && let Some(newest) = self.newest_heartbeats.get(&slot)
@@ -283,7 +283,7 @@ impl Dispatcher<'_> {
 
     /// Whether the member is running and does not crash at this output.
     fn survives_output(&mut self) -> bool {
-        self.member().is_some() && !self.world.dies_at_output(self.slot)
+        self.member().is_some() && !self.world.is_killed_at_output(self.slot)
     }
 }
 
@@ -295,7 +295,7 @@ impl Executor for Dispatcher<'_> {
             }
             let votes = message.kind == MessageKind::VoteResp && !message.reject;
             self.world.send(self.slot, message);
-            if votes && let Some(by) = self.world.slots[self.slot].dies_at_vote.take() {
+            if votes && let Some(by) = self.world.slots[self.slot].power_loss_at_vote.take() {
                 self.world.crash_by(self.slot, true, by);
             }
         }

@@ -7,7 +7,7 @@ use disk::{SimFaults, SimStats};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DiskFault {
     /// Power is lost during the operation with this number.
-    Dies(u64),
+    PowerLoss(u64),
     /// Writes and syncs fail.
     FailsToWrite,
     /// Reads fail.
@@ -15,13 +15,13 @@ pub(super) enum DiskFault {
     /// The disk is full.
     Full,
     /// Bits flip in written data.
-    Flips,
+    BitFlips,
     /// Writes go to wrong offsets.
-    Misplaces,
+    MisdirectedWrites,
     /// Reads return stale sectors.
-    ReadsStale,
+    StaleReads,
     /// Reads return data from wrong offsets.
-    ReadsElsewhere,
+    MisdirectedReads,
 }
 
 /// The active failure modes of a disk, each with its fault and its number of occurrences at the last check.
@@ -37,27 +37,27 @@ impl DiskFault {
     pub fn done(self, stats: &SimStats) -> u64 {
         match self {
             // A power loss is recorded when the process exits.
-            DiskFault::Dies(_) => 0,
+            DiskFault::PowerLoss(_) => 0,
             DiskFault::FailsToWrite => stats.write_errors + stats.sync_errors,
             DiskFault::FailsToRead => stats.read_errors,
             DiskFault::Full => stats.no_space,
-            DiskFault::Flips => stats.bit_flips,
-            DiskFault::Misplaces => stats.misdirected_writes,
-            DiskFault::ReadsStale => stats.stale_reads,
-            DiskFault::ReadsElsewhere => stats.misdirected_reads,
+            DiskFault::BitFlips => stats.bit_flips,
+            DiskFault::MisdirectedWrites => stats.misdirected_writes,
+            DiskFault::StaleReads => stats.stale_reads,
+            DiskFault::MisdirectedReads => stats.misdirected_reads,
         }
     }
 
     pub fn add_to(self, faults: &mut SimFaults) {
         match self {
-            DiskFault::Dies(at) => faults.dies_at = Some(at),
+            DiskFault::PowerLoss(at) => faults.dies_at = Some(at),
             DiskFault::FailsToWrite => (faults.sync_error, faults.write_error) = (0.5, 0.1),
             DiskFault::FailsToRead => faults.read_error = 0.2,
             DiskFault::Full => faults.capacity_bytes = Some(0),
-            DiskFault::Flips => faults.bit_flip = 0.05,
-            DiskFault::Misplaces => faults.misdirected_write = 0.05,
-            DiskFault::ReadsStale => faults.stale_read = 1.0,
-            DiskFault::ReadsElsewhere => faults.misdirected_read = 1.0,
+            DiskFault::BitFlips => faults.bit_flip = 0.05,
+            DiskFault::MisdirectedWrites => faults.misdirected_write = 0.05,
+            DiskFault::StaleReads => faults.stale_read = 1.0,
+            DiskFault::MisdirectedReads => faults.misdirected_read = 1.0,
         }
     }
 }

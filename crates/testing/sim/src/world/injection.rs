@@ -45,20 +45,20 @@ impl World {
         machine.alive = None;
         machine.incarnation += 1;
         (machine.paused, machine.full) = Default::default();
-        (machine.outputs_left, machine.dies_at_vote) = (None, None);
+        (machine.outputs_left, machine.power_loss_at_vote) = (None, None);
         if power && !machine.disk.is_dead() {
             machine.disk.kill();
         }
         machine.disk = if machine.disk.is_dead() { machine.disk.restart() } else { machine.disk.restart_process() };
         let corrupted_by = machine.corrupted_by.take();
-        if corrupted_by.is_some() && self.beyond {
+        if corrupted_by.is_some() && self.unlimited_faults {
             machine.down = true;
-        } else if corrupted_by.is_some() && self.tuning.mutant != Some(Mutant::ComesBackRotten) {
+        } else if corrupted_by.is_some() && self.tuning.mutant != Some(Mutant::RestartsCorrupt) {
             self.replace(slot);
         }
         self.pending.retain(|(member, _), _| *member != slot);
         self.reset_links(|ends| ends.contains(&slot));
-        self.changes.hang_up(slot);
+        self.changes.disconnect_clients(slot);
         self.disconnect(slot);
         let down = if self.quick_restarts {
             50_000
@@ -86,7 +86,7 @@ impl World {
         }
         let identity = Identity { member_id: machine.id, cluster_id: super::CLUSTER };
         let start = if machine.joins { Start::Join } else { Start::New(self.first_changes.clone()) };
-        if self.tuning.mutant == Some(Mutant::NamesUnsynced) {
+        if self.tuning.mutant == Some(Mutant::LogDirectoryUnsynced) {
             machine.disk.ignore_dir_syncs(member::boot::dirs::LOG);
         }
         let seed = self.rngs.members.u64(..);
@@ -153,7 +153,7 @@ impl World {
 
     /// Corrupts a disk, if the cluster tolerates its loss.
     fn corrupt_disk(&mut self, slot: usize, by: FaultId, disk_fault: DiskFault) {
-        if self.can_spare(slot) {
+        if self.tolerates_loss_of(slot) {
             self.slots[slot].corrupted_by = Some(by);
             self.slots[slot].add_disk_fault(by, disk_fault);
         }
@@ -179,7 +179,7 @@ impl World {
                 self.slots[slot].crashes_left = Some((times, by));
                 self.stop(slot, false, by);
             }
-            Fault::PowerLossAtVote(slot) => self.slots[slot].dies_at_vote = Some(by),
+            Fault::PowerLossAtVote(slot) => self.slots[slot].power_loss_at_vote = Some(by),
             Fault::KillSoon(slot, outputs) => self.slots[slot].outputs_left = Some((outputs, by)),
             Fault::Split(side) => self.net.split(&side.into_iter().collect(), count, by),
             Fault::OneWay(from, to) => self.net.cut(from, to, by),
@@ -187,15 +187,15 @@ impl World {
             Fault::Flap(from, to, times) => self.flap(from, to, times, by),
             Fault::Ring => self.net.ring(count, by),
             Fault::Bridge(slot) => self.net.bridge(slot, count, by),
-            Fault::LeaderMuted | Fault::LeaderDeaf => {
-                let mute = fault == Fault::LeaderMuted;
+            Fault::LeaderCannotSend | Fault::LeaderCannotReceive => {
+                let mute = fault == Fault::LeaderCannotSend;
                 self.leader().into_iter().for_each(|leader| self.net.one_way(leader, mute, count, by));
             }
             Fault::Heal => self.net.heal(),
             Fault::Clog(from, to, time) => self.net.clog(from, to, condition(time)),
             Fault::Reset(from, to) => self.reset(from, to, by),
             Fault::SlowDrain(from, to, time) => self.net.throttle(from, to, condition(time)),
-            Fault::Echoes(time) => self.net.echo(condition(time)),
+            Fault::LateDuplicates(time) => self.net.duplicate_late(condition(time)),
             Fault::LossyNetwork(time) => self.net.lose(condition(time)),
             Fault::SlowMember(slot, time) => self.net.slow_member(slot, condition(time)),
             Fault::SlowNetwork(time) => self.net.slow_down(condition(time)),
@@ -228,7 +228,7 @@ impl World {
                 let cut = condition(time);
                 (0..count).for_each(|slot| self.cut_clients(slot, cut));
             }
-            Fault::AnswersLost(slot, time) => self.slots[slot].answers_lost = condition(time),
+            Fault::ResponsesLost(slot, time) => self.slots[slot].responses_lost = condition(time),
             Fault::ClockDrift(slot, tick) => {
                 let machine = &mut self.slots[slot];
                 machine.set_clock(self.now, tick, machine.frozen);
@@ -257,7 +257,7 @@ impl World {
         match *fault {
             Fault::PowerLossSoon(slot, operations) => {
                 let at = self.slots[slot].disk.operations() + operations;
-                self.slots[slot].add_disk_fault(by, DiskFault::Dies(at));
+                self.slots[slot].add_disk_fault(by, DiskFault::PowerLoss(at));
             }
             Fault::BadDisk(slot) => self.slots[slot].add_disk_fault(by, DiskFault::FailsToWrite),
             Fault::BadReads(slot) => self.slots[slot].add_disk_fault(by, DiskFault::FailsToRead),
@@ -275,21 +275,21 @@ impl World {
     /// Injects a fault that corrupts or loses a disk.
     fn inject_corruption(&mut self, fault: &Fault, by: FaultId) {
         match *fault {
-            Fault::DiskLost(slot) if self.can_spare(slot) => {
+            Fault::DiskLost(slot) if self.tolerates_loss_of(slot) => {
                 self.slots[slot].corrupted_by = Some(by);
                 self.crash_by(slot, true, by);
             }
-            Fault::BitFlips(slot) => self.corrupt_disk(slot, by, DiskFault::Flips),
-            Fault::Misdirected(slot) => self.corrupt_disk(slot, by, DiskFault::Misplaces),
-            Fault::StaleReads(slot) => self.corrupt_disk(slot, by, DiskFault::ReadsStale),
-            Fault::MisdirectedReads(slot) => self.corrupt_disk(slot, by, DiskFault::ReadsElsewhere),
+            Fault::BitFlips(slot) => self.corrupt_disk(slot, by, DiskFault::BitFlips),
+            Fault::Misdirected(slot) => self.corrupt_disk(slot, by, DiskFault::MisdirectedWrites),
+            Fault::StaleReads(slot) => self.corrupt_disk(slot, by, DiskFault::StaleReads),
+            Fault::MisdirectedReads(slot) => self.corrupt_disk(slot, by, DiskFault::MisdirectedReads),
             _ => {}
         }
     }
 
     fn cut_clients(&mut self, slot: usize, cut: Condition) {
         self.slots[slot].clients_cut = cut;
-        self.hang_up(slot);
+        self.disconnect_clients(slot);
     }
 
     /// Shuts a process down gracefully: it writes its queued appends and closes both logs.

@@ -8,7 +8,7 @@ use crate::time::{ELECTION_TICKS, ELECTION_TIMEOUT, Micros};
 use member::keeper::driver::Proposed;
 
 /// An election timeout on the slowest clock. A renewal with an older read round must not be confirmed.
-const PROOF_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MAX;
+const READ_ROUND_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MAX;
 
 impl World {
     /// Submits the proposals of a member's lease driver.
@@ -24,7 +24,7 @@ impl World {
             if let Proposed::Revocation(lease) = what {
                 check::revocations::proposed(&mut self.record.ends, now, (leader, term), lease, id);
             }
-            let only_in = (!member.has_mutant(Mutant::DeposedExpires)).then_some(term);
+            let only_in = (!member.has_mutant(Mutant::DeposedLeaderRevokes)).then_some(term);
             member.leases.proposed(id, what, monotonic);
             member.propose(id, request, only_in);
         }
@@ -46,7 +46,7 @@ impl World {
         let Some(member) = self.slots[slot].alive.as_mut() else { return };
         let (renewed, refused) =
             (std::mem::take(&mut member.leases.renewed), std::mem::take(&mut member.leases.rejected));
-        let counts_old_proofs = member.has_mutant(Mutant::OldProofs);
+        let counts_old_proofs = member.has_mutant(Mutant::AcceptsOldReadRounds);
         for (request, lease, seconds) in renewed {
             let had_ended = self.record.ended.contains(&lease);
             let Some(renewing) = self.renewing(slot, request) else { continue };
@@ -60,7 +60,7 @@ impl World {
             let Some(open) = self.close(slot, request) else { continue };
             let renewing = open.renewal.expect("the request is a renewal");
             let by_clock =
-                if self.slots[slot].was_frozen_since(renewing.asked.0) { 0 } else { now - PROOF_AGE_MAX.min(now) };
+                if self.slots[slot].was_frozen_since(renewing.asked.0) { 0 } else { now - READ_ROUND_AGE_MAX.min(now) };
             let since = renewing.asked.0.max(by_clock);
             match seconds {
                 Some(ttl) => check::lease::renewed(&mut self.record, since, lease, ttl, renewing.had_ended),

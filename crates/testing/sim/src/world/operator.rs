@@ -68,8 +68,8 @@ impl World {
 
     /// Whether the cluster tolerates the loss of this member's disk. All disks must be intact and the membership
     /// complete. Runs beyond the fault model skip this check.
-    pub(super) fn can_spare(&self, slot: usize) -> bool {
-        if self.beyond {
+    pub(super) fn tolerates_loss_of(&self, slot: usize) -> bool {
+        if self.unlimited_faults {
             return self.slots[slot].alive.is_some();
         }
         let intact = self.slots.iter().all(|machine| machine.corrupted_by.is_none());
@@ -92,7 +92,7 @@ impl World {
         let id = self.rngs.members.u64(1..=u64::MAX);
         let disk = SimDisk::new(self.rngs.members.u64(..), SimFaults::default());
         let machine = &mut self.slots[slot];
-        if self.tuning.mutant == Some(Mutant::ComesBackEmpty) {
+        if self.tuning.mutant == Some(Mutant::RestartsEmpty) {
             (machine.disk, machine.joins) = (disk, false);
             return;
         }
@@ -109,7 +109,7 @@ impl World {
         let alarm = AlarmRequest { action: if on { 1 } else { 2 }, member_id, alarm: AlarmKind::NO_SPACE.0 };
         let request = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
         if let Some(id) = self.propose(slot, request).filter(|_| changes) {
-            self.alarms_asked.push((id, self.now, by));
+            self.alarms_requested.push((id, self.now, by));
         }
     }
 
@@ -133,7 +133,7 @@ impl World {
     /// Resets the connections between two members. Messages in flight are lost.
     pub(super) fn reset(&mut self, from: usize, to: usize, by: FaultId) {
         let ids = (self.slots[from].id, self.slots[to].id);
-        let torn = self.tuning.mutant == Some(Mutant::TornMessages);
+        let torn = self.tuning.mutant == Some(Mutant::AcceptsTruncatedMessages);
         let mut lost = self.reset_links(|ends| ends == [from, to] || ends == [to, from]);
         self.queue.retain(|event| match event {
             Event::Deliver(machine, message, _) => {
@@ -159,7 +159,7 @@ impl World {
     }
 
     /// Whether a member's process crashes at this point between two outputs.
-    pub(super) fn dies_at_output(&mut self, slot: usize) -> bool {
+    pub(super) fn is_killed_at_output(&mut self, slot: usize) -> bool {
         let Some((left, by)) = self.slots[slot].outputs_left.as_mut() else { return false };
         *left -= 1;
         if *left > 0 {

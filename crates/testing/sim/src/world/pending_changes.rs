@@ -22,7 +22,7 @@ impl Changes {
     }
 
     /// Drops the pending changes of a member that has exited.
-    pub fn hang_up(&mut self, slot: usize) {
+    pub fn disconnect_clients(&mut self, slot: usize) {
         self.open.retain(|(asked, _)| *asked != slot);
     }
 

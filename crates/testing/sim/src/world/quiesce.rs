@@ -38,7 +38,7 @@ impl World {
     }
 
     pub(super) fn outcome(mut self) -> Outcome {
-        for (request, asked, by) in std::mem::take(&mut self.alarms_asked) {
+        for (request, asked, by) in std::mem::take(&mut self.alarms_requested) {
             if self.record.index_of.contains_key(&request) {
                 self.ledger.record_effect(by, asked);
             }
@@ -73,8 +73,8 @@ impl World {
             machine.record_disk_effects(&mut self.ledger, self.now);
             (machine.slow, machine.store_slow) = Default::default();
             machine.clear_disk_faults();
-            (machine.outputs_left, machine.dies_at_vote) = (None, None);
-            (machine.clients_cut, machine.answers_lost) = Default::default();
+            (machine.outputs_left, machine.power_loss_at_vote) = (None, None);
+            (machine.clients_cut, machine.responses_lost) = Default::default();
             machine.set_clock(self.now, machine.tick, Condition::default());
             if self.slots[slot].corrupted_by.is_some() {
                 self.crash(slot, false);

@@ -15,10 +15,10 @@ impl World {
         check::raft::sends(&self.record.raft, self.slots[from].id, &message);
         self.slots[from].alive.iter_mut().for_each(|member| member.forwards(&message));
         let Some(to) = self.slots.iter().position(|slot| slot.id == message.to) else { return };
-        if message.kind == MessageKind::TimeoutNow && self.tuning.mutant == Some(Mutant::KeepsOffice) {
+        if message.kind == MessageKind::TimeoutNow && self.tuning.mutant == Some(Mutant::StalledLeaderStays) {
             return;
         }
-        if message.kind == MessageKind::Prop && self.tuning.mutant == Some(Mutant::OutlivesItsTerm) {
+        if message.kind == MessageKind::Prop && self.tuning.mutant == Some(Mutant::ProposalIgnoresTerm) {
             message.log_term = 0;
         }
         if message.kind == MessageKind::Heartbeat && !message.context.is_empty() {
@@ -60,7 +60,7 @@ impl World {
         self.record.counts.snapshots += 1;
         message.snapshot = Some(raft::Snapshot { meta, data: bytes::Bytes::new() });
         let mut image = Image { number: self.record.counts.snapshots, sender: (from, incarnation), content };
-        if self.tuning.mutant == Some(Mutant::SnapshotOfBefore) {
+        if self.tuning.mutant == Some(Mutant::StaleSnapshot) {
             let current = image.content.clone();
             image.content = self.previous_snapshot.replace(current.clone()).unwrap_or(current);
         }

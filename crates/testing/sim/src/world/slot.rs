@@ -33,13 +33,13 @@ pub(super) struct Slot {
     /// The member is a permanent learner.
     pub learner: bool,
     /// The machine loses power after the member's next vote.
-    pub dies_at_vote: Option<FaultId>,
+    pub power_loss_at_vote: Option<FaultId>,
     /// The process crashes after this many more outputs.
     pub outputs_left: Option<(u32, FaultId)>,
     pub stalled: Condition,
     pub full: Condition,
     pub clients_cut: Condition,
-    pub answers_lost: Condition,
+    pub responses_lost: Condition,
     /// The number of further starts that crash soon afterwards.
     pub crashes_left: Option<(u32, FaultId)>,
     pub frozen: Condition,
@@ -70,12 +70,12 @@ impl Slot {
             down: false,
             joins: false,
             learner: false,
-            dies_at_vote: None,
+            power_loss_at_vote: None,
             outputs_left: None,
             stalled: Condition::default(),
             full: Condition::default(),
             clients_cut: Condition::default(),
-            answers_lost: Condition::default(),
+            responses_lost: Condition::default(),
             crashes_left: None,
             frozen: Condition::default(),
             tick: TICK - 4_000 + members.u64(0..8_000),
@@ -135,7 +135,7 @@ impl Slot {
         self.apply_disk_faults();
         disk_faults
             .into_iter()
-            .find(|(disk_fault, ..)| disk_fault.is_same_kind(DiskFault::Dies(0)))
+            .find(|(disk_fault, ..)| disk_fault.is_same_kind(DiskFault::PowerLoss(0)))
             .map(|(_, by, _)| by)
     }
 

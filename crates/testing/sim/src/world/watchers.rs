@@ -73,7 +73,7 @@ impl World {
     }
 
     /// A member's clients lose their connections.
-    pub(super) fn hang_up(&mut self, slot: usize) {
+    pub(super) fn disconnect_clients(&mut self, slot: usize) {
         let streams: Vec<u64> =
             self.watchers.iter().filter_map(|watcher| watcher.at).filter(|at| at.0 == slot).map(|at| at.1).collect();
         if !streams.is_empty() {
@@ -113,7 +113,7 @@ impl World {
         let everything = Bytes::from_static(b"\0");
         let Some(member) = self.slots[slot].alive.as_mut() else { return stream };
         let start_revision =
-            if member.has_mutant(Mutant::MinusOneIsFirst) { start_revision.max(1) } else { start_revision };
+            if member.has_mutant(Mutant::AcceptsNegativeStart) { start_revision.max(1) } else { start_revision };
         let request = WatchCreateRequest {
             key: everything.clone(),
             range_end: everything,

@@ -44,22 +44,22 @@ fn an_assertion_of_the_product_is_an_invariant() {
 }
 
 #[test]
-fn an_overflow_or_unwrap_in_a_checker_is_an_accident() {
-    assert_fails(Cause::Accident, "sim/src/check/raft.rs", || {
+fn an_overflow_or_unwrap_in_a_checker_is_unrelated() {
+    assert_fails(Cause::Unrelated, "sim/src/check/raft.rs", || {
         let entry = store::Entry { index: 0, term: 1, kind: store::EntryKind::Normal, data: Default::default() };
         check::raft::applies(&Default::default(), 0, &entry);
     });
-    assert_fails(Cause::Accident, "sim/src/check/agree.rs", || check::agree::check(&[]));
+    assert_fails(Cause::Unrelated, "sim/src/check/agree.rs", || check::agree::check(&[]));
 }
 
 #[test]
-fn an_index_out_of_bounds_in_the_simulator_is_an_accident() {
-    assert_fails(Cause::Accident, "sim/src/world", || World::scripted(Variant::of(0), 1).holds_all(1));
+fn an_index_out_of_bounds_in_the_simulator_is_unrelated() {
+    assert_fails(Cause::Unrelated, "sim/src/world", || World::scripted(Variant::of(0), 1).has_all_committed(1));
 }
 
 #[test]
-fn an_assertion_about_the_set_up_is_an_accident() {
-    assert_fails(Cause::Accident, file!(), || assert!(black_box(false), "the fault never happened"));
+fn an_assertion_about_the_set_up_is_unrelated() {
+    assert_fails(Cause::Unrelated, file!(), || assert!(black_box(false), "the fault never happened"));
 }
 
 #[test]
@@ -90,12 +90,12 @@ fn a_verdict_catches_a_mutant_within_its_seeds() {
 }
 
 #[test]
-fn an_accident_is_reported_although_a_later_seed_has_a_verdict() {
+fn an_unrelated_panic_is_reported_although_a_later_seed_has_a_verdict() {
     let detection = detect(|variant| {
         assert!(variant.mutant.is_none() || variant.seed > 0, "the fault never happened");
         passes_if(variant.mutant.is_none())
     });
-    assert!(matches!(detection, Detection::Accident(0, _)), "{detection}");
+    assert!(matches!(detection, Detection::Unrelated(0, _)), "{detection}");
     assert!(detection.to_string().contains("the fault never happened"), "{detection}");
 }
 

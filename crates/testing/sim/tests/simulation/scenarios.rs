@@ -20,17 +20,17 @@ fn run_many(seeds: u64, scenario: Scenario) {
 
 #[test]
 fn a_single_member_acknowledges_only_durable_writes() {
-    run_seeds(scenario::answer_before_disk::run);
+    run_seeds(scenario::response_before_sync::run);
 }
 
 #[test]
 fn applied_index_and_data_are_stored_atomically() {
-    run_seeds(scenario::applied_apart_from_data::run);
+    run_seeds(scenario::applied_index_mismatch::run);
 }
 
 #[test]
 fn an_interrupted_compaction_loses_nothing() {
-    run_seeds(scenario::compaction_cut_short::run);
+    run_seeds(scenario::interrupted_compaction::run);
 }
 
 #[test]
@@ -49,8 +49,8 @@ fn a_leader_that_was_stopped_reads_nothing_stale() {
 }
 
 #[test]
-fn late_answers_confirm_no_newer_reads() {
-    run_seeds(scenario::late_answers::run);
+fn late_heartbeat_responses_confirm_no_newer_reads() {
+    run_seeds(scenario::late_heartbeat_responses::run);
 }
 
 #[test]
@@ -65,12 +65,12 @@ fn a_watch_continues_across_a_snapshot() {
 
 #[test]
 fn an_interrupted_snapshot_installation_is_atomic() {
-    run_seeds(scenario::snapshot_cut_short::run);
+    run_seeds(scenario::interrupted_snapshot::run);
 }
 
 #[test]
 fn deleted_keys_stay_deleted_after_an_interrupted_sweep() {
-    run_seeds(scenario::sweep_cut_short::run);
+    run_seeds(scenario::interrupted_sweep::run);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_transaction_fails_alike_on_every_member() {
 
 #[test]
 fn a_snapshot_and_a_sweep_do_not_disturb_each_other() {
-    run_seeds(scenario::snapshot_beside_sweep::run);
+    run_seeds(scenario::snapshot_during_sweep::run);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_renewal_right_after_the_grant_finds_the_lease() {
 
 #[test]
 fn an_alarm_advances_the_applied_index() {
-    run_seeds(scenario::alarm_then_power::run);
+    run_seeds(scenario::power_loss_after_alarm::run);
 }
 
 #[test]
@@ -104,13 +104,13 @@ fn an_alarm_raised_twice_is_one_alarm() {
 }
 
 #[test]
-fn a_deposed_leader_ends_no_lease() {
+fn a_deposed_leader_revokes_no_lease() {
     run_seeds(scenario::deposed_leader_and_leases::run);
 }
 
 #[test]
-fn a_renewal_is_never_answered_after_the_end() {
-    run_seeds(scenario::renewal_near_the_end::run);
+fn a_renewal_is_never_confirmed_after_the_revocation() {
+    run_seeds(scenario::renewal_near_expiry::run);
 }
 
 #[test]
@@ -126,12 +126,12 @@ fn renewed_leases_survive_a_stalled_leader_disk() {
 
 #[test]
 fn leases_survive_repeated_leader_changes() {
-    run_seeds(scenario::leases_over_leaders::run);
+    run_seeds(scenario::leases_across_leaders::run);
 }
 
 #[test]
 fn a_lease_lives_to_the_end_of_its_last_millisecond() {
-    run_seeds(scenario::leases_to_the_last::run);
+    run_seeds(scenario::lease_deadline_rounding::run);
 }
 
 #[test]
@@ -141,22 +141,22 @@ fn a_replacement_member_stays_promoted() {
 
 #[test]
 fn concurrent_membership_changes_all_get_responses() {
-    run_many(4, scenario::changes_at_once::run);
+    run_many(4, scenario::concurrent_conf_changes::run);
 }
 
 #[test]
 fn force_new_cluster_keeps_the_survivors_data() {
-    run_many(4, scenario::survivor_alone::run);
+    run_many(4, scenario::forced_new_cluster::run);
 }
 
 #[test]
 fn a_removed_member_does_not_come_back() {
-    run_seeds(scenario::zombie_members::run);
+    run_seeds(scenario::removed_members::run);
 }
 
 #[test]
 fn the_directory_entry_of_a_segment_survives_power_loss() {
-    run_seeds(scenario::names_lost::run);
+    run_seeds(scenario::unsynced_directory::run);
 }
 
 #[test]
@@ -171,12 +171,12 @@ fn five_members_killed_at_once_lose_nothing() {
 
 #[test]
 fn a_lost_response_neither_loses_nor_repeats_a_write() {
-    run_seeds(scenario::answers_lost::run);
+    run_seeds(scenario::responses_lost::run);
 }
 
 #[test]
-fn requests_to_a_follower_take_effect_once_while_leaders_come_and_go() {
-    run_many(4, scenario::leaders_come_and_go::run);
+fn requests_to_a_follower_take_effect_once_across_leader_failures() {
+    run_many(4, scenario::repeated_leader_failures::run);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_new_leader_serves_no_reads_before_its_first_commit() {
 
 #[test]
 fn a_slow_watch_receives_no_duplicates() {
-    run_seeds(scenario::doubled_events::run);
+    run_seeds(scenario::duplicate_events::run);
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn a_full_disk_blocks_a_member_and_loses_nothing() {
 
 #[test]
 fn flipped_bits_are_never_served() {
-    run_seeds(scenario::rotten_disk::run);
+    run_seeds(scenario::corrupt_disk::run);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn a_connection_reset_loses_only_messages_in_flight() {
 fn a_member_that_differs_in_one_byte_is_identified_within_a_second() {
     for members in [2, 3, 5] {
         for seed in 0..6 {
-            let time = scenario::one_byte_differs::noticed_after(seed, members);
+            let time = scenario::one_byte_differs::detection_time(seed, members);
             assert!(time <= 1_000_000, "seed {seed}, {members} members: {time} µs");
         }
     }
@@ -226,7 +226,7 @@ fn a_member_that_differs_in_one_byte_is_identified_within_a_second() {
 
 #[test]
 fn acknowledged_writes_survive_a_restart_on_a_stalled_disk() {
-    run_seeds(scenario::rest_after_stall::run);
+    run_seeds(scenario::restart_on_stalled_disk::run);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn the_queue_of_a_slow_store_is_bounded_in_bytes() {
 
 #[test]
 fn no_member_votes_twice_in_a_term() {
-    run_seeds(scenario::votes_forgotten::run);
+    run_seeds(scenario::power_loss_after_vote::run);
 }
 
 #[test]
@@ -256,12 +256,12 @@ fn a_cluster_without_a_majority_halts_without_wrong_responses() {
 
 #[test]
 fn an_alarm_for_member_zero_survives_power_loss_and_can_be_cleared() {
-    run_seeds(scenario::alarm_of_nobody::run);
+    run_seeds(scenario::alarm_for_member_zero::run);
 }
 
 #[test]
 fn a_checkpoint_never_shortens_a_renewed_lease() {
-    run_seeds(scenario::checkpoints_over_leaders::run);
+    run_seeds(scenario::checkpoints_across_leaders::run);
 }
 
 #[test]
@@ -311,14 +311,14 @@ fn a_follower_catches_up_although_the_leader_changes() {
 
 #[test]
 fn the_log_is_bounded_if_a_follower_stops_while_it_catches_up() {
-    run_many(6, scenario::lost_in_catch_up::run);
+    run_many(6, scenario::follower_lost_in_catch_up::run);
 }
 
 #[test]
 fn corrupt_disks_on_any_number_of_members_cause_no_wrong_response() {
     let (mut halted, mut answered) = (0, 0);
     for seed in 0..24 {
-        let outcome = run(Settings { beyond: true, ..Settings::of(seed) });
+        let outcome = run(Settings { unlimited_faults: true, ..Settings::of(seed) });
         halted += u32::from(outcome.halted);
         answered += outcome.counts.answered;
     }

@@ -24,17 +24,17 @@ pub fn run(variant: Variant) -> Outcome {
     let (one, other) = ((leader + 1) % members, (leader + if variant.seed % 4 < 2 { 2 } else { 0 }) % members);
     let mut asked = 0;
     for round in 0..ROUNDS {
-        world.ask_for_update(one, other);
-        world.ask_for_learner(other, LEARNER, round % 2 == 1);
-        world.ask_for_update(one, leader);
+        world.request_update(one, other);
+        world.request_learner(other, LEARNER, round % 2 == 1);
+        world.request_update(one, leader);
         asked += 3;
         world.run_for(TIMEOUT);
-        let (open, accepted, refused) = world.changes_asked();
+        let (open, accepted, refused) = world.change_counts();
         assert_eq!(world.leader(), Some(leader), "the leader does not change");
         guarantee(open == 0, format_args!("{open} of {asked} changes have no response after {} s", TIMEOUT / SECOND));
         guarantee(accepted + refused == asked, format_args!("{asked} changes have {} responses", accepted + refused));
     }
-    let (_, accepted, _) = world.changes_asked();
+    let (_, accepted, _) = world.change_counts();
     // The simulator's own operator may have removed the learner first.
     assert!(accepted >= asked * 2 / 3, "{accepted} of {asked} changes were accepted");
     world.finish()

@@ -24,7 +24,7 @@ pub fn run(variant: Variant) -> Outcome {
             world.inject(Fault::Clog(other, leader, held_up));
         }
         world.run_for(SECOND / 10);
-        world.inject(Fault::LeaderMuted);
+        world.inject(Fault::LeaderCannotSend);
         world.run_for(4 * SECOND);
         world.inject(Fault::Heal);
         world.run_for(2 * SECOND);

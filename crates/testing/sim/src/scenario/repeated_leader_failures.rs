@@ -33,7 +33,7 @@ pub fn run(variant: Variant) -> Outcome {
     // Let the requests to other members complete.
     world.run_for(SECOND);
     for round in 0..ROUNDS {
-        let leader = another_leads(&mut world, asked, members);
+        let leader = await_other_leader(&mut world, asked, members);
         match (variant.seed + round) % 4 {
             0 => world.inject(Fault::Kill(leader)),
             1 => world.inject(Fault::Pause(leader, AWAY)),
@@ -60,7 +60,7 @@ pub fn run(variant: Variant) -> Outcome {
 }
 
 /// Waits for a leader other than `asked`, and transfers leadership away from it if necessary.
-fn another_leads(world: &mut World, asked: usize, members: usize) -> usize {
+fn await_other_leader(world: &mut World, asked: usize, members: usize) -> usize {
     for _ in 0..100 {
         match world.leader() {
             Some(leader) if leader != asked => return leader,

@@ -16,12 +16,12 @@ pub fn run(variant: Variant) -> Outcome {
     let (mut world, leader) = busy(variant, members);
     let survivor = (leader + usize::from(variant.seed % 4 >= 2)) % members;
     for _ in 0..1_000 {
-        if world.holds_all(survivor) {
+        if world.has_all_committed(survivor) {
             break;
         }
         world.run_for(SECOND / 1_000);
     }
-    assert!(world.holds_all(survivor), "a follower without faults catches up within a second");
+    assert!(world.has_all_committed(survivor), "a follower without faults catches up within a second");
     (0..members).filter(|slot| *slot != survivor).for_each(|slot| world.lose_disk(slot));
     world.run_for(5 * SECOND);
     guarantee(world.leader().is_none(), format_args!("a cluster without a majority has a leader"));

@@ -18,13 +18,13 @@ impl World {
     ///
     /// # Panics
     /// If a response was wrong, serving members differ, or an entry is committed without a majority.
-    pub(super) fn end_beyond(mut self) -> Outcome {
+    pub(super) fn end_unlimited_faults(mut self) -> Outcome {
         (self.faults_ended, self.quiescing) = (Some(self.now), true);
         self.net = Net::new(NetProfile::reliable());
         for slot in &mut self.slots {
             slot.record_disk_effects(&mut self.ledger, self.now);
             (slot.slow, slot.store_slow) = Default::default();
-            (slot.clients_cut, slot.answers_lost) = Default::default();
+            (slot.clients_cut, slot.responses_lost) = Default::default();
             slot.outputs_left = None;
             if slot.corrupted_by.is_none() {
                 slot.clear_disk_faults();
@@ -82,9 +82,9 @@ mod tests {
             world.inject(Fault::Pause(leader, 60 * SECOND));
             world.run_for(SECOND);
             shorter.into_iter().for_each(|time| world.inject(Fault::Pause(leader, time)));
-            world.beyond = true;
+            world.unlimited_faults = true;
             (0..3).filter(|slot| *slot != leader).for_each(|slot| world.lose_disk(slot));
-            assert!(world.end_beyond().halted, "two of three disks are lost");
+            assert!(world.end_unlimited_faults().halted, "two of three disks are lost");
         }
     }
 }
